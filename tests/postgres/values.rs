@@ -167,8 +167,9 @@ fn an_error_about_a_placeholder_names_the_style_that_accepts_it() {
     assert!(error.message().contains(expected), "{error}");
 }
 
+/// Programs for 0.1.0 rely on this.
 #[test]
-fn a_real_takes_no_number_that_it_would_change() {
+fn a_number_is_rounded_to_the_nearest_float() {
     let (_cluster, pool) = start();
     let real = |value: ValueRef<'_>| pool.query_row::<f64>("SELECT $1::real", (value,));
     for (value, expected) in [
@@ -176,17 +177,15 @@ fn a_real_takes_no_number_that_it_would_change() {
         (ValueRef::Int(1 << 40), 1_099_511_627_776.0),
         (ValueRef::Float(0.1), f64::from(0.1_f32)),
         (ValueRef::Float(16_777_217.0), 16_777_216.0),
-        (ValueRef::Float(0.0), 0.0),
+        (ValueRef::Int(16_777_217), 16_777_216.0),
+        (ValueRef::Float(1e-300), 0.0),
+        (ValueRef::Decimal("1e-400"), 0.0),
     ] {
         assert_eq!(real(value).unwrap(), expected, "{value:?}");
     }
-    for value in [
-        ValueRef::Int(16_777_217),
-        ValueRef::Int(-16_777_217),
-        ValueRef::Float(1e-300),
-        ValueRef::Decimal("1e-400"),
-    ] {
-        let error = real(value).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Misuse, "{value:?}: {error}");
-    }
+    let tiny = (ValueRef::Decimal("1e-400"),);
+    assert_eq!(
+        pool.query_row::<f64>("SELECT $1::float8", tiny).unwrap(),
+        0.0
+    );
 }

@@ -339,16 +339,14 @@ fn to_float(value: ValueRef<'_>, kind: &Type) -> Result<f64> {
     match value {
         ValueRef::Float(value) => Ok(value),
         ValueRef::Int(value) if value.unsigned_abs() <= EXACT_IN_F64 => Ok(value as f64),
-        ValueRef::Int(value) => Err(loses_digits(value, kind)),
+        ValueRef::Int(value) => Err(misuse(format!(
+            "{value} cannot be converted to {} without losing digits; pass a float",
+            kind.name()
+        ))),
         ValueRef::Text(text) | ValueRef::Decimal(text) => {
             let value: f64 = text.parse().map_err(|_| invalid_text(kind))?;
-            // A number that is too large is parsed as infinity, and one that is too small as 0.
-            let mut digits = text.bytes().take_while(|byte| !b"eE".contains(byte));
-            let is_lost = match value {
-                0.0 => digits.any(|byte| matches!(byte, b'1'..=b'9')),
-                _ => value.is_infinite() && digits.any(|byte| byte.is_ascii_digit()),
-            };
-            if is_lost {
+            // A number that is too large is parsed as infinity.
+            if value.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit()) {
                 return Err(out_of_range("the number", kind));
             }
             Ok(value)
@@ -357,24 +355,13 @@ fn to_float(value: ValueRef<'_>, kind: &Type) -> Result<f64> {
     }
 }
 
-/// Rounds a float, as the server does, but not an integer.
 fn to_float4(value: ValueRef<'_>, kind: &Type) -> Result<f32> {
     let wide = to_float(value, kind)?;
     let narrow = wide as f32;
-    if narrow.is_infinite() && wide.is_finite() || narrow == 0.0 && wide != 0.0 {
+    if narrow.is_infinite() && wide.is_finite() {
         return Err(out_of_range(format_args!("{wide:?}"), kind));
     }
-    match value {
-        ValueRef::Int(value) if f64::from(narrow) != wide => Err(loses_digits(value, kind)),
-        _ => Ok(narrow),
-    }
-}
-
-fn loses_digits(value: i64, kind: &Type) -> Error {
-    misuse(format!(
-        "{value} cannot be converted to {} without losing digits; pass a float",
-        kind.name()
-    ))
+    Ok(narrow)
 }
 
 fn write_numeric(

@@ -90,26 +90,7 @@ fn a_value_that_does_not_fit_names_its_parameter() {
             "without losing digits",
         ),
         (ValueRef::Int(2), Type::BOOL, "out of the range of bool"),
-        (
-            ValueRef::Int((1 << 24) + 1),
-            Type::FLOAT4,
-            "without losing digits",
-        ),
-        (
-            ValueRef::Float(1e300),
-            Type::FLOAT4,
-            "1e300 is out of the range",
-        ),
-        (
-            ValueRef::Float(-1e-300),
-            Type::FLOAT4,
-            "-1e-300 is out of the range",
-        ),
-        (
-            ValueRef::Decimal("0.01e-400"),
-            Type::FLOAT8,
-            "out of the range",
-        ),
+        (ValueRef::Float(1e300), Type::FLOAT4, "out of the range"),
         (
             ValueRef::Text("1e400"),
             Type::FLOAT8,
@@ -204,7 +185,10 @@ fn a_number_is_rounded_to_a_real() {
         (ValueRef::Float(0.1), 0.1_f32),
         (ValueRef::Float(16_777_217.0), 16_777_216.0),
         (ValueRef::Int(1 << 40), 1_099_511_627_776.0),
+        (ValueRef::Int((1 << 24) + 1), 16_777_216.0),
         (ValueRef::Float(1e-45), 1e-45),
+        (ValueRef::Float(-1e-300), -0.0),
+        (ValueRef::Decimal("1e-400"), 0.0),
         (ValueRef::Float(-0.0), -0.0),
         (ValueRef::Decimal("0e5"), 0.0),
         (ValueRef::Decimal("0.1"), 0.1),
