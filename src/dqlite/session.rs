@@ -7,6 +7,7 @@ mod batch;
 mod effects;
 mod guard;
 mod rows;
+mod settings;
 mod statements;
 
 use std::collections::VecDeque;
@@ -42,14 +43,6 @@ const DB: u32 = 0;
 const SQLITE_ERROR: i32 = 1;
 const SQLITE_ROW: i32 = 100;
 
-/// Keeps in memory what SQLite would otherwise write to temporary files, or to the database before the commit: in dqlite
-/// 1.11, the former crashes the node (VACUUM, large temporary tables), and the latter fails with a disk I/O error.
-const SETTINGS: Request<'_> = Request::ExecSql {
-    db: DB as u64,
-    sql: "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
-    params: &[],
-};
-
 const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
 
 pub(crate) struct DqliteSession {
@@ -63,7 +56,7 @@ pub(crate) struct DqliteSession {
     /// Whether the server is 1.15 or later. These versions replicate what a QUERY writes, and accept more than 255
     /// parameters. Known after the first PREPARE that succeeds, which they answer in schema 1.
     since_1_15: Option<bool>,
-    /// Whether the server has accepted [`SETTINGS`], or needs none.
+    /// Whether the server has accepted the [`settings`], or needs none.
     has_settings: bool,
     /// Whether the server is known to have applied its whole log, because it has run a statement.
     has_caught_up: bool,
@@ -202,32 +195,6 @@ impl DqliteSession {
             self.channel.stream.expect(ResponsePattern::Many);
         }
         self.await_answer(end, call)
-    }
-
-    /// Reports whether a statement may need [`SETTINGS`] that the server does not have yet.
-    fn may_need_settings(&self, kind: Kind) -> bool {
-        let writes = !kind.rows || kind.writes_and_returns_rows;
-        writes && !self.has_settings && self.since_1_15 != Some(true)
-    }
-
-    /// Sends [`SETTINGS`] if the server needs them: before the first write, and so before a transaction.
-    fn send_settings(&mut self, call: &Call<'_>) -> Result<()> {
-        if self.is_since_1_15(call)? {
-            return Ok(());
-        }
-        self.converse(&SETTINGS, call).map_err(as_not_sent)?;
-        if !matches!(self.channel.response(), Ok(Response::Result { .. })) {
-            let error = self.channel.unexpected("RESULT");
-            match error.kind() {
-                // The server refuses statements for a moment while it writes a checkpoint. The next write tries again.
-                ErrorKind::Busy => return Ok(()),
-                // It does so within a transaction that has used temporary storage.
-                ErrorKind::Database => {}
-                _ => return Err(as_not_sent(error)),
-            }
-        }
-        self.has_settings = true;
-        Ok(())
     }
 
     /// Sends what is left of the request that ends at `end`, and receives its answer.
