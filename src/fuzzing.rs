@@ -394,3 +394,6 @@ pub fn dqlite_session(data: &[u8]) {
 pub fn parameter_sets(data: &[u8]) {
     assert!(pickle::count_sets(data) <= data.len());
 }
+
+#[cfg(test)]
+mod tests;

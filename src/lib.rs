@@ -91,7 +91,7 @@ mod error;
     reason = "the C ABI: pointers come in, C names go out, and the header says what callers owe"
 )]
 mod ffi;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod lock;

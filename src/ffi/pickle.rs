@@ -204,7 +204,7 @@ pub unsafe extern "C" fn quorate_connection_exec_pickle(
 }
 
 /// Returns the number of sets of parameters in a pickle.
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) fn count_sets(pickle: &[u8]) -> usize {
     Sets::read(pickle).map_or(0, |sets| sets.all().len())
 }

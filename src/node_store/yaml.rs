@@ -466,7 +466,7 @@ fn kind_of(event: &Event<'_>) -> &'static str {
 }
 
 /// For the fuzz target: checks that a list that can be read can be written, and is then read back unchanged.
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) fn read_and_write(text: &str) {
     if let Ok(nodes) = decode(text, false) {
         let written = encode(&nodes);

@@ -54,7 +54,7 @@ use crate::topology::{Instance, InstanceState, Snapshot};
 use crate::value::params::ParamsRef;
 
 pub(crate) use crate::picodata::sharding::map::BucketMap;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) use crate::picodata::sharding::statements::StatementKey;
 pub(crate) use crate::picodata::sharding::statements::StatementKeys;
 pub(crate) use crate::picodata::sharding::table::Distribution;
