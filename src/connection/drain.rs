@@ -97,9 +97,13 @@ impl Connection {
             return;
         };
         let call = Call::until(clean_up_deadline(DROP_TIMEOUT, end));
+        let was_in_transaction = lease.in_transaction();
         let cleaned = lease
             .session()
             .and_then(|session| clean_up(session, &call, &mut self.session));
+        if was_in_transaction && !lease.in_transaction() {
+            lease.writers().wake_first();
+        }
         self.session.lease = Some(lease);
         if let Err(error) = cleaned {
             self.session.pool.config.logger.debug(format_args!(

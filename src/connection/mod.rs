@@ -323,6 +323,9 @@ impl Connection {
         params: ParamsRef<'_>,
     ) -> Option<(&mut Socket, bool)> {
         self.session.ready()?;
+        if self.session.lease.as_mut()?.meets_writers(sql) {
+            return None;
+        }
         let (deadline, now) = self.begin_run().ok()?;
         self.begun = Some(deadline);
         Call::within(deadline, self.cancel.get())

@@ -5,7 +5,7 @@
 //!   does before it runs anything, or the last byte of the request has not left this process, which the stream knows
 //!   because it counts bytes.
 //! - A statement that meets the lock of another connection is retried for `busy_timeout`, because dqlite refuses it
-//!   at once instead of waiting, and has not applied it.
+//!   at once instead of waiting, and has not applied it. The writes of one pool take turns (`pool/writers`).
 //! - In a transaction no statement is retried, except the first one (`transaction_state`): the data that the
 //!   transaction has read may be out of date. [`Pool::transaction`](crate::Pool::transaction) retries the whole
 //!   transaction, and only before the commit was sent.
@@ -21,6 +21,7 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{NextRow, RoutingHint, Session};
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
+use crate::pool::writers::Writer;
 use crate::system;
 
 /// The first pause before a statement that met a lock is retried, and the longest.
@@ -90,7 +91,8 @@ impl RecoveringSession {
         self.note_ended();
         loop {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
-            if !std::mem::take(&mut self.is_submitted) {
+            let is_submitted = std::mem::take(&mut self.is_submitted);
+            if !is_submitted {
                 self.drop_broken();
             }
             if std::mem::take(&mut self.lost_session_state) {
@@ -113,6 +115,9 @@ impl RecoveringSession {
                     None => continue,
                 }
             }
+            if !is_submitted && repetition.writer.is_none() && lease.meets_writers(sql) {
+                repetition.wait_for_turn(lease, self.pool.config.busy_timeout(), call)?;
+            }
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
             let was_marked = session.has_session_state();
@@ -123,10 +128,19 @@ impl RecoveringSession {
                         let cluster = &self.pool.cluster;
                         cluster.answered(lease.endpoint(), system::elapsed(began));
                     }
+                    if !lease.writers().is_empty() {
+                        repetition.end_turn(lease, sql, was_in_transaction);
+                    }
                     return Ok(result);
                 }
                 Err(error) => error,
             };
+            if error.kind() != ErrorKind::Busy {
+                // A retry may go to another endpoint.
+                repetition.writer = None;
+            } else if repetition.writer.is_none() && session.needs_write_lock(sql) {
+                repetition.writer = Some(lease.writers().enter());
+            }
             let failed = self.failed(error, was_in_transaction, call, &mut repetition);
             // Settings that this call would have made are not lost: they were not made, or a retry makes them again.
             self.lost_session_state |= was_marked && self.lease.is_none();
@@ -166,11 +180,8 @@ impl RecoveringSession {
             return Err(error);
         }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
-            let (backoff, call) = repetition.busy.get_or_insert_with(|| {
-                let end = Deadline::after(self.pool.config.busy_timeout());
-                (Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1), call.at_most(end))
-            });
-            return backoff.pause(call).map_err(|_| error);
+            let waited = repetition.wait_for_lock(self.pool.config.busy_timeout(), call);
+            return waited.map_err(|_| error);
         }
         let backoff = repetition.backoff.get_or_insert_with(retry_backoff);
         if !gone || !is_transient(&error) || backoff.pause(call).is_err() {
@@ -249,6 +260,54 @@ pub(super) struct Repetition<'a> {
     /// After the statement met the lock of another connection, until the end of this call. Servers refuse such a
     /// statement at once.
     busy: Option<(Backoff, Call<'a>)>,
+    /// The place of the statement among those that wait for the write lock.
+    writer: Option<Writer>,
+}
+
+impl<'a> Repetition<'a> {
+    /// Returns the pauses and the limits of the wait for a lock. `timeout` counts from the first call of this method.
+    fn busy(&mut self, timeout: Duration, call: &Call<'a>) -> &mut (Backoff, Call<'a>) {
+        self.busy.get_or_insert_with(|| {
+            let backoff = Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1);
+            (backoff, call.at_most(Deadline::after(timeout)))
+        })
+    }
+
+    /// Waits behind the earlier writers, before the statement is sent. Half of the time that is left is kept for an
+    /// attempt, so that only the server ever says that the database is locked.
+    #[cold]
+    fn wait_for_turn(&mut self, lease: &Lease, timeout: Duration, call: &Call<'a>) -> Result<()> {
+        let busy = self.busy(timeout, call).1;
+        let half = busy.deadline.remaining().map(|left| left / 2);
+        let limited = busy.at_most(half.map_or(Deadline::NONE, Deadline::after));
+        let writer = self.writer.insert(lease.writers().enter());
+        let waited = writer.wait(Duration::ZERO, &limited);
+        waited.or_else(|_| call.check())
+    }
+
+    /// Waits before a statement that has met a lock is retried. Fails if the call or `timeout` ends first.
+    fn wait_for_lock(&mut self, timeout: Duration, call: &Call<'a>) -> Result<()> {
+        let writer = self.writer.take();
+        let (backoff, call) = self.busy(timeout, call);
+        let waited = match &writer {
+            Some(writer) => writer.wait(backoff.next_delay().unwrap_or(BUSY_PAUSE.1), call),
+            None => backoff.pause(call),
+        };
+        self.writer = writer;
+        waited
+    }
+
+    /// Wakes the next writer after a statement has succeeded, if that has released the write lock.
+    #[cold]
+    fn end_turn(&mut self, lease: &mut Lease, sql: &str, was_in_transaction: bool) {
+        if let Some(writer) = self.writer.take() {
+            writer.succeeded();
+        }
+        let has_ended = was_in_transaction && !lease.in_transaction();
+        if has_ended || lease.meets_writers(sql) {
+            lease.writers().wake_first();
+        }
+    }
 }
 
 /// Returns the error of the first call that would run without the earlier settings: in another schema, or without a

@@ -387,6 +387,15 @@ impl Session for DqliteSession {
         self.transaction.is_open
     }
 
+    fn needs_write_lock(&mut self, sql: &str) -> bool {
+        if self.transaction.is_open {
+            return false;
+        }
+        let known = self.statements.get(sql).map(|prepared| prepared.kind);
+        let kind = known.or_else(|| Kind::of(sql).ok());
+        kind.is_some_and(|kind| kind.counts || kind.locks || kind.changes_schema)
+    }
+
     fn was_begun_by_savepoint(&self) -> bool {
         self.transaction.by_savepoint
     }

@@ -43,7 +43,7 @@ impl Backoff {
     }
 
     /// Returns the delay before the next retry, or `None` once the retry limit is reached.
-    fn next_delay(&mut self) -> Option<Duration> {
+    pub(crate) fn next_delay(&mut self) -> Option<Duration> {
         self.retries_left = self.retries_left.checked_sub(1)?;
         let longest = self.next.min(self.cap);
         self.next = self.next.saturating_mul(2);

@@ -270,6 +270,11 @@ pub(crate) trait Session: Send {
     /// Reports whether a transaction is open on the server.
     fn in_transaction(&self) -> bool;
 
+    /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
+    fn needs_write_lock(&mut self, _sql: &str) -> bool {
+        false
+    }
+
     /// Reports whether a transaction can be begun by [`begin_with`](Session::begin_with) later, instead of now.
     fn may_begin_later(&self) -> bool {
         false

@@ -13,6 +13,7 @@
 //! | `checkout` | how a call gets a connection: from which endpoint, and which one there |
 //! | `node_pool`, `queue` | the connections of one endpoint: their limit, the waiters, those in use, the idle ones |
 //! | `opening` | how new connections are opened, and the statements that run on each |
+//! | `writers` | the calls that wait for the write lock of a dqlite database |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
 //! | `stats` | the statistics |
 
@@ -25,6 +26,7 @@ mod opening;
 mod queue;
 pub(crate) mod stats;
 mod worker;
+pub(crate) mod writers;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -23,6 +23,7 @@ use crate::pool::opening::Openings;
 use crate::pool::queue;
 use crate::pool::queue::{Queue, Refusal};
 use crate::pool::stats::Counters;
+use crate::pool::writers::Writers;
 use crate::process;
 use crate::system;
 use crate::thread;
@@ -101,6 +102,21 @@ impl Lease {
         session.map(|session| session as &dyn Session)
     }
 
+    pub(crate) fn in_transaction(&self) -> bool {
+        self.peek().is_some_and(Session::in_transaction)
+    }
+
+    /// Returns the calls that wait for the write lock at the endpoint.
+    pub(crate) fn writers(&self) -> &Arc<Writers> {
+        &self.endpoint.writers
+    }
+
+    /// Reports whether `sql` needs the write lock while other calls of the pool wait for it.
+    #[inline]
+    pub(crate) fn meets_writers(&mut self, sql: &str) -> bool {
+        !self.writers().is_empty() && self.session().is_ok_and(|one| one.needs_write_lock(sql))
+    }
+
     /// Has the other idle connections to the endpoint pinged, if this one was idle and nothing has been received on
     /// it since.
     pub(crate) fn ping_others(&self) {
@@ -140,6 +156,7 @@ pub(crate) struct NodePool {
     config: PoolConfig,
     counters: Arc<Counters>,
     pub(super) openings: Openings,
+    writers: Arc<Writers>,
     /// The process that opened the pool: the only one that can check out a connection.
     process: u32,
 }
@@ -201,6 +218,7 @@ impl NodePool {
             config: config.clone(),
             counters: Arc::clone(&pool.counters),
             openings: Openings::default(),
+            writers: Arc::default(),
             process: pool.process,
         }
     }

@@ -20,3 +20,4 @@ mod statements;
 mod transactions;
 mod values;
 mod view;
+mod writers;
