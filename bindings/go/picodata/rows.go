@@ -53,6 +53,7 @@ type FieldDescription struct {
 type rows struct {
 	native *capi.Rows
 	conn   *Conn
+	// fields are made when they are first requested.
 	fields []FieldDescription
 	sql    string
 	count  int64
@@ -63,12 +64,7 @@ type rows struct {
 }
 
 func newRows(native *capi.Rows, sql string, conn *Conn) *rows {
-	columns := native.Columns()
-	fields := make([]FieldDescription, len(columns))
-	for i, name := range columns {
-		fields[i].Name = name
-	}
-	return &rows{native: native, conn: conn, fields: fields, sql: sql}
+	return &rows{native: native, conn: conn, sql: sql}
 }
 
 func failedRows(err error, conn *Conn) *rows { return &rows{err: err, conn: conn, closed: true} }
@@ -96,13 +92,21 @@ func (r *rows) CommandTag() CommandTag {
 	if !r.closed || r.err != nil {
 		return CommandTag{}
 	}
-	if len(r.fields) == 0 && r.count == 0 {
+	if len(r.native.Columns()) == 0 && r.count == 0 {
 		return newTag(r.sql, int64(r.native.Result().RowsAffected))
 	}
 	return newTag(r.sql, r.count)
 }
 
-func (r *rows) FieldDescriptions() []FieldDescription { return r.fields }
+func (r *rows) FieldDescriptions() []FieldDescription {
+	if r.fields == nil && r.native != nil {
+		r.fields = make([]FieldDescription, len(r.native.Columns()))
+		for i, name := range r.native.Columns() {
+			r.fields[i].Name = name
+		}
+	}
+	return r.fields
+}
 
 func (r *rows) Next() bool {
 	if r.closed {
@@ -144,7 +148,7 @@ func (r *rows) scan(dest []any) error {
 			continue
 		}
 		if err := scan.Scan(dest[i], *r.native.Value(i)); err != nil {
-			return ScanArgError{ColumnIndex: i, FieldName: r.fields[i].Name, Err: err}
+			return ScanArgError{ColumnIndex: i, FieldName: r.native.Columns()[i], Err: err}
 		}
 	}
 	return nil
@@ -188,7 +192,7 @@ func (r *rows) Values() ([]any, error) {
 	for i := range values {
 		natural, err := scan.Natural(values[i])
 		if err != nil {
-			err = fmt.Errorf("column %d (%s): %w", i, r.fields[i].Name, err)
+			err = fmt.Errorf("column %d (%s): %w", i, r.native.Columns()[i], err)
 			r.fail(err)
 			r.Close()
 			return nil, err

@@ -31,12 +31,8 @@ func sendBatch(at place, statements []Statement, b *bounds) (*Results, error) {
 	}
 	defer C.quorate_batch_free(batch)
 	for i := range statements {
-		statement := &statements[i]
-		params := newParams(statement.Args)
-		queued := params.statement(place{}, statement.SQL, b)
-		answer := C.qg_queue(batch, queued.sql, queued.sql_len, queued.params, queued.params_len, queued.arena)
-		runtime.KeepAlive(params)
-		runtime.KeepAlive(statement)
+		r := newRequest(place{C.QG_BATCH, unsafe.Pointer(batch)}, statements[i].SQL, statements[i].Args, b)
+		answer := C.qg_queue(r.call, r.sql, r.params)
 		if err := failed(unbounded, answer.status, answer.error); err != nil {
 			return nil, err
 		}
@@ -92,8 +88,8 @@ func (r *Results) Query() (*Rows, error) {
 		return nil, closedResults()
 	}
 	// The rows only borrow the batch's context. The batch keeps its timeout and its cancel handle.
-	rows, err := startRows(bounds{ctx: r.bounds.ctx}, r.mu, func() {}, r.warn,
-		func(memory *C.qg_rows_buffer) C.qg_answer {
+	rows, err := startRows(bounds{ctx: r.bounds.ctx}, r.mu, nil, r.warn,
+		func(memory C.uintptr_t) C.qg_answer {
 			return C.qg_results_query(r.handle, memory, firstRows)
 		})
 	r.rows = rows

@@ -78,17 +78,16 @@ func (c *Conn) wait(ctx context.Context) error {
 }
 
 // await waits in Go's poller for the reply to a statement.
-func (c *Conn) await(statement *C.qg_statement, b *bounds) (C.qg_answer, bool) {
+func (c *Conn) await(r request, b *bounds) {
 	if c.socket == nil {
 		c.socket = register(c.handle)
 	}
 	if s := c.socket; s != nil {
 		b.timeLimit = c.pool.queue.timeout
-		if s.await(*statement, b); !s.current {
+		if s.await(r, b); !s.current {
 			c.socket = nil
 		}
 	}
-	return C.qg_answer{}, true
 }
 
 // call runs f on the connection, within the bounds of ctx.
@@ -110,7 +109,7 @@ func (c *Conn) Exec(ctx context.Context, sql string, args []value.Value) (Result
 		return result, err
 	}
 	err = c.call(ctx, func(b *bounds) (err error) {
-		result, err = exec(c.place(), sql, args, b, c.await)
+		result, err = exec(newRequest(c.place(), sql, args, b), c, b)
 		return err
 	})
 	return result, err
@@ -127,7 +126,9 @@ func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 		return nil, err
 	}
 	defer c.mu.Unlock()
-	return startRows(b, &c.mu, func() {}, c.pool.warn, query(c.place(), sql, args, &b, c.await))
+	return startRows(b, &c.mu, nil, c.pool.warn, func(memory C.uintptr_t) C.qg_answer {
+		return query(newRequest(c.place(), sql, args, &b), c, &b, memory)
+	})
 }
 
 // SendBatch sends all statements at once. The results end when the connection is used for something else.
@@ -203,12 +204,7 @@ func (c *Conn) Node() string {
 func (c *Conn) InTransaction() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.handle == nil {
-		return false
-	}
-	var open C.bool
-	C.quorate_connection_in_transaction(c.handle, &open, nil)
-	return bool(open)
+	return c.handle != nil && bool(C.qg_in_transaction(c.handle))
 }
 
 // IsOpen reports whether the connection has not been closed.

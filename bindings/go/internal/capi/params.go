@@ -9,8 +9,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
 
-// param is a quorate_value whose pointers are offsets in an arena: while C runs, Go memory must not hold pointers
-// to Go memory.
+// param is a quorate_value whose pointers are offsets: while C runs, Go memory must not hold pointers to Go memory.
 type param struct {
 	kind       int32
 	nameLength uint32
@@ -21,36 +20,34 @@ type param struct {
 // param must have the same layout as quorate_value.
 var _ [unsafe.Sizeof(param{})]struct{} = [unsafe.Sizeof(C.quorate_value{})]struct{}{}
 
-// params are parameters in the form that the library expects.
-type params struct {
-	values []param
-	arena  []byte
-}
-
-func newParams(args []value.Value) params {
+// pack returns parameters in the form that qg_resolve expects: a param for each, and then their bytes.
+func pack(args []value.Value) *C.char {
 	if len(args) == 0 {
-		return params{}
+		return nil
 	}
+	const paramSize = int(unsafe.Sizeof(param{}))
 	size := 0
 	for i := range args {
 		size += len(args[i].Name) + len(args[i].Bytes)
 	}
-	p := params{values: make([]param, len(args)), arena: make([]byte, 0, size)}
+	memory := make([]param, len(args)+(size+paramSize-1)/paramSize)
+	bytes := unsafe.Slice((*byte)(unsafe.Pointer(&memory[0])), len(memory)*paramSize)
+	end := len(args) * paramSize
 	for i := range args {
-		arg, native := &args[i], &p.values[i]
+		arg, native := &args[i], &memory[i]
 		native.kind = int32(arg.Kind)
 		native.nameLength = uint32(len(arg.Name))
-		native.name = uintptr(len(p.arena))
-		p.arena = append(p.arena, arg.Name...)
+		native.name = uintptr(end)
+		end += copy(bytes[end:], arg.Name)
 		switch arg.Kind {
 		case value.Bool, value.Int, value.Date:
 			native.data[0] = uint64(arg.Int)
 		case value.Float:
 			*(*float64)(unsafe.Pointer(&native.data)) = arg.Float
 		case value.Text, value.Blob, value.Decimal, value.JSON:
-			native.data[0] = uint64(len(p.arena))
+			native.data[0] = uint64(end)
 			native.data[1] = uint64(len(arg.Bytes))
-			p.arena = append(p.arena, arg.Bytes...)
+			end += copy(bytes[end:], arg.Bytes)
 		case value.Timestamp:
 			_, offset := arg.Time.Zone()
 			*(*C.quorate_timestamp)(unsafe.Pointer(&native.data)) = C.quorate_timestamp{
@@ -62,35 +59,35 @@ func newParams(args []value.Value) params {
 			*(*[16]byte)(unsafe.Pointer(&native.data)) = arg.UUID
 		}
 	}
-	return p
+	return (*C.char)(unsafe.Pointer(&memory[0]))
 }
 
-// place is the object that a statement is for: a pool, a connection or a sharding key.
+// place is the object that a statement is for: a pool, a connection, a batch or a sharding key.
 type place struct {
 	where  C.int32_t
 	object unsafe.Pointer
 }
 
-// statement returns a call to be made. Its memory belongs to Go; the caller keeps it alive until the call has
-// returned.
-func (p *params) statement(at place, sql string, b *bounds) C.qg_statement {
-	statement := C.qg_statement{
-		where:      at.where,
-		object:     at.object,
-		sql:        stringData(sql),
-		sql_len:    C.size_t(len(sql)),
-		params_len: C.size_t(len(p.values)),
-		timeout_ms: b.timeout,
-		cancel:     b.handle(),
-	}
-	if len(p.values) > 0 {
-		statement.params = (*C.quorate_value)(unsafe.Pointer(&p.values[0]))
-	}
-	if len(p.arena) > 0 {
-		statement.arena = (*C.char)(unsafe.Pointer(&p.arena[0]))
-	}
-	return statement
+// request holds the arguments of a call for one statement. sql and params are in Go's memory.
+type request struct {
+	call        C.qg_call
+	sql, params *C.char
 }
+
+func newRequest(at place, sql string, args []value.Value, b *bounds) request {
+	call := C.qg_call{
+		where:      at.where,
+		object:     address(at.object),
+		sql_len:    C.size_t(len(sql)),
+		params_len: C.size_t(len(args)),
+		timeout_ms: b.timeout,
+		cancel:     address(unsafe.Pointer(b.handle())),
+	}
+	return request{call, stringData(sql), pack(args)}
+}
+
+// address returns a pointer to C's memory as a number; see qg_call.
+func address(native unsafe.Pointer) C.uintptr_t { return C.uintptr_t(uintptr(native)) }
 
 var empty = [1]byte{}
 

@@ -156,69 +156,53 @@ func (p *Pool) Exec(ctx context.Context, sql string, args []value.Value) (Result
 	defer b.release()
 	var result Result
 	err = p.use(func(handle *C.quorate_pool) (err error) {
-		result, err = exec(place{C.QG_POOL, unsafe.Pointer(handle)}, sql, args, &b, awaitLeased)
+		result, err = exec(newRequest(place{C.QG_POOL, unsafe.Pointer(handle)}, sql, args, &b), nil, &b)
 		return err
 	})
 	return result, err
 }
 
-// awaiting waits in Go's poller for the reply to a statement, if possible. It returns false, and the error, if the
-// statement cannot be run.
-type awaiting func(statement *C.qg_statement, b *bounds) (C.qg_answer, bool)
+// run makes the library's call for a statement, on c or, if that is nil, on a connection of the pool. While other
+// goroutines make calls, it first waits in Go's poller for the reply.
+func run(r request, c *Conn, b *bounds, call func(request) C.qg_answer) C.qg_answer {
+	defer leaveCall()
+	if !enterCall() {
+		return call(r)
+	}
+	if c != nil {
+		c.await(r, b)
+	} else if leased := awaitLeased(&r, b); leased.status != C.QUORATE_STATUS_OK {
+		return leased
+	}
+	r.call.timeout_ms = b.timeout
+	return call(r)
+}
 
-func exec(at place, sql string, args []value.Value, b *bounds, await awaiting) (Result, error) {
-	params := newParams(args)
-	statement := params.statement(at, sql, b)
-	answer, ready := C.qg_answer{}, true
-	if enterCall() {
-		answer, ready = await(&statement, b)
-		statement.timeout_ms = b.timeout
-	}
-	if ready {
-		answer = C.qg_exec(statement)
-	}
-	leaveCall()
-	runtime.KeepAlive(params)
-	runtime.KeepAlive(sql)
+func exec(r request, c *Conn, b *bounds) (Result, error) {
+	answer := run(r, c, b, func(r request) C.qg_answer { return C.qg_exec(r.call, r.sql, r.params) })
 	return Result{int64(answer.result.last_insert_id), uint64(answer.result.rows_affected)},
 		failed(b.ctx, answer.status, answer.error)
 }
 
-func query(at place, sql string, args []value.Value, b *bounds, await awaiting) func(*C.qg_rows_buffer) C.qg_answer {
-	return func(memory *C.qg_rows_buffer) C.qg_answer {
-		params := newParams(args)
-		statement := params.statement(at, sql, b)
-		answer, ready := C.qg_answer{}, true
-		if enterCall() {
-			answer, ready = await(&statement, b)
-			statement.timeout_ms = b.timeout
-		}
-		if ready {
-			answer = C.qg_query(statement, memory, firstRows)
-		}
-		leaveCall()
-		runtime.KeepAlive(params)
-		runtime.KeepAlive(sql)
-		return answer
-	}
+func query(r request, c *Conn, b *bounds, memory C.uintptr_t) C.qg_answer {
+	return run(r, c, b, func(r request) C.qg_answer { return C.qg_query(r.call, r.sql, r.params, memory, firstRows) })
 }
 
 // awaitLeased leases a connection for a statement from its pool, and waits on it for the reply.
-func awaitLeased(statement *C.qg_statement, b *bounds) (C.qg_answer, bool) {
-	var native C.quorate_socket
-	answer := C.qg_lease(*statement, &native)
+func awaitLeased(r *request, b *bounds) C.qg_answer {
+	answer := C.qg_lease(r.call, r.sql, r.params)
 	if answer.status != C.QUORATE_STATUS_OK {
-		return answer, false
+		return answer
 	}
-	statement.where, statement.object = C.QG_LEASED, answer.handle
-	s := socketOf(native)
+	r.call.where, r.call.object = C.QG_LEASED, address(answer.handle)
+	s := socketOf(answer.socket)
 	if s == nil {
 		s = register((*C.quorate_connection)(answer.handle))
 	}
 	if s != nil {
-		s.await(*statement, b)
+		s.await(*r, b)
 	}
-	return answer, true
+	return answer
 }
 
 // Query runs one statement and returns its rows, which hold a connection until they have ended or are closed. The
@@ -240,7 +224,9 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 		return nil, closedPool()
 	}
 	at := place{C.QG_POOL, unsafe.Pointer(p.handle)}
-	return startRows(b, new(sync.Mutex), p.queue.leave, p.warn, query(at, sql, args, &b, awaitLeased))
+	return startRows(b, new(sync.Mutex), &p.queue, p.warn, func(memory C.uintptr_t) C.qg_answer {
+		return query(newRequest(at, sql, args, &b), nil, &b, memory)
+	})
 }
 
 // SendBatch sends all statements at once. The results hold a connection until they are closed.

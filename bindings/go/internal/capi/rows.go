@@ -47,8 +47,8 @@ type Rows struct {
 	result Result
 	err    error
 	bounds bounds
-	// left is called once, when the rows have released their connection.
-	left   func()
+	// queue is left when the rows release their connection. It is nil if they only borrow one.
+	queue  *queue
 	warn   func(string)
 	closed bool
 	// guarded reports whether there is a finalizer, because removing one has a cost.
@@ -99,16 +99,16 @@ func giveMemory(memory *rowsMemory) {
 }
 
 // startRows returns the rows of the query that begin runs. begin has already read the first of them.
-func startRows(b bounds, mu *sync.Mutex, left func(), warn func(string),
-	begin func(memory *C.qg_rows_buffer) C.qg_answer) (*Rows, error) {
+func startRows(b bounds, mu *sync.Mutex, queue *queue, warn func(string),
+	begin func(memory C.uintptr_t) C.qg_answer) (*Rows, error) {
+	r := &Rows{mu: mu, bounds: b, queue: queue, warn: warn, row: -1, wanted: firstRows}
 	memory, err := takeMemory()
 	if err != nil {
-		b.release()
-		left()
+		r.finish()
 		return nil, err
 	}
-	answer := begin(memory.native)
-	r := &Rows{mu: mu, memory: memory.native, place: memory, heading: &heading{}, bounds: b, left: left, warn: warn, row: -1, wanted: firstRows}
+	r.memory, r.place = memory.native, memory
+	answer := begin(address(unsafe.Pointer(memory.native)))
 	r.handle = (*C.quorate_rows)(answer.handle)
 	if answer.status != C.QUORATE_STATUS_OK && r.handle == nil {
 		err := failed(b.ctx, answer.status, answer.error)
@@ -346,13 +346,14 @@ func (r *Rows) closeHandle() {
 
 // finish releases the connection and the context.
 func (r *Rows) finish() {
-	if left := r.left; left != nil {
-		r.left = nil
-		r.bounds.release()
-		if r.guarded {
-			runtime.SetFinalizer(r, nil)
-		}
-		left()
+	r.bounds.release()
+	if r.guarded {
+		r.guarded = false
+		runtime.SetFinalizer(r, nil)
+	}
+	if queue := r.queue; queue != nil {
+		r.queue = nil
+		queue.leave()
 	}
 }
 

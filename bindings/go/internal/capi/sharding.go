@@ -57,10 +57,9 @@ func (k *ShardingKey) place() place {
 
 // Bucket returns the bucket of a row with these values in the columns of the key. It never blocks.
 func (k *ShardingKey) Bucket(values []value.Value) (uint64, error) {
-	params := newParams(values)
+	r := newRequest(k.place(), "", values, &bounds{})
 	var bucket C.uint64_t
-	answer := C.qg_bucket(params.statement(k.place(), "", &bounds{}), &bucket)
-	runtime.KeepAlive(params)
+	answer := C.qg_bucket(r.call, r.params, &bucket)
 	runtime.KeepAlive(k)
 	return uint64(bucket), failed(unbounded, answer.status, answer.error)
 }
@@ -69,9 +68,8 @@ func (k *ShardingKey) Bucket(values []value.Value) (uint64, error) {
 // master is unknown or unavailable.
 func (k *ShardingKey) Acquire(ctx context.Context, values []value.Value) (*Conn, error) {
 	return k.pool.acquire(ctx, func(b *bounds) (*C.quorate_connection, error) {
-		params := newParams(values)
-		answer := C.qg_acquire_by_key(params.statement(k.place(), "", b))
-		runtime.KeepAlive(params)
+		r := newRequest(k.place(), "", values, b)
+		answer := C.qg_acquire_by_key(r.call, r.params)
 		runtime.KeepAlive(k)
 		return (*C.quorate_connection)(answer.handle), failed(ctx, answer.status, answer.error)
 	})

@@ -82,25 +82,23 @@ typedef struct {
     quorate_error *error;
     void *handle;
     quorate_result result;
+    // The data of the socket of a leased connection.
+    uintptr_t socket;
 } qg_answer;
 
 // The object that a statement is for. A leased connection serves one statement, and then returns to its pool.
-enum { QG_POOL, QG_CONNECTION, QG_SHARDING_KEY, QG_LEASED };
+enum { QG_POOL, QG_CONNECTION, QG_SHARDING_KEY, QG_LEASED, QG_BATCH };
 
-// A statement with its bounds. The parameters have the layout of quorate_value, except that pointers to bytes are
-// offsets in the arena: while C runs, Go memory must not hold pointers to Go memory. The struct is passed by value
-// for the same reason.
+// A call for one statement. It holds the library's objects as numbers: cgo copies an argument that has pointers to the
+// heap, and searches it for those to Go memory.
 typedef struct {
     int32_t where;
-    const void *object;
-    const char *sql;
+    uintptr_t object;
     size_t sql_len;
-    const quorate_value *params;
     size_t params_len;
-    const char *arena;
     int64_t timeout_ms;
-    const quorate_cancel *cancel;
-} qg_statement;
+    uintptr_t cancel;
+} qg_call;
 
 // Memory for rows, owned by C: values that point to bytes, these bytes, and the names of the columns.
 typedef struct {
@@ -123,85 +121,89 @@ static inline bool qg_has_bytes(int32_t kind)
            kind == QUORATE_TYPE_JSON;
 }
 
-// Returns the parameters with pointers instead of offsets, or NULL if there is no memory.
-static inline quorate_value *qg_resolve(const quorate_value *params, size_t len, const char *arena,
-                                        quorate_value stack[QG_ON_STACK])
+// Returns the parameters that are packed in Go's memory, or NULL if there is no memory. `packed` has `len` values and
+// then their bytes, with offsets in place of pointers: while C runs, Go memory must not hold pointers to Go memory.
+static inline quorate_value *qg_resolve(const char *packed, size_t len, quorate_value stack[QG_ON_STACK])
 {
     quorate_value *values = len <= QG_ON_STACK ? stack : (quorate_value *)malloc(len * sizeof *values);
     if (values == NULL) return NULL;
     for (size_t i = 0; i < len; i++) {
-        values[i] = params[i];
-        values[i].name = values[i].name_length > 0 ? arena + (size_t)params[i].name : NULL;
+        memcpy(&values[i], packed + i * sizeof *values, sizeof *values);
+        values[i].name = values[i].name_length > 0 ? packed + (size_t)values[i].name : NULL;
         if (qg_has_bytes(values[i].kind)) {
-            values[i].data.bytes.pointer = arena + (size_t)params[i].data.bytes.pointer;
+            values[i].data.bytes.pointer = packed + (size_t)values[i].data.bytes.pointer;
         }
     }
     return values;
 }
 
+static inline const quorate_cancel *qg_cancel(qg_call call)
+{
+    return (const quorate_cancel *)call.cancel;
+}
+
 static inline qg_answer qg_no_memory(void)
 {
-    qg_answer answer = {QUORATE_STATUS_INTERNAL, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_INTERNAL, NULL, NULL, {0, 0}, 0};
     return answer;
 }
 
 // Releases the connection that was leased for a statement, after the statement has run. The statement's rows keep it.
-static inline void qg_end_lease(qg_statement statement)
+static inline void qg_end_lease(qg_call call)
 {
-    if (statement.where == QG_LEASED) quorate_connection_free((quorate_connection *)statement.object);
+    if (call.where == QG_LEASED) quorate_connection_free((quorate_connection *)call.object);
 }
 
 // Leases a connection for a statement, whose object is the pool.
-static inline qg_answer qg_lease(qg_statement statement, quorate_socket *socket)
+static inline qg_answer qg_lease(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(statement.params, statement.params_len, statement.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
     quorate_connection *connection = NULL;
-    answer.status = qg_pool_acquire_for((const quorate_pool *)statement.object, statement.sql, statement.sql_len, params,
-                                        statement.params_len, statement.timeout_ms, statement.cancel, &connection,
-                                        &answer.error);
+    answer.status = qg_pool_acquire_for((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len,
+                                        call.timeout_ms, qg_cancel(call), &connection, &answer.error);
     answer.handle = connection;
-    if (answer.status == QUORATE_STATUS_OK) quorate_connection_socket(connection, socket, NULL);
+    quorate_socket socket = {-1, NULL};
+    if (answer.status == QUORATE_STATUS_OK) quorate_connection_socket(connection, &socket, NULL);
+    answer.socket = (uintptr_t)socket.user_data;
     if (params != stack) free(params);
     return answer;
 }
 
 // Sends a statement on a connection, and returns the socket on which the reply arrives.
-static inline quorate_socket qg_submit(qg_statement statement)
+static inline quorate_socket qg_submit(qg_call call, const char *sql, const char *packed)
 {
     quorate_socket socket = {-1, NULL};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(statement.params, statement.params_len, statement.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return socket;
     // An error is reported by the call that runs the statement.
-    quorate_connection_submit((const quorate_connection *)statement.object, statement.sql, statement.sql_len, params,
-                              statement.params_len, statement.timeout_ms, statement.cancel, &socket, NULL);
+    quorate_connection_submit((const quorate_connection *)call.object, sql, call.sql_len, params, call.params_len,
+                              call.timeout_ms, qg_cancel(call), &socket, NULL);
     if (params != stack) free(params);
     return socket;
 }
 
-static inline qg_answer qg_exec(qg_statement statement)
+static inline qg_answer qg_exec(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(statement.params, statement.params_len, statement.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) {
-        qg_end_lease(statement);
+        qg_end_lease(call);
         return qg_no_memory();
     }
-    if (statement.where == QG_POOL) {
-        answer.status = qg_pool_exec((const quorate_pool *)statement.object, statement.sql, statement.sql_len,
-                                          params, statement.params_len, statement.timeout_ms, statement.cancel,
-                                          &answer.result, &answer.error);
+    if (call.where == QG_POOL) {
+        answer.status = qg_pool_exec((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len,
+                                     call.timeout_ms, qg_cancel(call), &answer.result, &answer.error);
     } else {
-        answer.status = qg_connection_exec((const quorate_connection *)statement.object, statement.sql,
-                                                statement.sql_len, params, statement.params_len,
-                                                statement.timeout_ms, statement.cancel, &answer.result,
-                                                &answer.error);
+        answer.status = qg_connection_exec((const quorate_connection *)call.object, sql, call.sql_len, params,
+                                           call.params_len, call.timeout_ms, qg_cancel(call), &answer.result,
+                                           &answer.error);
     }
-    qg_end_lease(statement);
+    qg_end_lease(call);
     if (params != stack) free(params);
     return answer;
 }
@@ -210,7 +212,7 @@ static inline qg_answer qg_exec(qg_statement statement)
 // with all that they hold, and the answer has no handle.
 static inline qg_answer qg_fetch(quorate_rows *rows, qg_rows_buffer *memory, size_t max_rows)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, rows, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, rows, {0, 0}, 0};
     if (memory->columns == 0) {
         // The statement returns no rows, or rows without columns (SELECT FROM t), which can only be counted.
         quorate_rows_result(rows, &answer.result, NULL);
@@ -305,49 +307,48 @@ static inline qg_answer qg_begin_rows(quorate_rows *rows, qg_rows_buffer *memory
     return qg_fetch(rows, memory, max_rows);
 }
 
-static inline qg_answer qg_query(qg_statement statement, qg_rows_buffer *memory, size_t max_rows)
+static inline qg_answer qg_query(qg_call call, const char *sql, const char *packed, uintptr_t memory, size_t max_rows)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(statement.params, statement.params_len, statement.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) {
-        qg_end_lease(statement);
+        qg_end_lease(call);
         return qg_no_memory();
     }
     quorate_rows *rows = NULL;
-    if (statement.where == QG_POOL) {
-        answer.status = qg_pool_query((const quorate_pool *)statement.object, statement.sql,
-                                           statement.sql_len, params, statement.params_len, statement.timeout_ms,
-                                           statement.cancel, &rows, &answer.error);
+    if (call.where == QG_POOL) {
+        answer.status = qg_pool_query((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len,
+                                      call.timeout_ms, qg_cancel(call), &rows, &answer.error);
     } else {
-        answer.status = qg_connection_query((const quorate_connection *)statement.object, statement.sql,
-                                                 statement.sql_len, params, statement.params_len,
-                                                 statement.timeout_ms, statement.cancel, &rows, &answer.error);
+        answer.status = qg_connection_query((const quorate_connection *)call.object, sql, call.sql_len, params,
+                                            call.params_len, call.timeout_ms, qg_cancel(call), &rows, &answer.error);
     }
-    qg_end_lease(statement);
+    qg_end_lease(call);
     if (params != stack) free(params);
     if (answer.status != QUORATE_STATUS_OK) return answer;
-    return qg_begin_rows(rows, memory, max_rows);
+    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows);
 }
 
 // Returns the rows of the next statement of a batch.
-static inline qg_answer qg_results_query(const quorate_results *results, qg_rows_buffer *memory, size_t max_rows)
+static inline qg_answer qg_results_query(const quorate_results *results, uintptr_t memory, size_t max_rows)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_rows *rows = NULL;
     answer.status = quorate_results_query(results, &rows, &answer.error);
     if (answer.status != QUORATE_STATUS_OK) return answer;
-    return qg_begin_rows(rows, memory, max_rows);
+    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows);
 }
 
-static inline qg_answer qg_queue(const quorate_batch *batch, const char *sql, size_t sql_len,
-                                 const quorate_value *raw, size_t len, const char *arena)
+// Adds a statement to the batch that is the object of the call.
+static inline qg_answer qg_queue(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(raw, len, arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
-    answer.status = quorate_batch_queue(batch, sql, sql_len, params, len, &answer.error);
+    answer.status = quorate_batch_queue((const quorate_batch *)call.object, sql, call.sql_len, params, call.params_len,
+                                        &answer.error);
     if (params != stack) free(params);
     return answer;
 }
@@ -355,7 +356,7 @@ static inline qg_answer qg_queue(const quorate_batch *batch, const char *sql, si
 static inline qg_answer qg_send_batch(int32_t where, const void *object, const quorate_batch *batch,
                                       int64_t timeout_ms, const quorate_cancel *cancel)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_results *results = NULL;
     if (where == QG_POOL) {
         answer.status = qg_pool_send_batch((const quorate_pool *)object, batch, timeout_ms, cancel, &results,
@@ -369,31 +370,39 @@ static inline qg_answer qg_send_batch(int32_t where, const void *object, const q
 }
 
 // Returns the bucket of a row with these values in the columns of a sharding key, which is the statement's object.
-static inline qg_answer qg_bucket(qg_statement key, uint64_t *bucket)
+static inline qg_answer qg_bucket(qg_call call, const char *packed, uint64_t *bucket)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(key.params, key.params_len, key.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
-    answer.status = quorate_sharding_key_bucket((const quorate_sharding_key *)key.object, params, key.params_len, bucket,
-                                                &answer.error);
+    answer.status = quorate_sharding_key_bucket((const quorate_sharding_key *)call.object, params, call.params_len,
+                                                bucket, &answer.error);
     if (params != stack) free(params);
     return answer;
 }
 
 // Checks out a connection to the master of the bucket that qg_bucket returns.
-static inline qg_answer qg_acquire_by_key(qg_statement key)
+static inline qg_answer qg_acquire_by_key(qg_call call, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_connection *connection = NULL;
     quorate_value stack[QG_ON_STACK];
-    quorate_value *params = qg_resolve(key.params, key.params_len, key.arena, stack);
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
-    answer.status = quorate_sharding_key_acquire((const quorate_sharding_key *)key.object, params, key.params_len,
-                                                 key.timeout_ms, key.cancel, &connection, &answer.error);
+    answer.status = quorate_sharding_key_acquire((const quorate_sharding_key *)call.object, params, call.params_len,
+                                                 call.timeout_ms, qg_cancel(call), &connection, &answer.error);
     answer.handle = connection;
     if (params != stack) free(params);
     return answer;
+}
+
+// Returns its result by value: a variable of Go whose address is passed to C is allocated on the heap.
+static inline bool qg_in_transaction(const quorate_connection *connection)
+{
+    bool is_open = false;
+    quorate_connection_in_transaction(connection, &is_open, NULL);
+    return is_open;
 }
 
 static inline qg_rows_buffer *qg_rows_buffer_new(size_t values, size_t bytes)

@@ -37,11 +37,11 @@ type socket struct {
 	deadline time.Time
 	handle   cgo.Handle
 
-	// submit is submitOnce, bound once. statement is the statement that it sends, and sent reports whether it has
+	// submit is submitOnce, bound once. request is the statement that it sends, and sent reports whether it has
 	// sent it.
-	submit    func(fd uintptr) bool
-	statement C.qg_statement
-	sent      bool
+	submit  func(fd uintptr) bool
+	request request
+	sent    bool
 	// current reports whether the reply arrives on this socket.
 	current bool
 }
@@ -53,7 +53,7 @@ func register(connection *C.quorate_connection) *socket {
 		return nil
 	}
 	if native.user_data != nil {
-		return socketOf(native)
+		return socketOf(address(native.user_data))
 	}
 	fd, err := dupCloseOnExec(int(native.descriptor))
 	if err != nil {
@@ -76,12 +76,12 @@ func register(connection *C.quorate_connection) *socket {
 	return s
 }
 
-// socketOf returns the socket that was registered for native, or nil if none was.
-func socketOf(native C.quorate_socket) *socket {
-	if native.user_data == nil {
+// socketOf returns the socket whose handle the library keeps as its data, or nil if none was registered.
+func socketOf(data C.uintptr_t) *socket {
+	if data == 0 {
 		return nil
 	}
-	return cgo.Handle(uintptr(native.user_data)).Value().(*socket)
+	return cgo.Handle(data).Value().(*socket)
 }
 
 //export quorateGoCloseSocket
@@ -93,8 +93,8 @@ func quorateGoCloseSocket(handle C.uintptr_t) {
 
 // await sends a statement on the connection of the socket, and waits until the reply starts to arrive or b ends. The
 // caller then runs the statement in any case: the library knows what was sent.
-func (s *socket) await(statement C.qg_statement, b *bounds) {
-	s.statement, s.sent, s.current = statement, false, false
+func (s *socket) await(r request, b *bounds) {
+	s.request, s.sent, s.current = r, false, false
 	if s.deadline.IsZero() || !b.deadline.IsZero() && b.deadline.Before(s.deadline) {
 		s.limit(b)
 	}
@@ -111,7 +111,7 @@ func (s *socket) await(statement C.qg_statement, b *bounds) {
 		s.limit(b)
 		_ = s.raw.Read(s.submit)
 	}
-	s.statement = C.qg_statement{}
+	s.request = request{}
 	b.renew()
 }
 
@@ -142,7 +142,7 @@ func (s *socket) submitOnce(uintptr) bool {
 		return true
 	}
 	s.sent = true
-	native := C.qg_submit(s.statement)
-	s.current = socketOf(native) == s
+	native := C.qg_submit(s.request.call, s.request.sql, s.request.params)
+	s.current = cgo.Handle(native.user_data) == s.handle
 	return native.descriptor < 0 || !s.current
 }

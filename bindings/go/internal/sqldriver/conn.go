@@ -145,6 +145,11 @@ func (c *Conn) CheckNamedValue(arg *driver.NamedValue) error {
 	if driver.IsValue(arg.Value) {
 		return nil
 	}
+	if number, ok := arg.Value.(int); ok {
+		// The most frequent type needs no reflection.
+		arg.Value = int64(number)
+		return nil
+	}
 	if !c.dqlite {
 		converted, err := scan.FromGo(arg.Value)
 		if number := arg.Ordinal; converted.ForType != nil {
