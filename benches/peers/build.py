@@ -28,16 +28,22 @@ def run(*command, **options):
 
 
 def build_library():
-    """Build the library as a user has it, and the program that runs the dqlite node."""
-    run("cargo", "build", "--release", "--quiet", "--lib", "--bin", "quorate", cwd=ROOT)
+    """Build and install the library and the program that runs the dqlite node, and build the Rust program.
+
+    One command builds all three, so that the driver and its dependencies are compiled only once.
+    """
+    packages = ["--package", "quorate", "--package", "quorate-peers"]
+    run("cargo", "build", "--release", "--quiet", "--target-dir", TARGET, *packages, cwd=HERE / "rust")
     run("sh", "scripts/install.sh", cwd=ROOT, env={**os.environ, "PREFIX": str(PREFIX), "DESTDIR": ""})
 
 
 def build_go(wait_for_library):
     """Build the Go program without go-dqlite's own SQLite, which nothing here needs."""
-    wait_for_library()
     program = TARGET / "peers/go"
     environment = {**os.environ, **ENVIRONMENT, "GOTOOLCHAIN": GO}
+    # This does not need the library: it downloads Go, and compiles most of what the program imports.
+    run("go", "build", "github.com/jackc/pgx/v5/stdlib", cwd=HERE / "go", env=environment)
+    wait_for_library()
     run("go", "build", "-tags", "nosqlite3", "-o", program, ".", cwd=HERE / "go", env=environment)
     return [program]
 
@@ -51,11 +57,9 @@ def build_python(_):
     return [python, HERE / "python/measure.py"]
 
 
-def build_rust(_):
-    # A separate target directory keeps the project's library, because as a dependency it has other features.
-    directory = TARGET / "peers/rust"
-    run("cargo", "build", "--release", "--quiet", "--target-dir", directory, cwd=HERE / "rust")
-    return [directory / "release/quorate-peers"]
+def build_rust(wait_for_library):
+    wait_for_library()
+    return [TARGET / "release/quorate-peers"]
 
 
 def build_topology():

@@ -1,5 +1,6 @@
 """Measure the figures that have no peer, or no rounds to compare.
 
+- A scan of dqlite in Rust, beside go-dqlite's, which another program measures.
 - The memory of an idle connection, beside that of other drivers.
 - Each workload at ten times its usual size, divided by ten times the usual one: time and memory must not grow faster.
 - What reading Picodata's topology costs the worker of a pool.
@@ -12,7 +13,9 @@ import re
 import statistics
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from build import ENVIRONMENT
 from servers import ROOT, running
@@ -24,6 +27,8 @@ GROWTH = 1.1
 SMALL = 1 << 20
 # The maximum time from the election to the acknowledgement of the first write, in milliseconds.
 AFTER_ELECTION = 100
+# The maximum CPU time for a row of dqlite in Rust, relative to that of go-dqlite.
+RUST_SCAN = 0.15
 
 
 def lines(*command):
@@ -38,6 +43,18 @@ def lines(*command):
 
 def row(section, name, text, values, met=None):
     return {"section": section, "name": name, "text": text, "values": values, "met": met}
+
+
+def across_languages(results: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    work = "scan, a row of 3 columns"
+    scans = [one for one in results if (one["database"], one["work"]) == ("dqlite", work)]
+    ours = [one for one in scans if one["language"] == "rust" and one["ours"]]
+    theirs = [one for one in scans if one["language"] == "go" and not one["ours"]]
+    if ours and theirs:
+        times = [statistics.median(one["cpu_ns"] for one in rounds) for rounds in (ours, theirs)]
+        ratio = times[0] / times[1]
+        text = f"CPU {ratio:.2f} (goal {RUST_SCAN})"
+        yield row(f"Rust beside {theirs[0]['driver']}, not interleaved", work, text, times, ratio <= RUST_SCAN)
 
 
 def idle(commands):

@@ -9,11 +9,12 @@ time of the client's process. Figures without a peer or without rounds come last
 figures.py.
 
 --quick, or QUICK=1, takes a rough measurement of the languages, with a library that is not optimised as a whole.
---built uses the library in target/prefix. All results are also written to target/peers.json. This is not a test: the
-exit status is 0 even if a goal is missed.
+--built uses the library and the Rust program of the last run. All results are also written to target/peers.json.
+This is not a test: the exit status is 0 even if a goal is missed.
 """
 
 import argparse
+import contextlib
 import json
 import os
 import platform
@@ -45,11 +46,11 @@ QUICKLY_BUILT = {
 def measure(language, command, quick):
     """Run the program of a language against its own servers, and return what it printed."""
     command = [str(part) for part in command]
-    with running("postgres") as postgres, running("dqlite") as dqlite:
-        command += ["--postgres", postgres]
-        # Python has no other driver for dqlite, and a file is not a peer.
-        if not (quick and language == "python"):
-            command += ["--dqlite", dqlite]
+    # Python has no other driver for dqlite, and a file is not a peer.
+    kinds = ["postgres"] + ["picodata"] * (language == "go") + ["dqlite"] * (not quick or language != "python")
+    with contextlib.ExitStack() as servers:
+        for kind in kinds:
+            command += [f"--{kind}", servers.enter_context(running(kind))]
         command += ["--quick"] * quick
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**os.environ, **ENVIRONMENT}) as process:
             results = [json.loads(line) for line in process.stdout]
@@ -85,7 +86,7 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", metavar="PART", help="go, python, rust, alone; all without one")
     parser.add_argument("--quick", action="store_true", default=os.environ.get("QUICK", "") not in ("", "0"))
-    parser.add_argument("--built", action="store_true", help="take the library that target/prefix has")
+    parser.add_argument("--built", action="store_true", help="compile no Rust: take what the last run has built")
     asked = parser.parse_args()
     unknown = set(asked.parts) - {*LANGUAGES, ALONE}
     if unknown:
@@ -128,9 +129,9 @@ def main():
             results += measure(language, commands[language], asked.quick)
             clock.done(f"measuring {language}")
     rows = compare(results)
-    found = []
+    found = list(figures.across_languages(results))
     if ALONE in asked.parts:
-        found = figures.measure(commands, asked.quick, clock)
+        found += figures.measure(commands, asked.quick, clock)
     if not rows and not found:
         sys.exit("nothing was measured")
     print(machine())

@@ -18,6 +18,9 @@ from picodata_servers import PicodataServers  # noqa: E402
 class Postgres(PicodataServers):
     """A PostgreSQL server without the tables that make it look like Picodata."""
 
+    # A server with these tables may run at the same time.
+    first_port = 5532
+
     def start(self):
         data = self.directory / "0"
         data.mkdir()
@@ -46,7 +49,7 @@ def running_servers(kind, count):
     # PostgreSQL runs as another user if this one is root.
     directory.chmod(0o755)
     os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/release/quorate"))
-    servers = {"dqlite": DqliteNodes, "postgres": Postgres}[kind](directory, loopback(), count)
+    servers = {"dqlite": DqliteNodes, "postgres": Postgres, "picodata": PicodataServers}[kind](directory, loopback(), count)
     try:
         servers.start()
         yield servers

@@ -5,6 +5,7 @@ go 1.25.0
 require (
 	github.com/canonical/go-dqlite/v3 v3.0.4
 	github.com/jackc/pgx/v5 v5.13.0
+	github.com/picodata/picodata-go v1.1.0
 	github.com/quorate/quorate/bindings/go v0.0.0
 )
 

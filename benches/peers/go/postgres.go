@@ -6,8 +6,10 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	original "github.com/picodata/picodata-go"
 
 	"github.com/quorate/quorate/bindings/go/picodata"
 	_ "github.com/quorate/quorate/bindings/go/quorate"
@@ -25,16 +27,40 @@ func postgresWorks(url string, plan plan) []work {
 	db := sources[0].pool(1)
 	postgresDialect.fill(db, plan.rows)
 	must(db.Close())
-	return append(sqlWorks(postgresDialect, sources, plan), poolWorks(url, "pgxpool "+version("github.com/jackc/pgx/v5"), plan)...)
+	peer := "pgxpool " + version("github.com/jackc/pgx/v5")
+	open := func(url string) (peerPool, error) { return pgxpool.New(context.Background(), url) }
+	return append(sqlWorks(postgresDialect, sources, plan), poolWorks(url, peer, open, plan)...)
 }
 
-// poolWorks returns the works that compare package picodata with pgxpool.
-func poolWorks(url, peer string, plan plan) []work {
+// picodataWorks compares point queries of package picodata with those of picodata-go, on a PostgreSQL server that has
+// the tables of Picodata's topology. picodata-go chooses an instance, and leaves all else to pgxpool.
+func picodataWorks(url string, plan plan) []work {
+	db := postgresSources(url)[0].pool(1)
+	postgresDialect.fill(db, pointRows)
+	must(db.Close())
+	peer := "picodata-go " + version("github.com/picodata/picodata-go")
+	open := func(url string) (peerPool, error) { return original.New(context.Background(), url) }
+	point := poolWorks(url, peer, open, plan)[0]
+	point.database = "postgres with Picodata's topology"
+	return []work{point}
+}
+
+// peerPool is a pool of pgx or of picodata-go.
+type peerPool interface {
+	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+	SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
+	Close()
+}
+
+// poolWorks returns the works that compare package picodata with the pool of a peer. The point query is the first.
+func poolWorks(url, peer string, open func(url string) (peerPool, error), plan plan) []work {
 	const point = "SELECT id, price, name FROM item WHERE id = $1"
 	const insert = "INSERT INTO entry (value) VALUES ($1)"
 	const scanned = "SELECT id, price, name FROM item"
 	ctx := context.Background()
-	both := func(ours func(*picodata.Pool) func(int, int) error, theirs func(*pgxpool.Pool) func(int, int) error) []contender {
+	both := func(ours func(*picodata.Pool) func(int, int) error, theirs func(peerPool) func(int, int) error) []contender {
 		return []contender{
 			{driver: "quorate", ours: true, open: func(callers int) (func(int, int) error, func()) {
 				pool, err := picodata.New(ctx, fmt.Sprintf("%s?pool_max_conns=%d", url, min(callers, connections)))
@@ -42,7 +68,7 @@ func poolWorks(url, peer string, plan plan) []work {
 				return ours(pool), pool.Close
 			}},
 			{driver: peer, open: func(callers int) (func(int, int) error, func()) {
-				pool, err := pgxpool.New(ctx, fmt.Sprintf("%s?pool_max_conns=%d", url, min(callers, connections)))
+				pool, err := open(fmt.Sprintf("%s?pool_max_conns=%d", url, min(callers, connections)))
 				must(err)
 				return theirs(pool), pool.Close
 			}},
@@ -67,7 +93,7 @@ func poolWorks(url, peer string, plan plan) []work {
 					id := id(caller, number)
 					return check(pool.QueryRow(ctx, point, id), id)
 				}
-			}, func(pool *pgxpool.Pool) func(int, int) error {
+			}, func(pool peerPool) func(int, int) error {
 				return func(caller, number int) error {
 					id := id(caller, number)
 					return check(pool.QueryRow(ctx, point, id), id)
@@ -79,7 +105,7 @@ func poolWorks(url, peer string, plan plan) []work {
 					_, err := pool.Exec(ctx, insert, number)
 					return err
 				}
-			}, func(pool *pgxpool.Pool) func(int, int) error {
+			}, func(pool peerPool) func(int, int) error {
 				return func(_, number int) error {
 					_, err := pool.Exec(ctx, insert, number)
 					return err
@@ -101,7 +127,7 @@ func poolWorks(url, peer string, plan plan) []work {
 					}
 					return nil
 				}
-			}, func(pool *pgxpool.Pool) func(int, int) error {
+			}, func(pool peerPool) func(int, int) error {
 				return func(caller, number int) error {
 					var batch pgx.Batch
 					for i := 0; i < 100; i++ {
@@ -127,7 +153,7 @@ func poolWorks(url, peer string, plan plan) []work {
 						}
 						return readAll(rows, plan.rows)
 					}
-				}, func(pool *pgxpool.Pool) func(int, int) error {
+				}, func(pool peerPool) func(int, int) error {
 					return func(int, int) error {
 						rows, err := pool.Query(ctx, scanned)
 						if err != nil {
