@@ -12,7 +12,7 @@ FAULTS_LIBRARY := $(CURDIR)/target/faults
 
 faults: faults-clients
 	for database in $(DATABASE); do \
-		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' $(PYTHON) tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) || exit 1; \
+		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) || exit 1; \
 	done
 
 # For make test: a short run, where this user may make a network.
@@ -29,5 +29,8 @@ faults-clients:
 	@mkdir -p target/faults
 	ln -sf ../debug/libquorate.so target/faults/libquorate.so.0
 	$(CC) -std=c11 -O1 -g -Wall -Wextra -Werror -Iinclude tests/faults/client.c -Ltarget/debug -lquorate -o target/faults/c
-	cd tests/faults/go && CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' \
+	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(CURDIR)/target/debug|' -e 's|@VERSION@|0|' scripts/quorate.pc.in \
+		>target/faults/quorate.pc
+	@# Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
+	cd tests/faults/go && CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(FAULTS_LIBRARY)' \
 		go build -o ../../../target/faults/go .
