@@ -84,7 +84,7 @@ need_go() {
 }
 
 need_networks() {
-    has ip || need "ip and ss" iproute2
+    has ip || need "ip, ss and tc" iproute2
     has setpriv || need "setpriv and unshare" util-linux
 }
 

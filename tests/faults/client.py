@@ -35,9 +35,12 @@ class Client:
             outcomes = [self.outcome(error)]
         micros = round((time.monotonic() - start) * 1e6)
         print("end", ",".join(outcomes), micros, sep="\t", file=self.journal)
-        if outcomes == ["unknown"] and REPEATS_UNKNOWN:
-            with suppress(quorate.Error):
-                run()
+        if "unknown" in outcomes and REPEATS_UNKNOWN:
+            # The fault that made the outcome unknown often outlasts the first repetition.
+            for _ in range(5):
+                with suppress(quorate.Error):
+                    run()
+                    break
 
     @staticmethod
     def outcome(error):

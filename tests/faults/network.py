@@ -85,3 +85,14 @@ class Network:
     def reset(self, index: int) -> None:
         """Reset all connections of the clients to a server at once, whatever they carry."""
         subprocess.run(["ss", "--kill", "dst", self.host(index)], capture_output=True)
+
+    def forget(self, index: int) -> None:
+        """End the connections of the clients at the server alone. A client finds out only when it sends something."""
+        self.mute(index, True)
+        subprocess.run([*self.prefix(index), "ss", "--kill", "dst", f"{NET}.254"], capture_output=True)
+        self.mute(index, False)
+
+    def delay(self, index: int, slow: bool) -> None:
+        """Let 8 kB a second through to a server. Packets queue up for as long as a second, and further ones are lost."""
+        limit = ["tbf", "rate", "64kbit", "burst", "1600", "latency", "1s"]
+        run("tc", "qdisc", "add" if slow else "del", "dev", f"server{index}", "root", *limit)

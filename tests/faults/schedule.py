@@ -31,6 +31,8 @@ def faults(servers: Dqlite | Postgres, network: Network, index: int) -> list[Fau
         Fault("kill", partial(servers.kill, index), partial(servers.restart, index)),
         Fault("stop", partial(servers.freeze, index), partial(servers.thaw, index)),
         Fault("reset", partial(network.reset, index)),
+        Fault("forget", partial(network.forget, index)),
+        lasting("delay", network.delay),
         lasting("isolate", network.isolate),
         lasting("mute", network.mute),
         lasting("deafen", network.deafen),
@@ -66,7 +68,5 @@ def carry_out(servers: Dqlite | Postgres, network: Network, seed: int, seconds: 
         if fault.end is not None:
             time.sleep(lasts / 2 if also_reset else lasts)
             fault.end()
-        revived = servers.revive()
-        if revived:
-            done["ended by itself"] += revived
+        done.update(f"ended by itself ({cause}, after {fault.name})" for cause in servers.revive())
     return done

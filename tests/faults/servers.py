@@ -6,6 +6,7 @@ The tables are read by programs other than the driver: go-dqlite's shell and psq
 from __future__ import annotations
 
 import contextlib
+import signal
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -52,13 +53,17 @@ class Machines:
         process = self.processes[index]
         return process is not None and process.poll() is not None
 
-    def revive(self) -> int:
-        """Restart the servers that have ended by themselves, and return how many there were."""
-        ended = [index for index in range(self.residents) if self.has_ended(index)]
-        for index in ended:
+    def revive(self) -> list[str]:
+        """Restart the servers that have ended by themselves, and return the signal or the exit status of each."""
+        causes = []
+        for index in filter(self.has_ended, range(self.residents)):
+            status = self.running(index).returncode
+            causes.append(signal.Signals(-status).name if status < 0 else f"status {status}")
+            last_line = (self.directory / f"{index}.log").read_text(errors="replace").strip().rpartition("\n")[2]
+            print(f"server {index} has ended with {causes[-1]}; its log ends with: {last_line}", file=sys.stderr)
             self.processes[index] = None
             self.restart(index)
-        return len(ended)
+        return causes
 
 
 class Dqlite(Machines, DqliteNodes):
