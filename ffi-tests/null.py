@@ -32,7 +32,7 @@ VALUES = {
 FREED_BY = {"ArrowArrayStream": "quorate_arrow_stream"}
 # Other tests pass NULL to these, since a valid call would end an object that later calls need, or change the cluster.
 DESTRUCTIVE = re.compile(
-    r"_(free|close|discard|stop|commit|rollback|reset|fire|export_arrow)$|^quorate_cluster_|^quorate_(node|app)_"
+    r"_(free|close|discard|stop|commit|rollback|reset|fire|revoke|export_arrow)$|^quorate_cluster_|^quorate_(node|app)_"
 )
 
 comments = {}

@@ -59,7 +59,7 @@
  *
  * CALLBACKS. Callbacks run on the thread that the documentation of their type names, and must return normally.
  * They come with `user_data` and a `destroy` function, which is called exactly once, even if the function that
- * takes them fails.
+ * takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed.
@@ -3346,6 +3346,27 @@ bool quorate_cancel_is_fired(const struct quorate_cancel *cancel);
  * allowed.
  */
 void quorate_cancel_free(struct quorate_cancel *cancel);
+
+/* =========
+ * Callbacks
+ * =========
+ *
+ * Threads of the library may call a callback until its `destroy` function has been called, which may be a
+ * moment after its pool was closed. A host that cannot be called from some point on, such as an interpreter
+ * that shuts down, revokes its callbacks before that point.
+ */
+
+/**
+ * Revokes all callbacks that this process has set with the function `destroy` so far, and waits for those
+ * that are running. The library never calls them again, nor `destroy` for them. Messages and events are
+ * dropped from then on, dialling and node stores fail, and the first instance is chosen. Since 0.1.1.
+ *
+ * Returns `QUORATE_STATUS_TIMEOUT` if a callback still runs after `timeout_ms`; all are revoked nevertheless.
+ * `QUORATE_TIMEOUT_DEFAULT` means no limit. Do not call it from one of these callbacks.
+ */
+quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy,
+                                        int64_t timeout_ms,
+                                        struct quorate_error **out_error);
 
 /* =======
  * Buffers

@@ -26,6 +26,7 @@ const SOURCES: &[&str] = &[
     "capsule",
     "batch",
     "cancel",
+    "callback",
     "buffer",
     "nodes",
     "cluster",
@@ -289,6 +290,10 @@ fn every_exported_function_begins_with_its_boundary() {
 /// The functions that `ffi-tests/random.c` leaves out, by the beginnings of their names, with the
 /// reason and the program that calls them.
 const NOT_AT_RANDOM: &[(&str, &str)] = &[
+    (
+        "quorate_callbacks_revoke",
+        "would end the callbacks of the other thread: revoke.c",
+    ),
     ("quorate_app_start", "a server in this process: app.c"),
     ("quorate_app_address", "needs an app that runs: app.c"),
     ("quorate_app_bind_address", "needs an app that runs: app.c"),

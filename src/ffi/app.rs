@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::dqlite::app::{App, AppBuilder};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::cancel::{Bounds, bounds, quorate_cancel};
 use crate::ffi::config::{
     dial_function, log_function, quorate_config, quorate_dial_fn, quorate_log_fn,
@@ -20,7 +21,7 @@ use crate::ffi::config::{
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::quorate_nodes;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, UserData, quorate_destroy_fn, text};
+use crate::ffi::view::{Text, text};
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 
@@ -156,7 +157,7 @@ pub unsafe extern "C" fn quorate_app_config_set_roles(
         borrow(config, "config")?.change(|builder| {
             Ok(builder.on_roles(move |leader, nodes| {
                 let nodes = quorate_nodes::of(nodes.to_vec());
-                tell(user.pointer(), leader.id, &raw const nodes);
+                user.call(|data| tell(data, leader.id, &raw const nodes));
             }))
         })
     })

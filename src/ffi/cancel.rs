@@ -9,9 +9,9 @@ use std::ffi::c_void;
 use std::time::Duration;
 
 use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{UserData, quorate_destroy_fn};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 
@@ -95,7 +95,7 @@ pub unsafe extern "C" fn quorate_cancel_new_interrupt(
     boundary(out_error, Out(out_cancel, "out_cancel"), || {
         let ask = ask.ok_or_else(|| Failure::null("ask"))?;
         Ok(give(quorate_cancel {
-            handle: CancelHandle::with_interrupt(move || ask(user.pointer())),
+            handle: CancelHandle::with_interrupt(move || user.call(|data| ask(data)) == Some(true)),
         }))
     })
 }

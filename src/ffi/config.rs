@@ -17,12 +17,13 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::ffi::boundary::{Out, borrow, boundary, free, give};
 use crate::ffi::buffer::quorate_buffer;
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::cancel::QUORATE_TIMEOUT_NONE;
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::quorate_store;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::value::quorate_bytes;
-use crate::ffi::view::{UserData, quorate_destroy_fn, text};
+use crate::ffi::view::text;
 use crate::lock::Mutex;
 use crate::logging::{Event, LogLevel};
 use crate::net::deadline::Deadline;
@@ -100,7 +101,8 @@ pub(super) fn dial_function(
     Ok(move |address: &str, deadline: Deadline| {
         let (pointer, len) = (address.as_ptr().cast(), address.len());
         // SAFETY: the header's rules: the function accepts the data that it was registered with.
-        let fd = unsafe { dial(user.pointer(), pointer, len, milliseconds(deadline)) };
+        let fd = user.call(|data| unsafe { dial(data, pointer, len, milliseconds(deadline)) });
+        let fd = fd.ok_or_else(|| std::io::Error::other("the dial callback was revoked"))?;
         if fd < 0 {
             return Err(std::io::Error::from_raw_os_error(fd.saturating_neg()));
         }
@@ -118,7 +120,7 @@ pub(super) fn log_function(
     Ok(move |level: LogLevel, message: &str| {
         let (pointer, len) = (message.as_ptr().cast(), message.len());
         // SAFETY: the header's rules: the function accepts the data that it was registered with.
-        unsafe { log(user.pointer(), level as i32, pointer, len) };
+        user.call(|data| unsafe { log(data, level as i32, pointer, len) });
     })
 }
 
@@ -486,7 +488,7 @@ pub unsafe extern "C" fn quorate_config_set_event(
         let config = &borrow(config, "config")?.config;
         config.lock().set_event(move |event| {
             let event = quorate_event::of(&event);
-            tell(user.pointer(), &raw const event);
+            user.call(|data| tell(data, &raw const event));
         });
         Ok(())
     })
@@ -603,6 +605,7 @@ impl BalanceStrategy for Strategy {
     fn choose(&self, candidates: &[Candidate<'_>]) -> usize {
         let candidates: Vec<_> = candidates.iter().map(quorate_candidate::from).collect();
         // SAFETY: the header's rules for the callback; the candidates exist during the call.
-        unsafe { (self.choose)(self.user.pointer(), candidates.as_ptr(), candidates.len()) }
+        let choose = |data| unsafe { (self.choose)(data, candidates.as_ptr(), candidates.len()) };
+        self.user.call(choose).unwrap_or(0)
     }
 }

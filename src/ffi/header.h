@@ -59,7 +59,7 @@
  *
  * CALLBACKS. Callbacks run on the thread that the documentation of their type names, and must return normally.
  * They come with `user_data` and a `destroy` function, which is called exactly once, even if the function that
- * takes them fails.
+ * takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed.

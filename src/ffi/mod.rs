@@ -1,7 +1,7 @@
 //! The C ABI: `include/quorate.h`.
 //!
 //! The shared machinery comes first: [`boundary`] wraps the body of every exported function, gives objects to C and
-//! takes them back; [`view`] passes texts, arrays and the data of callbacks; [`status`] numbers the errors; and
+//! takes them back; [`view`] passes texts and arrays; [`status`] numbers the errors; and
 //! [`shared_connection`] is a connection that several handles share without Rust's borrows. Then there is one file for
 //! each C object and what belongs to it.
 //!
@@ -57,6 +57,7 @@ mod arrow;
 mod batch;
 mod buffer;
 mod bulk;
+mod callback;
 mod cancel;
 mod capsule;
 mod cluster;

@@ -12,12 +12,13 @@ use crate::dqlite::node::{
 };
 use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::cancel::{Bounds, bounds, quorate_cancel};
 use crate::ffi::config::{dial_function, quorate_dial_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::quorate_nodes;
 use crate::ffi::status::{Failure, quorate_status};
-use crate::ffi::view::{Text, UserData, quorate_destroy_fn, text};
+use crate::ffi::view::{Text, text};
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 

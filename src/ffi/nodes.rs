@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, UserData, quorate_destroy_fn, text};
+use crate::ffi::view::{Text, text};
 use crate::lock::Mutex;
 use crate::node_store;
 use crate::node_store::{MemoryNodeStore, NodeInfo, NodeRole, NodeStore};
@@ -291,25 +292,24 @@ impl NodeStore for Callbacks {
     fn get(&self) -> Result<Vec<NodeInfo>> {
         let mut nodes = quorate_nodes::of(Vec::new());
         // SAFETY: the header's rules for the callback; the list exists during the call.
-        let answer = unsafe { (self.get)(self.user.pointer(), &raw mut nodes) };
-        checked(answer, "get")?;
+        let call = |data| unsafe { (self.get)(data, &raw mut nodes) };
+        checked(self.user.call(call), "get")?;
         Ok(nodes.list())
     }
 
     fn set(&self, nodes: &[NodeInfo]) -> Result<()> {
         let nodes = quorate_nodes::of(node_store::checked(nodes)?);
         // SAFETY: the header's rules for the callback; the list exists during the call.
-        let answer = unsafe { (self.set)(self.user.pointer(), &raw const nodes) };
-        checked(answer, "set")
+        let call = |data| unsafe { (self.set)(data, &raw const nodes) };
+        checked(self.user.call(call), "set")
     }
 }
 
-fn checked(answer: i32, name: &str) -> Result<()> {
-    if answer == 0 {
-        return Ok(());
-    }
-    Err(Error::new(
-        ErrorKind::Store,
-        format!("the store's {name} callback returned {answer}"),
-    ))
+fn checked(answer: Option<i32>, name: &str) -> Result<()> {
+    let text = match answer {
+        Some(0) => return Ok(()),
+        Some(answer) => format!("the store's {name} callback returned {answer}"),
+        None => format!("the store's {name} callback was revoked"),
+    };
+    Err(Error::new(ErrorKind::Store, text))
 }

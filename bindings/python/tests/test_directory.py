@@ -183,6 +183,26 @@ def test_a_search_that_goes_on_does_not_abort_the_program(pool: str) -> None:
         assert programs.ended(process) == ""
 
 
+def test_a_thread_that_begins_during_the_exit_does_not_abort_the_program(tmp_path, monkeypatch):
+    late = tmp_path / "late_threads.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", late, programs.ROOT / "tests/data/late_threads.c", "-ldl"], check=True)
+    monkeypatch.setenv("LD_PRELOAD", str(late))
+    program = """
+        import quorate, sys, time
+        def dial(address, seconds):
+            raise OSError("no such way")
+        class SlowExit:
+            def __del__(self, sleep=time.sleep):
+                sleep(1.5)
+        sys.slow_exit = SlowExit()
+        try:
+            quorate.Pool("dqlite://127.0.0.1:1,127.0.0.1:2/app", dial=dial, timeout=0.2).exec("SELECT 1")
+        except quorate.OperationalError:
+            pass
+    """
+    assert programs.run(program) == ""
+
+
 def test_a_child_works_after_its_parent_has_ended(own: str) -> None:
     make(own)
     output = programs.run(

@@ -75,14 +75,6 @@ _KINDS = {
 _numbers = itertools.count(1)
 
 
-@end.awaited
-def _forget(number: int) -> None:
-    end.functions.pop(number, None)
-
-
-_destroy = c.DestroyFn(_forget)
-
-
 def guarded(function: Callable[..., object], *arguments: object) -> None:
     """Call a function that must not raise. Its exceptions are reported as Python reports those of finalizers."""
     try:
@@ -123,14 +115,13 @@ def give(config: c_void_p, setter: Any, function: Any) -> None:
     """Set a function of a configuration, and keep it as long as the library may call it."""
     number = next(_numbers)
     end.functions[number] = function
-    invoke(setter, config, function, number, _destroy)
+    invoke(setter, config, function, number, end.destroy)
 
 
 def set_log(config: c_void_p, log: LogFunction, setter: Any = library.quorate_config_set_log) -> None:
     """Set the function that receives the log messages of a configuration."""
     check_function("log", log)
 
-    @end.awaited
     def call(_: int, level: int, message: int, length: int) -> None:
         guarded(log, _LEVELS.get(level, logging.DEBUG), text_at(message, length))
 
@@ -141,7 +132,6 @@ def set_event(config: c_void_p, event: EventFunction) -> None:
     """Set the function that receives the events of a configuration."""
     check_function("on_event", event)
 
-    @end.awaited
     def call(_: int, told: Any) -> None:
         one = told.contents
         names = ("address", "name", "uuid", "replicaset", "tier", "state", "before")
@@ -156,7 +146,6 @@ def set_balance(config: c_void_p, balance: BalanceFunction) -> None:
     """Set the function that chooses among the instances."""
     check_function("balance", balance)
 
-    @end.awaited
     def call(_: int, candidates: Any, length: int) -> int:
         try:
             return balance([_candidate(candidates[index]) for index in range(length)])
@@ -183,7 +172,6 @@ def set_dial(config: c_void_p, dial: DialFunction, setter: Any = library.quorate
     """Set the function that opens the connections of a configuration."""
     check_function("dial", dial)
 
-    @end.awaited
     def call(_: int, address: int, length: int, timeout: int) -> int:
         try:
             seconds = None if timeout == c.TIMEOUT_NONE else timeout / 1000

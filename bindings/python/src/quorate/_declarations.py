@@ -465,6 +465,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_cancel_fire": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_is_fired": (c_bool, [c_void_p]),
     "quorate_cancel_free": (None, [c_void_p]),
+    "quorate_callbacks_revoke": (c_int32, [DestroyFn, c_int64, POINTER(c_void_p)]),
     "quorate_buffer_data": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_buffer_free": (None, [c_void_p]),
     "quorate_nodes_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),

@@ -1,8 +1,8 @@
 """The end of the interpreter.
 
 If a thread of the library calls Python while the interpreter shuts down, the thread is ended immediately, and the
-process aborts. So an exit handler first closes everything that has such threads. It also closes what runs a node,
-whose data is then on disk.
+process aborts. So an exit handler first closes everything that has such threads, and revokes the callbacks. It also
+closes what runs a node, whose data is then on disk.
 """
 
 from __future__ import annotations
@@ -11,13 +11,14 @@ import atexit
 import itertools
 import os
 import threading
-import time
-from collections.abc import Callable
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
 
-# For how many seconds the library must not have called Python before the interpreter ends, and how long that is awaited.
-_QUIET, _QUIET_LIMIT = 0.05, 2.0
+from quorate._declarations import DestroyFn
+from quorate._library import library
+
+# How long the end of the interpreter waits for functions of the program that the library is calling, in milliseconds.
+_RETURN_TIMEOUT = 2000
 # How many seconds a thread that continues is held back before it is told that its pool is closed.
 _HELD_BACK = 1.0
 
@@ -34,10 +35,8 @@ class End:
         self._is_over = False
         self.functions: dict[int, Any] = {}
         """Functions of the program that the library may still call, by the number that it receives as user data."""
-        self._running: list[None] = []
-        """One element for each call of such a function that has not returned."""
-        self._last_call = -_QUIET
-        """When the last call returned, by the monotonic clock."""
+        self.destroy = DestroyFn(self._release)
+        """The function with which the library releases each of them."""
         self._numbers = itertools.count()
         self._open: WeakValueDictionary[int, _Closable] = WeakValueDictionary()
 
@@ -45,27 +44,8 @@ class End:
         """Close an object at the end, with its method `_close_early`, unless it no longer exists by then."""
         self._open[next(self._numbers)] = one
 
-    def awaited(self, function: Callable[..., Any]) -> Callable[..., Any]:
-        """Return a function for the library to call, whose calls the end of the interpreter waits for."""
-
-        def call(*arguments: Any) -> Any:
-            # A forked child has another list.
-            running = self._running
-            running.append(None)
-            try:
-                return function(*arguments)
-            finally:
-                self._last_call = time.monotonic()
-                running.pop()
-
-        return call
-
-    def _await_calls(self) -> None:
-        """Wait until the library has stopped calling Python. A search for the leader may go on for a moment after its pool
-        was closed."""
-        until = time.monotonic() + _QUIET_LIMIT
-        while (self._running or time.monotonic() - self._last_call < _QUIET) and time.monotonic() < until:
-            time.sleep(_QUIET / 10)
+    def _release(self, number: int) -> None:
+        self.functions.pop(number, None)
 
     def keeps_handles(self) -> bool:
         """Return whether handles must be left to the end of the process. When the last handle of a pool is freed, a
@@ -86,14 +66,15 @@ class End:
                 one = self._open.pop(number, None)
                 if one is not None:
                     one._close_early()
-            self._await_calls()
         finally:
+            # A search for the leader may go on for a moment after its pool was closed. A function that does not return
+            # in time must not keep the program from ending.
+            library.quorate_callbacks_revoke(self.destroy, _RETURN_TIMEOUT, None)
             self._is_over = True
 
     def forget(self) -> None:
         """Forget all open objects in a forked child, because they belong to the parent."""
         self._open = WeakValueDictionary()
-        self._running = []
 
 
 end = End()

@@ -129,7 +129,6 @@ class App(Owner, Closing):
 
     @staticmethod
     def _set_roles(config: c_void_p, on_roles: RolesFunction) -> None:
-        @end.awaited
         def call(_: int, leader: int, nodes: int) -> None:
             guarded(on_roles, leader, nodes_of(c_void_p(nodes)))
 
