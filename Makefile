@@ -3,8 +3,10 @@
 # Where rustup puts cargo, for shells that do not know it, and where scripts/install-deps.sh puts Go where it has to.
 export PATH := $(CURDIR)/target/go/path:$(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 
-# How long each fuzz target runs, in seconds.
+# The processor time of each fuzz target, in seconds.
 FUZZ_SECONDS ?= 60
+# The fuzz targets to run; all unless set.
+FUZZ_TARGETS ?=
 
 # What the tests of the other languages need of Rust, with the options of `cargo test --all-features`, so that nothing is built twice.
 DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
@@ -23,7 +25,7 @@ help:
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"
-	@echo "make fuzz          each fuzz target for FUZZ_SECONDS (60 unless set), with a nightly Rust"
+	@echo "make fuzz          each fuzz target, or FUZZ_TARGETS, for FUZZ_SECONDS (60 unless set), with a nightly Rust"
 	@echo "make header        write include/quorate.h and include/symbols.txt anew"
 	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set: C, and the program"
 	@echo "make uninstall     remove what install has installed"
@@ -74,11 +76,7 @@ bench:
 
 fuzz:
 	@scripts/install-deps.sh fuzz
-	for target in $$(cargo fuzz list); do \
-		mkdir -p fuzz/corpus/$$target; \
-		cargo +nightly fuzz run $$target fuzz/corpus/$$target fuzz/seeds/$$target -- \
-			-max_total_time=$(FUZZ_SECONDS) || exit 1; \
-	done
+	python3 fuzz/run.py --seconds $(FUZZ_SECONDS) $(FUZZ_TARGETS)
 
 install-deps:
 	@scripts/install-deps.sh all

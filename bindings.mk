@@ -4,7 +4,7 @@
 PYTHON := target/python-venv/bin/python
 
 # The folders outside of the package that have Python programs.
-PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests tests
+PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
 .PHONY: python-test python-test-on python-suite python-bench wheel
 

@@ -206,6 +206,7 @@ make_packages_tools() {
 need_fuzz() {
     need_compiler
     has c++ || need "a C++ compiler (c++), which builds libFuzzer" g++
+    has python3 || need python3 python3-minimal
     if ! cargo +nightly --version >/dev/null 2>&1; then
         if ! has rustup; then
             echo "a nightly Rust is missing: the sanitizers need one; install it with rustup" >&2
