@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::config::options::{
     Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count,
-    set_read,
+    set_read, word,
 };
 use crate::config::url::{bad_host, decode, decode_name, fault_of_new_name, split_query};
 use crate::config::{Config, Database, bad};
@@ -198,11 +198,11 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
 ];
 
 fn transaction_mode(value: &str) -> Result<TransactionMode, Fault> {
-    TransactionMode::named(value).ok_or(Fault::Expected("deferred, immediate or exclusive"))
+    TransactionMode::named(&word(value)).ok_or(Fault::Expected("deferred, immediate or exclusive"))
 }
 
 fn message_size(value: &str) -> Result<u32, Fault> {
-    let size = value.parse().ok().filter(|size| *size >= 4096);
+    let size = count(value).ok().filter(|size| *size >= 4096);
     size.ok_or(Fault::Expected("a number of bytes of at least 4096"))
 }
 

@@ -7,7 +7,8 @@ use ::postgres::config::{
 };
 
 use crate::config::Config;
-use crate::config::options::{OptionText, format_duration};
+use crate::config::duration::format_duration;
+use crate::config::options::OptionText;
 use crate::config::picodata::settings::{Origin, Settings, resolve};
 use crate::config::picodata::{Environment, Scheme};
 use crate::error::{Error, ErrorKind, Result};

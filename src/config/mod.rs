@@ -2,6 +2,7 @@
 
 pub(crate) mod builder;
 mod dqlite;
+mod duration;
 #[cfg(feature = "postgres")]
 mod from_postgres;
 mod options;
@@ -11,7 +12,8 @@ mod tests;
 mod url;
 
 pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig};
-pub(crate) use crate::config::options::parse_duration;
+pub(crate) use crate::config::duration::parse_duration;
+pub(crate) use crate::config::options::{parse_switch, word};
 
 use std::fmt;
 use std::str::FromStr;
@@ -121,8 +123,9 @@ impl fmt::Debug for OnConnect {
 ///
 /// In a URL, special characters in values are percent-encoded. After `keyword=`, values with special characters
 /// are quoted, with a backslash before each quote and each backslash. Durations are written as `1h30m` or
-/// `500ms`, or as a number alone, in seconds. The scheme may be in upper or lower case; the names of options are
-/// in lower case, as in libpq.
+/// `500ms`, or as a number alone, in seconds; one of more than 100 years counts as 100 years. The scheme, units and
+/// words such as `on` or `verify-full` may be in upper or lower case; the names of options are in lower case, as in
+/// libpq.
 ///
 /// Blanks at both ends and quotes around the whole string are removed, because files and shells add them. A name or a
 /// path with a control character is refused. So is `&`, `#`, `;` or `=` after the name of a database, because an

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::config::duration::{format_duration, parse_duration, parse_with_unit};
 use crate::config::url::fault_of_name;
 use crate::config::{Config, Database, bad, dqlite, picodata};
 use crate::error::{Error, Result};
@@ -48,7 +49,7 @@ macro_rules! words {
         entry(
             $name,
             |config, value| {
-                config.$($field).+ = match value {
+                config.$($field).+ = match $crate::config::options::word(value).as_str() {
                     $($word => $value,)+
                     _ => return Err(Fault::Expected($wanted)),
                 };
@@ -116,7 +117,7 @@ const SHARED: &[OptionEntry] = &[
     ]),
     entry(
         "sslmode",
-        |c, v| match TlsMode::from_str(v) {
+        |c, v| match TlsMode::from_str(&word(v)) {
             Ok(mode) if mode.is_up_to_server() && c.database == Database::Dqlite => {
                 Err(Fault::Expected(
                     "for dqlite, whose nodes do not say whether they have tls: use require, or disable for plain text",
@@ -172,10 +173,9 @@ const SHARED: &[OptionEntry] = &[
     entry(
         "tcp_user_timeout",
         |c, v| {
-            c.keepalive.user_timeout = match v.parse() {
-                Ok(milliseconds) => Duration::from_millis(milliseconds),
-                Err(_) => duration(v)?,
-            };
+            c.keepalive.user_timeout = parse_with_unit(v, Duration::from_millis(1)).ok_or(
+                Fault::Expected("a duration such as 30s or, in milliseconds, 30000"),
+            )?;
             Ok(())
         },
         |c| Some(c.keepalive.user_timeout.text()),
@@ -197,7 +197,7 @@ const MAX_PROBES: u32 = 127;
 const MAX_PROBE_TIME: Duration = Duration::from_secs(32_767);
 
 fn probe_count(value: &str) -> Result<u32, Fault> {
-    let count = value.parse().ok().filter(|count| *count <= MAX_PROBES);
+    let count = count(value).ok().filter(|count| *count <= MAX_PROBES);
     count.ok_or(Fault::Expected("a number from 0 to 127"))
 }
 
@@ -403,20 +403,32 @@ fn limit(value: &str) -> Result<Option<Duration>, Fault> {
 }
 
 pub(super) fn count<T: FromStr>(value: &str) -> Result<T, Fault> {
-    value.parse().map_err(|_| Fault::Expected("a number"))
+    value
+        .trim()
+        .parse()
+        .map_err(|_| Fault::Expected("a number"))
 }
 
 pub(super) fn positive_count<T: FromStr + PartialOrd + From<u8>>(value: &str) -> Result<T, Fault> {
-    let number = value.parse().ok().filter(|number| *number >= T::from(1));
+    let number = count(value).ok().filter(|number| *number >= T::from(1));
     number.ok_or(Fault::Expected("a number of at least 1"))
 }
 
-pub(super) fn switch(value: &str) -> Result<bool, Fault> {
-    match value {
-        "on" | "true" | "yes" | "1" => Ok(true),
-        "off" | "false" | "no" | "0" => Ok(false),
-        _ => Err(Fault::Expected("on or off")),
+/// Returns the value of an option that takes one of some words, as those are written: in lower case, without blanks.
+pub(crate) fn word(value: &str) -> String {
+    value.trim().to_ascii_lowercase()
+}
+
+pub(crate) fn parse_switch(value: &str) -> Option<bool> {
+    match word(value).as_str() {
+        "on" | "true" | "yes" | "1" => Some(true),
+        "off" | "false" | "no" | "0" => Some(false),
+        _ => None,
     }
+}
+
+pub(super) fn switch(value: &str) -> Result<bool, Fault> {
+    parse_switch(value).ok_or(Fault::Expected("on or off"))
 }
 
 /// Checks a text for the server, whose protocol ends it with a NUL.
@@ -456,52 +468,6 @@ pub(super) fn pairs(value: &str) -> Option<Vec<(&str, &str)>> {
 
 pub(super) fn path(path: Option<&Path>) -> Option<String> {
     path.map(|path| path.to_string_lossy().into_owned())
-}
-
-/// Parses a duration: a sequence of numbers with units, such as `1h30m`, `500ms` or `1.5s`, or a number
-/// alone, in seconds. The units are those of Go's time.ParseDuration: h, m, s, ms, us and ns.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Some(Duration::from_secs(seconds));
-    }
-    let mut rest = text;
-    let mut total = Duration::ZERO;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !(c.is_ascii_digit() || c == '.'))?;
-        let (number, after) = rest.split_at(digits);
-        let end = after
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(after.len());
-        let (unit, after) = after.split_at(end);
-        let seconds = match unit {
-            "h" => 3600.0,
-            "m" => 60.0,
-            "s" => 1.0,
-            "ms" => 1e-3,
-            "us" | "µs" | "μs" => 1e-6,
-            "ns" => 1e-9,
-            _ => return None,
-        };
-        let number: f64 = number.parse().ok()?;
-        total = total.checked_add(Duration::try_from_secs_f64(number * seconds).ok()?)?;
-        rest = after;
-    }
-    (!text.is_empty()).then_some(total)
-}
-
-/// Formats a duration so that [`parse_duration`] reads it back, in the largest unit up to
-/// seconds that needs no fraction.
-pub(super) fn format_duration(duration: Duration) -> String {
-    let nanoseconds = duration.subsec_nanos();
-    if nanoseconds == 0 {
-        format!("{}s", duration.as_secs())
-    } else if nanoseconds.is_multiple_of(1_000_000) {
-        format!("{}ms", duration.as_millis())
-    } else if nanoseconds.is_multiple_of(1000) {
-        format!("{}us", duration.as_micros())
-    } else {
-        format!("{}ns", duration.as_nanos())
-    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod common;
 mod cancelled_rows;
 mod discarded_connections;
 mod first_rows;
+mod long_durations;
 mod lost_transaction;
 #[cfg(feature = "postgres")]
 mod moving_from_postgres;

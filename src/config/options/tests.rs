@@ -306,46 +306,23 @@ fn shown_options_are_read_back_unchanged() {
 }
 
 #[test]
-fn durations_are_written_as_they_are_read() {
-    for (duration, text) in [
-        (Duration::ZERO, "0s"),
-        (Duration::from_secs(5400), "5400s"),
-        (Duration::from_millis(1500), "1500ms"),
-        (Duration::from_micros(250), "250us"),
-        (Duration::from_nanos(1_000_000_007), "1000000007ns"),
+fn letter_case_and_blanks_do_not_matter_in_words_and_numbers() {
+    let dqlite = "transaction_mode=deferred _txlock=exclusive max_message=5000 sslmode=require placeholders=named \
+                  keepalives=off keepalives_count=7 pool_max_conns=3 pool_min_conns=2 timeout=5ms";
+    let postgres = "balance=least_busy role=replica sharding=off topology=false target_session_attrs=standby \
+                    load_balance_hosts=random require_auth=md5,password channel_binding=require \
+                    ssl_min_protocol_version=TLSv1.3 ssl_max_protocol_version=TLSv1.2 sslnegotiation=direct \
+                    sslcertmode=disable gssencmode=disable";
+    for (url, options) in [
+        ("dqlite://h:1/app", dqlite),
+        ("postgres://u@h/app", postgres),
     ] {
-        assert_eq!(format_duration(duration), text);
-        assert_eq!(parse_duration(text), Some(duration), "{text}");
-    }
-}
-
-#[test]
-fn durations_are_read_as_go_writes_them() {
-    for (text, expected) in [
-        ("1h30m", Duration::from_secs(5400)),
-        ("500ms", Duration::from_millis(500)),
-        ("1.5s", Duration::from_millis(1500)),
-        ("250us", Duration::from_micros(250)),
-        ("7", Duration::from_secs(7)),
-        ("0", Duration::ZERO),
-        ("0s", Duration::ZERO),
-    ] {
-        assert_eq!(parse_duration(text), Some(expected), "{text}");
-    }
-    for text in [
-        "",
-        "h",
-        "1",
-        "1x",
-        "-1s",
-        "1h-3m",
-        "1 s",
-        "1e9h",
-        ".s",
-        "99999999999999999999",
-    ] {
-        if text != "1" {
-            assert_eq!(parse_duration(text), None, "{text}");
+        for (name, value) in options.split(' ').filter_map(|pair| pair.split_once('=')) {
+            let with = |value: &str| {
+                let mut config = Config::parse_in(url, &|_| None).unwrap();
+                config.set(name, value).unwrap().to_string()
+            };
+            assert_eq!(with(&format!(" {}\r\n", value.to_uppercase())), with(value));
         }
     }
 }

@@ -225,7 +225,7 @@ impl TargetSessionAttrs {
 
     /// Parses libpq's name.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        let named = |attrs: &Self| attrs.as_str().eq_ignore_ascii_case(name);
+        let named = |attrs: &Self| attrs.as_str() == name;
         Self::ALL.into_iter().find(named)
     }
 
@@ -255,7 +255,7 @@ pub(crate) enum LoadBalanceHosts {
 impl LoadBalanceHosts {
     /// Parses libpq's name.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        let named = |order: &Self| order.as_str().eq_ignore_ascii_case(name);
+        let named = |order: &Self| order.as_str() == name;
         [LoadBalanceHosts::Disable, LoadBalanceHosts::Random]
             .into_iter()
             .find(named)

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::config::duration::parse_duration;
 use crate::config::options::{
-    Fault, OptionEntry, OptionText, duration, entry, field, name, optional, pairs, parse_duration,
-    path, positive, switch, words,
+    Fault, OptionEntry, OptionText, duration, entry, field, name, optional, pairs, path, positive,
+    switch, word, words,
 };
 use crate::config::picodata::url::parse_service_url;
 use crate::config::picodata::{
@@ -26,9 +27,7 @@ macro_rules! ignored {
         entry(
             $name,
             |_, value| {
-                let is_known = $accepted
-                    .iter()
-                    .any(|known| known.eq_ignore_ascii_case(value));
+                let is_known = $accepted.contains(&word(value).as_str());
                 is_known.then_some(()).ok_or(Fault::Expected($wanted))
             },
             |_| None,
@@ -125,7 +124,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
                     .map(|_| c.dial_timeout = NO_LIMIT)
                     .map_err(|_| wanted);
             }
-            let timeout = parse_duration(v.trim()).ok_or(wanted)?;
+            let timeout = parse_duration(v).ok_or(wanted)?;
             c.dial_timeout = if timeout.is_zero() { NO_LIMIT } else { timeout };
             Ok(())
         },
@@ -140,7 +139,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "balance",
         |c, v| {
-            c.picodata.balance = Balance::from_name(v).ok_or(Fault::Expected(
+            c.picodata.balance = Balance::from_name(&word(v)).ok_or(Fault::Expected(
                 "round_robin, random, least_busy or lowest_latency",
             ))?;
             Ok(())
@@ -200,7 +199,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "target_session_attrs",
         |c, v| {
-            let attrs = TargetSessionAttrs::from_name(v).ok_or(Fault::Expected(
+            let attrs = TargetSessionAttrs::from_name(&word(v)).ok_or(Fault::Expected(
                 "any, read-write, read-only, primary, standby or prefer-standby",
             ))?;
             if c.picodata.scheme == Scheme::Picodata && attrs != TargetSessionAttrs::Any {
@@ -216,8 +215,8 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "load_balance_hosts",
         |c, v| {
-            c.picodata.load_balance_hosts =
-                LoadBalanceHosts::from_name(v).ok_or(Fault::Expected("disable or random"))?;
+            c.picodata.load_balance_hosts = LoadBalanceHosts::from_name(&word(v))
+                .ok_or(Fault::Expected("disable or random"))?;
             Ok(())
         },
         |c| Some(c.picodata.load_balance_hosts.as_str().to_owned()),
@@ -227,7 +226,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "require_auth",
         |c, v| {
-            c.picodata.require_auth = match v {
+            c.picodata.require_auth = match word(v).as_str() {
                 "" => None,
                 methods => Some(AuthMethods::parse(methods).ok_or(Fault::Expected(
                     "a list of scram-sha-256, md5, password and none with commas between, or with a `!` before each",
@@ -240,7 +239,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "channel_binding",
         |c, v| {
-            c.picodata.channel_binding = match v {
+            c.picodata.channel_binding = match word(v).as_str() {
                 "disable" => ChannelBinding::Disable,
                 "prefer" if c.picodata.scheme == Scheme::Picodata => ChannelBinding::Disable,
                 "prefer" => ChannelBinding::Prefer,
@@ -277,9 +276,9 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "ssl_min_protocol_version",
         |c, v| {
-            c.tls.min_version = match v {
-                "" | "TLSv1" | "TLSv1.1" | "TLSv1.2" => TlsVersion::V1_2,
-                "TLSv1.3" => TlsVersion::V1_3,
+            c.tls.min_version = match word(v).as_str() {
+                "" | "tlsv1" | "tlsv1.1" | "tlsv1.2" => TlsVersion::V1_2,
+                "tlsv1.3" => TlsVersion::V1_3,
                 _ => return Err(Fault::Expected("TLSv1.2 or TLSv1.3")),
             };
             Ok(())
@@ -289,9 +288,9 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "ssl_max_protocol_version",
         |c, v| {
-            c.tls.max_version = match v {
-                "TLSv1.2" => TlsVersion::V1_2,
-                "" | "TLSv1.3" => TlsVersion::V1_3,
+            c.tls.max_version = match word(v).as_str() {
+                "tlsv1.2" => TlsVersion::V1_2,
+                "" | "tlsv1.3" => TlsVersion::V1_3,
                 _ => return Err(Fault::Expected("supported; use TLSv1.2 or TLSv1.3")),
             };
             Ok(())
@@ -326,7 +325,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "sslnegotiation",
         |c, v| {
-            c.tls.protocol = match v {
+            c.tls.protocol = match word(v).as_str() {
                 "" | "postgres" => None,
                 "direct" => Some(POSTGRES_PROTOCOL),
                 _ => return Err(Fault::Expected("postgres or direct")),

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::config::parse_duration;
+use crate::config::{parse_duration, parse_switch, word};
 use crate::dqlite::node::NodeBuilder;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::{TlsConfig, TlsMode};
@@ -31,11 +31,11 @@ impl OptionValue<'_> {
     }
 
     pub(crate) fn boolean(self) -> Result<bool> {
-        self.value.parse().map_err(|_| self.bad("true or false"))
+        parse_switch(self.value).ok_or_else(|| self.bad("true or false"))
     }
 
     pub(crate) fn number<N: FromStr>(self) -> Result<N> {
-        self.value.parse().map_err(|_| self.bad("a number"))
+        self.value.trim().parse().map_err(|_| self.bad("a number"))
     }
 }
 
@@ -85,7 +85,7 @@ impl NodeBuilder {
 /// Sets a TLS option. A certificate changes the mode `disable` to `verify-ca`.
 fn set_tls(tls: &mut TlsConfig, option: &str, value: &str) -> Result<()> {
     match option {
-        "sslmode" => tls.set_mode(value.parse()?),
+        "sslmode" => tls.set_mode(word(value).parse()?),
         "sslrootcert" => tls.ca_file(value),
         "sslkey" => tls.client_key_file(value),
         "sslservername" => tls.server_name(value),

@@ -29,6 +29,7 @@ use crate::dqlite::node::library::{
 };
 use crate::dqlite::node::{exit, sqlite, start_thread, transport};
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::node_store::NodeInfo;
 use crate::process;
@@ -447,7 +448,7 @@ fn close_abandoned(address: &Bindable) {
 fn disconnect(address: &Bindable, limit: Duration) {
     /// The interval between two checks of the sockets.
     const PAUSE: Duration = Duration::from_millis(2);
-    let end = Instant::now() + limit;
+    let deadline = Deadline::after(limit);
     let mut first = None;
     loop {
         let mut open = Vec::new();
@@ -461,7 +462,7 @@ fn disconnect(address: &Bindable, limit: Duration) {
         });
         // Clients may reconnect at once, so only the first connections have to be gone.
         let first = first.get_or_insert_with(|| open.clone());
-        if !first.iter().any(|socket| open.contains(socket)) || Instant::now() >= end {
+        if !first.iter().any(|socket| open.contains(socket)) || deadline.has_passed() {
             return;
         }
         std::thread::sleep(PAUSE);
