@@ -19,10 +19,10 @@ pub(crate) struct StatementCache<S> {
 }
 
 impl<S: Cached> StatementCache<S> {
-    /// Creates a cache of `size` statements. 0 keeps none.
+    /// Creates a cache of `size` statements. 0 keeps none. Memory is allocated as statements are added.
     pub(crate) fn new(size: usize) -> Self {
         StatementCache {
-            entries: NonZeroUsize::new(size).map(LruCache::new),
+            entries: NonZeroUsize::new(size).map(LruCache::sparse),
             dropped: Vec::new(),
         }
     }
@@ -139,6 +139,13 @@ mod tests {
         cache.put("a", 2);
         assert_eq!(cache.get("a"), Some(&2));
         assert_eq!(cache.take_dropped(none), [1]);
+    }
+
+    #[test]
+    fn a_cache_may_be_larger_than_the_memory() {
+        let mut cache = StatementCache::new(usize::MAX);
+        cache.put("a", 1);
+        assert_eq!(cache.get("a"), Some(&1));
     }
 
     #[test]
