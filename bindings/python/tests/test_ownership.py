@@ -15,6 +15,7 @@ from contextlib import suppress
 
 import pytest
 import quorate
+from quorate._config import configured, seconds
 from quorate._library import milliseconds
 
 COPIES: list[Callable[[object], object]] = [copy.copy, copy.deepcopy, pickle.dumps]
@@ -180,6 +181,25 @@ def test_a_timeout_below_zero_is_refused(url: str, timeout: float) -> None:
     # The library takes a negative number for the configured timeout.
     with quorate.Pool(url) as pool, pytest.raises(ValueError, match="the timeout is"):
         pool.exec("SELECT 1", timeout=timeout)
+    with quorate.Pool(url) as pool, pytest.raises(ValueError, match="the timeout is"):
+        pool.run_transaction(lambda connection: None, timeout=timeout)
+    with pytest.raises(quorate.ProgrammingError, match="acquire_timeout"):
+        quorate.Pool(url, acquire_timeout=timeout)
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        # Rounded to 0, it would mean no limit.
+        (0.0004, 0.0004),
+        (datetime.timedelta(minutes=2), 120),
+        (float("inf"), 100 * 365 * 86400),
+        (datetime.timedelta.max, 100 * 365 * 86400),
+    ],
+)
+def test_an_option_keeps_its_duration(given: object, expected: float) -> None:
+    with configured("dqlite://127.0.0.1:1/app", {"acquire_timeout": given}, None, None) as config:
+        assert seconds(config, "acquire_timeout") == pytest.approx(expected)
 
 
 def test_timeouts_are_rounded_up_and_may_be_without_limit(url: str) -> None:

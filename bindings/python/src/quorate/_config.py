@@ -6,12 +6,16 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from ctypes import byref, c_size_t, c_void_p
+from datetime import timedelta
 from typing import Any
 
 from quorate._callbacks import DialFunction, LogFunction, set_dial, set_log
 from quorate._errors import invoke
 from quorate._library import library, text_at
 from quorate._owner import BufferHandle, ConfigHandle
+
+# Written for an infinite duration, in seconds: more than the longest one of the library.
+_FOREVER = 1e12
 
 
 class OwnUrl(str):
@@ -58,11 +62,14 @@ def configured(
 
 
 def set_option(config: c_void_p, name: str, value: object, setter: Any = library.quorate_config_set) -> None:
-    """Set an option of a configuration. Booleans, numbers and lists are written in the library's form."""
+    """Set an option of a configuration. Booleans, durations and lists are written in the library's form. A float is a
+    duration in seconds."""
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
     if isinstance(value, bool):
         value = "true" if value else "false"
-    elif isinstance(value, float):
-        value = f"{round(value * 1000)}ms"
+    elif isinstance(value, float) and value >= 0:
+        value = f"{min(value, _FOREVER):.9f}s"
     elif isinstance(value, os.PathLike):
         value = os.fspath(value)
     elif isinstance(value, (list, tuple)):

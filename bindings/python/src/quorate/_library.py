@@ -76,15 +76,20 @@ def shown(value: object) -> str:
     return f"the {kind} {text}" if 0 < len(text) < 20 else "None" if value is None else f"a value of type {kind}"
 
 
-def milliseconds(timeout: float | None) -> int:
-    """Convert a timeout in seconds to the library's form, rounded up. None means the configured timeout, and infinity
-    no timeout."""
-    if timeout is None:
-        return TIMEOUT_DEFAULT
+def check_timeout(timeout: object) -> None:
+    """Refuse anything but a number of seconds."""
     if not isinstance(timeout, (int, float)):
         raise TypeError(f"the timeout must be a number of seconds, not {shown(timeout)}")
     # One of the negative numbers means the configured timeout.
     if not timeout >= 0:
         raise ValueError(f"the timeout is {timeout} seconds; it may be 0 and more, or None for the configured one")
+
+
+def milliseconds(timeout: float | None) -> int:
+    """Convert a timeout in seconds to the library's form, rounded up. None means the configured timeout, and infinity
+    no timeout."""
+    if timeout is None:
+        return TIMEOUT_DEFAULT
+    check_timeout(timeout)
     # A timeout that is longer than the library can count means no limit.
     return min(math.ceil(timeout * 1000), TIMEOUT_NONE) if timeout < TIMEOUT_NONE / 1000 else TIMEOUT_NONE

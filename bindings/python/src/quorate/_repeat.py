@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar
 
 from quorate._errors import Error, Outcome, mark_not_applied
+from quorate._library import check_timeout
 
 if TYPE_CHECKING:
     from quorate.connection import Connection
@@ -24,7 +25,10 @@ _AGAIN = ("busy", "not_leader", "disconnected")
 
 def run(open_connection: Callable[[float | None], Connection], body: Callable[[Connection], T], limit: float | None) -> T:
     """Run `body` on a connection in a transaction, and commit that, all within `limit` seconds."""
-    until = None if limit is None else time.monotonic() + limit
+    until = None
+    if limit is not None:
+        check_timeout(limit)
+        until = time.monotonic() + limit
     pause, before = _PAUSES[0], None
     try:
         while True:
