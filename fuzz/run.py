@@ -23,6 +23,8 @@ FUZZ = Path(__file__).resolve().parent
 TARGETS = sorted(file.stem for file in (FUZZ / "fuzz_targets").glob("*.rs"))
 # An input that takes longer counts as hanging, in seconds.
 HANGS_AFTER = 60
+# In the output of a target that has failed: the message of a panic, the sanitizer's summary, and the file of the input.
+CAUSE = re.compile(r"^(?:.* panicked at .*(?:\n(?!stack backtrace|note:).+)*|SUMMARY: .*|.*Test unit written.*)", re.MULTILINE)
 
 
 def build(targets: list[str]) -> Path:
@@ -62,7 +64,7 @@ def fuzz(programs: Path, seconds: float, target: str) -> bool:
             process.wait(1)
     text = log.read_text(errors="replace")
     if process.returncode != 0:
-        print(f"{target}: FAILED after {used:.0f} s; {log} ends with:", *text.splitlines()[-60:], sep="\n", flush=True)
+        print(f"{target}: FAILED after {used:.0f} s; see {log}", *CAUSE.findall(text), sep="\n", flush=True)
         return False
     inputs = int(re.findall(r"number_of_executed_units: (\d+)", text)[-1])
     edges = int(re.findall(r" cov: (\d+)", text)[-1])
