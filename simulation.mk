@@ -2,7 +2,7 @@
 #
 #     make simulation RUNS=100000 SEED=7 DATABASE=dqlite
 #
-# SEED and DATABASE are those of the fault campaign.
+# SEED is that of the fault campaign. DATABASE is dqlite or postgres; both unless set.
 
 # For each database.
 RUNS ?= 50000
@@ -16,4 +16,4 @@ simulation:
 	@scripts/install-deps.sh simulation
 	SIMULATION_SEED='$(SEED)' SIMULATION_RUNS='$(RUNS)' SIMULATION_KEEP='$(KEEP)' cargo test --all-features --lib \
 		$(if $(filter 1,$(RUNS)),,--config 'profile.dev.package.quorate.opt-level=1') \
-		-- --exact --nocapture $(DATABASE:%=simulation::%)
+		-- --exact --nocapture $(addprefix simulation::,$(or $(DATABASE),dqlite postgres))

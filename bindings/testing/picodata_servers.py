@@ -34,11 +34,13 @@ class PicodataServers(Processes):
         first.mkdir()
         self.give_away(first)
         self.run("initdb", "--no-sync", "--encoding=UTF8", "--locale=C", "--auth=trust", "--username=postgres", "-D", first)
+        with open(first / "pg_hba.conf", "a") as rules:
+            rules.write("host all all samenet trust\n")
         for index in range(1, self.count):
             shutil.copytree(first, self.directory / str(index))
         for index in range(self.count):
             data = self.directory / str(index)
-            settings = SETTINGS.format(host=self.host, port=self.port(index))
+            settings = SETTINGS.format(host=self.host_of(index), port=self.port(index))
             (data / "postgresql.auto.conf").write_text(settings)
             self.give_away(data)
             data.chmod(0o700)
@@ -91,7 +93,7 @@ class PicodataServers(Processes):
             state = '["Online",1]' if process is not None else '["Offline",1]'
             name, uuid, place = f"default_{number}_1", self.uuid(1, number), (f"default_{number}", self.uuid(2, number))
             instances.append((name, uuid, number, *place, state, state, "{}", "default", "25.5.7-0"))
-            addresses.append((number, f"{self.host}:{3301 + index}", "iproto"))
+            addresses.append((number, f"{self.host_of(index)}:{3301 + index}", "iproto"))
             addresses.append((number, self.address(index), "pgproto"))
             replicasets.append((*place, name, name, "default", 1, "auto", "ready"))
         for index, process in enumerate(self.processes):
@@ -117,7 +119,7 @@ class PicodataServers(Processes):
         return f"{kind:08x}-0000-4000-8000-{number:012x}"
 
     def psql(self, index, sql):
-        arguments = ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-h", self.host, "-p", self.port(index)]
+        arguments = ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-h", self.host_of(index), "-p", self.port(index)]
         self.run("psql", *arguments, "-U", "postgres", "-d", "postgres", "-f", "-", text=sql)
 
     def run(self, program, *arguments, text=""):

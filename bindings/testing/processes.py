@@ -46,8 +46,11 @@ class Processes:
     def port(self, index):
         return self.first_port + index
 
+    def host_of(self, index):
+        return self.host
+
     def address(self, index):
-        return f"{self.host}:{self.port(index)}"
+        return f"{self.host_of(index)}:{self.port(index)}"
 
     def addresses(self):
         return [self.address(index) for index in range(self.count)]

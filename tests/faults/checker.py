@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
 # Either all values of one of these calls are stored, or none.
 ATOMIC = {"insert", "transaction", "many"}
+# How long calls may go on failing after the last fault, and how long a client pauses after each call, in seconds.
+RECOVERY, PAUSE = 6.0, 0.002
 
 
 class Call(NamedTuple):
@@ -23,9 +25,10 @@ class Found(NamedTuple):
     """The content of the database at the end."""
 
     # How often each value of a client is stored.
-    written: dict[str, Counter[int]]
-    counters: dict[str, int]
-    total: int
+    written: Mapping[str, Counter[int]]
+    counters: Mapping[str, int]
+    # The sum of the accounts, for each server that has tables of its own.
+    totals: list[int]
 
 
 def calls(journal: Path) -> Iterator[Call]:
@@ -50,24 +53,31 @@ class Checker:
         self.total = total
         # The longest time that a call may take, in seconds.
         self.limit = limit
-        self.counts = Counter(dict.fromkeys(["lost", "doubled", "ghost", "torn", "stale", "late", "grown"], 0))
+        self.counts = Counter(dict.fromkeys(["lost", "doubled", "ghost", "torn", "stale", "late", "grown", "stuck"], 0))
         self.examples: list[str] = []
         self.calls = self.unknown = 0
         self.longest = 0.0
-        if found.total != total:
-            self.fault("torn", f"the accounts hold {found.total} at the end")
+        for held in found.totals:
+            if held != total:
+                self.fault("torn", f"the accounts hold {held} at the end")
 
     def fault(self, kind: str, text: str) -> None:
         self.counts[kind] += 1
         if self.counts[kind] <= 5:
             self.examples.append(f"{kind}: {text}")
 
-    def client(self, name: str, journal: Path) -> None:
-        """Compare one client's journal with the database."""
+    def client(self, name: str, journal: Iterable[Call], outlives_faults: bool = False) -> None:
+        """Compare one client's journal with the database. `outlives_faults` says that the client ran for `RECOVERY`
+        seconds after the last fault."""
         there = self.found.written.get(name, Counter())
         told: set[int] = set()
-        counted = perhaps = 0
-        for call in calls(journal):
+        # The limits of the client's counter. A call with an unknown outcome may be applied at any later time.
+        least = most = 0
+        # A read on one of several servers sees only that server's part of the counter.
+        reads_see_all = len(self.found.totals) == 1
+        # The seconds since the last call that succeeded.
+        failing = 0.0
+        for call in journal:
             self.calls += 1
             self.unknown += "unknown" in call.outcomes
             self.longest = max(self.longest, call.seconds)
@@ -75,18 +85,22 @@ class Checker:
                 self.fault("late", f"{name}: {call.kind} took {call.seconds:.2f} s")
             told.update(call.values)
             self.values(name, call, there)
-            outcome = call.outcomes[0]
+            outcome, _, number = call.outcomes[0].partition("=")
+            failing = 0.0 if outcome == "ok" else failing + call.seconds + PAUSE
             if call.kind == "count":
-                counted += outcome == "ok"
-                perhaps += outcome == "unknown"
-            elif call.kind == "read" and outcome.startswith("ok="):
-                self.number(name, "read", int(outcome[3:]), counted, perhaps)
-            elif call.kind == "sum" and outcome.startswith("ok=") and int(outcome[3:]) != self.total:
-                self.fault("torn", f"{name}: the accounts held {outcome[3:]}")
+                least += outcome == "ok"
+                most += outcome != "refused"
+            elif call.kind == "read" and number:
+                self.counter(name, "stale", int(number), least if reads_see_all else 0, most)
+                least = max(least, int(number))
+            elif call.kind == "sum" and number and int(number) != self.total:
+                self.fault("torn", f"{name}: the accounts held {number}")
         if name in self.found.counters:
-            self.number(name, "end", self.found.counters[name], counted, perhaps)
+            self.counter(name, "lost", self.found.counters[name], least, most)
         for value in there.keys() - told:
             self.fault("ghost", f"{name}: {value} was never written")
+        if outlives_faults and failing >= RECOVERY:
+            self.fault("stuck", f"{name}: no call succeeded in its last {failing:.0f} s")
 
     def values(self, name: str, call: Call, there: Counter[int]) -> None:
         outcomes = call.outcomes if len(call.outcomes) == len(call.values) else call.outcomes * len(call.values)
@@ -101,10 +115,7 @@ class Checker:
         if call.kind in ATOMIC and len({there[value] > 0 for value in call.values}) > 1:
             self.fault("torn", f"{name}: a part of {call.values} of {call.kind}")
 
-    def number(self, name: str, when: str, seen: int, counted: int, perhaps: int) -> None:
-        """Check that a counter is between the number of acknowledged calls, and
-        that plus the number of unknown ones."""
-        if seen < counted:
-            self.fault("lost" if when == "end" else "stale", f"{name}: counted to {counted}, and {seen} is there ({when})")
-        elif seen > counted + perhaps:
-            self.fault("doubled", f"{name}: counted to {counted}, perhaps {perhaps} more, and {seen} is there ({when})")
+    def counter(self, name: str, too_low: str, seen: int, least: int, most: int) -> None:
+        """Check that a counter is within its limits. `too_low` is the fault if it is below them."""
+        if not least <= seen <= most:
+            self.fault(too_low if seen < least else "doubled", f"{name}: the counter is {seen}, not {least} to {most}")

@@ -87,6 +87,26 @@ static void transaction(void)
     end(outcome(status, error), start);
 }
 
+static int32_t move_one(void *unused, const quorate_transaction *transaction, quorate_error **error)
+{
+    (void)unused;
+    const char *sql = "UPDATE account SET amount = amount + ? WHERE id = ?";
+    quorate_value giver[] = {quorate_make_int64(-1), quorate_make_int64(next % 10)};
+    quorate_value taker[] = {quorate_make_int64(1), quorate_make_int64((next + 3) % 10)};
+    int32_t status = quorate_transaction_exec(transaction, TEXT(sql), giver, 2, DEFAULTS, NULL, error);
+    if (status != QUORATE_STATUS_OK) return status;
+    return quorate_transaction_exec(transaction, TEXT(sql), taker, 2, DEFAULTS, NULL, error);
+}
+
+static void transfer(void)
+{
+    quorate_error *error = NULL;
+    double start = begin("transfer", 0, 0);
+    quorate_status status =
+        quorate_pool_transaction(pool, QUORATE_TRANSACTION_MODE_IMMEDIATE, move_one, NULL, DEFAULTS, &error);
+    end(outcome(status, error), start);
+}
+
 static void batch(void)
 {
     quorate_error *error = NULL;
@@ -150,7 +170,7 @@ static void sum(void)
 
 int main(int argc, char **argv)
 {
-    static void (*const work[])(void) = {insert, count, read_count, transaction, insert, batch, count, sum};
+    static void (*const work[])(void) = {insert, count, read_count, transaction, insert, batch, transfer, count, sum};
     quorate_error *error = NULL;
     if (argc != 5 || !(journal = fopen(argv[4], "w"))) return 2;
     setvbuf(journal, NULL, _IOLBF, 0);

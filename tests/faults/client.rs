@@ -82,6 +82,17 @@ impl Client {
         });
     }
 
+    fn many(&mut self) {
+        let values = self.values(10);
+        self.call("many", &values, |pool, name| {
+            let rows = values.iter().map(|value| (name, *value));
+            let result = pool.transaction(TransactionMode::Immediate, |transaction| {
+                transaction.exec_many(INSERT, rows.clone())
+            });
+            vec![outcome(&result).to_owned()]
+        });
+    }
+
     fn transfer(&mut self) {
         let (giver, taker) = (self.next % 10, (self.next + 3) % 10);
         self.call("transfer", &[], |pool, _| {
@@ -162,6 +173,7 @@ fn main() -> Result<()> {
         Client::insert,
         Client::batch,
         Client::transfer,
+        Client::many,
         Client::count,
         Client::sum,
     ];

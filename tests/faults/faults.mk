@@ -4,19 +4,21 @@
 
 SECONDS ?= 60
 SEED ?= 1
-DATABASE ?= dqlite postgres
+# All unless set.
+DATABASE ?=
 # Beside the debug library, under the name that programs ask the loader for.
 FAULTS_LIBRARY := $(CURDIR)/target/faults
 
 .PHONY: faults faults-quick faults-clients
 
 faults: faults-clients
-	for database in $(DATABASE); do \
+	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
 		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) || exit 1; \
 	done
 
 # For make test: a short run, where this user may make a network.
 faults-quick:
+	python3 -m unittest discover --start-directory tests/faults
 	@if unshare --net --mount ip link add one type veth peer name other 2>/dev/null; then \
 		$(MAKE) --no-print-directory faults SECONDS=10; \
 	else \

@@ -1,8 +1,9 @@
 """The fault campaign: clients in four languages write while servers and network fail, and every call is accounted for.
 
-    python3 tests/faults/run.py dqlite|postgres [--seconds 60] [--seed 1] [--clients python,rust,go,c] [--repeat-unknown]
+    python3 tests/faults/run.py DATABASE [--seconds 60] [--seed 1] [--clients python,rust,go,c] [--repeat-unknown]
 
-It needs root, for a network of its own. The seed determines every choice, but not the exact times.
+DATABASE is `dqlite`, `postgres`, or `picodata-tables`: three PostgreSQL servers with the tables of a Picodata cluster.
+The campaign needs root, for a network of its own. The seed determines every choice, but not the exact times.
 
 A client is started with a connection string, its name, the seconds to run, and a journal. It writes its own numbers
 into `written`, one by one, in transactions and in batches, counts in `counter`, moves amounts between the rows of
@@ -20,9 +21,10 @@ At the end go-dqlite's shell and psql read the tables, not the driver, and these
     doubled   stored more than once
     ghost     refused, but stored
     torn      only a part of a transaction
-    stale     a read that misses a write that was acknowledged to the same client before
+    stale     a read that misses a write that the same client has read before, or that was acknowledged to it
     late      a call that ran past its deadline
     grown     a client that uses more and more descriptors, threads or memory
+    stuck     a client whose calls all fail for six seconds, although the faults are over
 
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
 """
@@ -35,18 +37,21 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections import Counter
+import time
+from collections import Counter, defaultdict
 from pathlib import Path
 
-from checker import Checker, Found
+from checker import RECOVERY, Checker, Found, calls
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
-from servers import ACCOUNTS, AMOUNT, ROOT, Dqlite, Postgres, fillings
+from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Servers, fillings
 
 DEBUG = ROOT / "target/debug"
 # The time limit of each call, and how long it may run past it on a machine that is so busy, in seconds.
 TIMEOUT, GRACE = 2.0, 0.5
+# How long the clients continue after the last fault has begun, in seconds: for its end, and for the recovery.
+CALM = 2 * RECOVERY
 COMMANDS = {
     "python": [os.environ.get("PYTHON", sys.executable), ROOT / "tests/faults/client.py"],
     "rust": [DEBUG / "examples/faults_client"],
@@ -64,16 +69,20 @@ def start(language: str, url: str, seconds: float, directory: Path, repeat: bool
     return subprocess.Popen(command, env=environment)
 
 
-def read(servers: Dqlite | Postgres) -> Found:
-    rows = servers.rows(f"SELECT client, {servers.together} FROM written GROUP BY client")
-    written = {client: Counter(int(value) for value in values.split(",")) for client, values in rows}
-    counters = {client: int(n) for client, n in servers.rows("SELECT client, n FROM counter")}
-    return Found(written, counters, int(servers.rows("SELECT sum(amount) FROM account")[0][0]))
+def read(servers: Servers) -> Found:
+    written: dict[str, Counter[int]] = defaultdict(Counter)
+    for client, values in servers.rows(f"SELECT client, {servers.together} FROM written GROUP BY client"):
+        written[client].update(int(value) for value in values.split(","))
+    counters: Counter[str] = Counter()
+    for client, n in servers.rows("SELECT client, n FROM counter"):
+        counters[client] += int(n)
+    return Found(written, counters, [int(total) for (total,) in servers.rows("SELECT sum(amount) FROM account")])
 
 
 def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
-    network = Network(4 if arguments.database == "dqlite" else 1)
-    servers = (Dqlite if arguments.database == "dqlite" else Postgres)(directory, network)
+    database = DATABASES[arguments.database]
+    network = Network(database.residents + database.guests)
+    servers = database(directory, network)
     languages = arguments.clients.split(",")
     clients: dict[str, subprocess.Popen[bytes]] = {}
     try:
@@ -82,13 +91,15 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
             servers.rows(sql)
         url = servers.url()
         url += f"{'&' if '?' in url else '?'}timeout={TIMEOUT:g}s"
-        # The cluster is whole again for the last calls.
-        seconds = arguments.seconds + 3
+        seconds = arguments.seconds + CALM
+        clients_end = time.monotonic() + seconds
         for one in languages:
             clients[one] = start(one, url, seconds, directory, arguments.repeat_unknown)
         resources = Resources(clients)
         resources.start()
         faults = carry_out(servers, network, arguments.seed, arguments.seconds)
+        # The last fault takes longer if it has to wait for an election.
+        ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
         checker = Checker(read(servers), ACCOUNTS * AMOUNT, TIMEOUT + GRACE)
     finally:
@@ -100,7 +111,8 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         for name in grew(before, after):
             checker.fault("grown", f"{language}: {name} from {getattr(before, name):.0f} to {getattr(after, name):.0f}")
     for journal in sorted(directory.glob("journal-*")):
-        checker.client(journal.name.removeprefix("journal-"), journal)
+        name = journal.name.removeprefix("journal-")
+        checker.client(name, calls(journal), outlives_faults=ends_calmly and name in languages)
 
     print(f"{arguments.database}, seed {arguments.seed}, {arguments.seconds:g} s: {checker.calls} calls,", end=" ")
     print(f"{faults.total()} faults, {checker.unknown} unknown, longest {checker.longest:.2f} s", end="; ")
@@ -117,7 +129,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("database", choices=["dqlite", "postgres"])
+    parser.add_argument("database", choices=DATABASES)
     parser.add_argument("--seconds", type=float, default=60)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--clients", default="python,rust,go,c")

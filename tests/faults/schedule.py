@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from members import Members
 from network import Network
-from servers import Dqlite, Postgres
+from servers import Dqlite, Servers
 
 
 class Fault(NamedTuple):
@@ -21,7 +21,7 @@ class Fault(NamedTuple):
     end: Callable[[], object] | None = None
 
 
-def faults(servers: Dqlite | Postgres, network: Network, index: int) -> list[Fault]:
+def faults(servers: Servers, network: Network, index: int) -> list[Fault]:
     """Return the faults that a server can have."""
 
     def lasting(name: str, switch: Callable[[int, bool], object]) -> Fault:
@@ -44,7 +44,7 @@ def faults(servers: Dqlite | Postgres, network: Network, index: int) -> list[Fau
     return found
 
 
-def carry_out(servers: Dqlite | Postgres, network: Network, seed: int, seconds: float) -> Counter[str]:
+def carry_out(servers: Servers, network: Network, seed: int, seconds: float) -> Counter[str]:
     """Cause faults for `seconds`, and count them. Most of them hit the leader. A reset may come during another fault,
     and the members of a dqlite cluster change all the time."""
     chance = random.Random(seed)

@@ -6,11 +6,14 @@ The tables are read by programs other than the driver: go-dqlite's shell and psq
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import subprocess
 import sys
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
+from typing import Union
 
 from network import Network, run
 
@@ -18,7 +21,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
 from dqlite_nodes import DqliteNodes  # noqa: E402
-from picodata_servers import SETTINGS, PicodataServers  # noqa: E402
+from picodata_servers import PicodataServers  # noqa: E402
 from processes import wait_for  # noqa: E402
 
 TABLES = [
@@ -38,12 +41,17 @@ def fillings(clients: list[str]) -> list[str]:
 
 
 class Machines:
-    """The part that both databases share: a machine for each server."""
+    """The part that all databases share: a machine for each server."""
 
     network: Network
     processes: list[subprocess.Popen[bytes] | None]
     # The number of servers that always run.
     residents = 1
+    # The number of machines for servers that join and leave.
+    guests = 0
+
+    def host_of(self, index: int) -> str:
+        return self.network.host(index)
 
     def prefix(self, index: int) -> list[str]:
         return self.network.prefix(index)
@@ -70,9 +78,10 @@ class Dqlite(Machines, DqliteNodes):
     """Three nodes whose disks can be filled, and a machine for a fourth, the guest, which joins and leaves."""
 
     residents = GUEST = 3
+    guests = 1
 
     def __init__(self, directory: Path, network: Network) -> None:
-        super().__init__(directory, "", 4)
+        super().__init__(directory, "", self.residents + self.guests)
         self.network = network
         # A node that has left returns with a new id.
         self.guest_id = self.GUEST + 1
@@ -80,9 +89,6 @@ class Dqlite(Machines, DqliteNodes):
             disk = directory / str(index)
             disk.mkdir()
             run("mount", "-t", "tmpfs", "-o", f"size={DISK}", "tmpfs", disk)
-
-    def address(self, index: int) -> str:
-        return f"{self.network.host(index)}:{self.port(index)}"
 
     def addresses(self) -> list[str]:
         """Return the addresses that clients are given. They learn that of the guest from the other nodes."""
@@ -172,42 +178,58 @@ class Dqlite(Machines, DqliteNodes):
     together = "group_concat(n)"
 
 
-class Postgres(Machines, PicodataServers):
-    """A single PostgreSQL server."""
+class PicodataTables(Machines, PicodataServers):
+    """Three PostgreSQL servers with the tables that describe a Picodata cluster. The driver discovers them, spreads
+    its calls, and ejects those that fail. Each server has only the rows that were written to it."""
+
+    residents = 3
+    together = "string_agg(n::text, ',')"
 
     def __init__(self, directory: Path, network: Network) -> None:
-        super().__init__(directory, network.host(0), 1)
+        super().__init__(directory, "", self.residents)
         self.network = network
 
-    def start(self) -> None:
-        data = self.directory / "0"
-        data.mkdir()
-        self.give_away(data)
-        arguments = ["--encoding=UTF8", "--locale=C", "--auth=trust", "--username=postgres"]
-        self.run("initdb", "--no-sync", *arguments, "-D", data)
-        (data / "postgresql.auto.conf").write_text(SETTINGS.format(host=self.host, port=self.port(0)))
-        with open(data / "pg_hba.conf", "a") as rules:
-            rules.write("host all all 10.79.0.0/24 trust\n")
-        self.give_away(data)
-        data.chmod(0o700)
-        self.restart(0)
+    def url(self) -> str:
+        return f"{super().url()}?placeholders=question"
+
+    def freeze(self, index: int) -> None:
+        super().freeze(index)
+        self.signal_sessions(index, signal.SIGSTOP)
+
+    def thaw(self, index: int) -> None:
+        self.signal_sessions(index, signal.SIGCONT)
+        super().thaw(index)
+
+    def signal_sessions(self, index: int, number: signal.Signals) -> None:
+        """Send a signal to the children of a stopped server: each session is a process."""
+        server = self.running(index).pid
+        for child in Path(f"/proc/{server}/task/{server}/children").read_text().split():
+            os.kill(int(child), number)
+
+    def rows(self, sql: str) -> list[list[str]]:
+        """Run a statement on each server, and return the rows of all."""
+
+        def ask(index: int) -> list[list[str]] | None:
+            place = ["-h", self.host_of(index), "-p", self.port(index), "-U", "postgres", "-d", "postgres"]
+            command = self.command("psql", "-X", "-A", "-t", *place, "-c", sql)
+            done = subprocess.run(command, capture_output=True, text=True, cwd="/")
+            return [line.split("|") for line in done.stdout.splitlines()] if done.returncode == 0 else None
+
+        what = f"an answer to {sql[:40]}…"
+        return [row for index in range(self.count) for row in wait_for(what, partial(ask, index))]
+
+
+class Postgres(PicodataTables):
+    """A single PostgreSQL server, whose topology is not read."""
+
+    residents = 1
 
     def write(self) -> None:
         """Do nothing: there is no cluster to describe."""
 
     def url(self) -> str:
-        return f"postgres://postgres@{self.address(0)}/postgres?topology=off&placeholders=question"
+        return f"{super().url()}&topology=off"
 
-    def leader(self) -> int:
-        return 0
 
-    def rows(self, sql: str) -> list[list[str]]:
-        arguments = ["-X", "-A", "-t", "-h", self.host, "-p", self.port(0), "-U", "postgres", "-d", "postgres", "-c", sql]
-
-        def ask() -> list[list[str]] | None:
-            done = subprocess.run(self.command("psql", *arguments), capture_output=True, text=True, cwd="/")
-            return [line.split("|") for line in done.stdout.splitlines()] if done.returncode == 0 else None
-
-        return wait_for(f"an answer to {sql[:40]}…", ask)
-
-    together = "string_agg(n::text, ',')"
+Servers = Union[Dqlite, PicodataTables]
+DATABASES: dict[str, type[Servers]] = {"dqlite": Dqlite, "postgres": Postgres, "picodata-tables": PicodataTables}
