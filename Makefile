@@ -13,7 +13,7 @@ DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo test check check-released bench fuzz install-deps
+.PHONY: help demo test check check-released test-released bench fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
@@ -21,6 +21,7 @@ help:
 	@echo "make test          everything: check, and all tests with real servers"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the first release had, in each language"
+	@echo "make test-released   the tests of the first release, against today's library and bindings"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
@@ -67,6 +68,10 @@ check:
 check-released:
 	@scripts/install-deps.sh check
 	scripts/check-released.sh
+
+test-released:
+	@scripts/install-deps.sh test
+	tests/released/run.sh
 
 bench:
 	@scripts/install-deps.sh bench
