@@ -8,6 +8,7 @@ use crate::connection::rows::Held;
 use crate::connection::transaction::{Attempt, begin, end};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::sql;
 use crate::sql::{Dialect, TransactionMode};
@@ -482,6 +483,9 @@ impl Connection {
     /// }
     /// ```
     ///
+    /// The timeout applies to each round trip of 256 rows; BEGIN is a part of the first, and COMMIT of the last. A
+    /// [deadline](Connection::set_deadline) applies to all of them together.
+    ///
     /// # Errors
     ///
     /// The first error; it names the row, counted from 1. Picodata has no transactions: the rows before that one stay
@@ -495,37 +499,54 @@ impl Connection {
         let shared = self.cancel.get().filter(|cancel| cancel.is_shared());
         let cancel = shared.cloned();
         let _running = cancel.as_ref().and_then(CancelHandle::enter);
+        let own = self.deadline;
+        self.deadline = Some(self.next_deadline());
         let (sql, rows) = (sql.as_ref(), rows.into_iter());
-        if self.in_transaction() {
-            return self.write_many(sql, rows);
-        }
-        match begin(self, TransactionMode::Configured) {
-            Ok(()) => {
-                let done = self.write_many(sql, rows);
-                end(self, done).map_err(Attempt::into_error)
-            }
-            // Picodata.
-            Err(error) if error.kind() == ErrorKind::Unsupported => self.write_many(sql, rows),
-            Err(error) => Err(error),
-        }
+        let done = match self.in_transaction() {
+            true => self.write_many(sql, rows, own),
+            false => match begin(self, TransactionMode::Configured) {
+                Ok(()) => {
+                    let done = self.write_many(sql, rows, own);
+                    end(self, done).map_err(Attempt::into_error)
+                }
+                // Picodata.
+                Err(error) if error.kind() == ErrorKind::Unsupported => {
+                    self.write_many(sql, rows, own)
+                }
+                Err(error) => Err(error),
+            },
+        };
+        self.deadline = own;
+        done
     }
 
+    /// `own` is the deadline that the program has set. Without one, the current deadline is that of the first round
+    /// trip, and is left as that of the last one.
     fn write_many<P: Params>(
         &mut self,
         sql: &str,
         mut rows: impl Iterator<Item = P>,
+        own: Option<Deadline>,
     ) -> Result<u64> {
         let (mut changed, mut before) = (0, 0);
         // In a transaction, nothing is written for good.
         let (in_transaction, mut has_written) = (self.in_transaction(), false);
         loop {
+            // The time that the program takes for its rows does not count.
+            let left = std::mem::replace(&mut self.deadline, own).and_then(Deadline::remaining);
             let mut batch = Batch::new();
-            for (index, params) in rows.by_ref().take(AT_ONCE).enumerate() {
-                let row = before + index + 1;
-                batch.push(sql, params).map_err(|error| {
-                    with_written(error.context(format_args!("row {row}")), has_written)
-                })?;
-            }
+            let mut part = rows.by_ref().take(AT_ONCE);
+            let queued = part.try_for_each(|params| batch.push(sql, params));
+            self.deadline = Some(match left {
+                Some(left) if own.is_none() && (before == 0 || batch.is_empty()) => {
+                    Deadline::after(left)
+                }
+                _ => self.next_deadline(),
+            });
+            queued.map_err(|error| {
+                let row = before + batch.len() + 1;
+                with_written(error.context(format_args!("row {row}")), has_written)
+            })?;
             if batch.is_empty() {
                 return Ok(changed);
             }

@@ -49,8 +49,9 @@
  * limit"); QUORATE_TIMEOUT_NONE is no limit; less than -1 returns QUORATE_STATUS_MISUSE. The timeout covers
  * everything that the call does, and is kept whatever the server does. Such functions also take a cancel
  * handle, or NULL. Functions that continue to read a reply (rows, results) take neither: the timeout and the
- * cancel handle of the call that sent the statement apply. Functions that only free or close may block for up
- * to a second, when they have to notify a server.
+ * cancel handle of the call that sent the statement apply. A number of milliseconds limits that call and all the
+ * reading together; the configured timeout begins anew with each read. Functions that only free or close may
+ * block for up to a second, when they have to notify a server.
  *
  * FORK. In a child of the process that made them, handles return QUORATE_STATUS_FORKED. Freeing them there is
  * allowed and leaves the parent's connections alone. A child opens a pool of its own.

@@ -53,7 +53,9 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// Every call blocks the calling thread, which does the network I/O itself, and has a deadline: the configured
 /// timeout (30 s by default), or the deadline set with [`within`](Pool::within). The deadline covers the whole call:
-/// waiting for a connection, finding the leader, connecting, and reading the response.
+/// waiting for a connection, finding the leader, connecting, and reading the response. Reading further rows, or the
+/// next result of a batch, is another call: the configured timeout begins anew for it, so that a large result can be
+/// streamed, while a deadline of `within` limits all of them together.
 ///
 /// With dqlite, all connections go to the leader. A statement that never left this process, or that a server refused
 /// because it is not the leader, is retried on the leader until the deadline. A statement whose outcome is unknown is

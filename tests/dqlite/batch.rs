@@ -1,9 +1,13 @@
 //! Batches on a real dqlite node: each statement gets its own result, in order, whatever happens to the others.
 
+use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::common::database::{TestDatabase, assert_error, timed};
-use quorate::{Batch, BatchResults, ErrorKind, Outcome, Pool, ToValue, TransactionMode};
+use crate::common::proxy::{Direction, Proxy};
+use quorate::{
+    Batch, BatchResults, Connection, ErrorKind, Outcome, Pool, ToValue, TransactionMode,
+};
 
 fn database() -> TestDatabase {
     let db = TestDatabase::new("pool_max_conns=1");
@@ -605,6 +609,55 @@ fn many_rows_wait_for_the_lock_of_another_connection() {
         assert_eq!(written.join().unwrap().unwrap(), 600);
     });
     assert_eq!(count(&db), 601);
+}
+
+/// Returns a connection with a timeout whose responses arrive `late`, and what it needs to stay open.
+fn slow_connection(
+    db: &TestDatabase,
+    late: Duration,
+    timeout: Duration,
+) -> (impl Sized + use<>, Connection) {
+    let proxy = Proxy::start(db.address());
+    let mut config = db.config().clone();
+    let through = proxy.address().to_owned();
+    config.set_dial(move |_, _| Ok(TcpStream::connect(&through)?.into()));
+    let pool = Pool::with_config(config).unwrap();
+    let mut connection = pool.acquire().unwrap();
+    connection.exec_many(INSERT_ID, [[-1]]).unwrap();
+    connection.set_timeout(Some(timeout));
+    proxy.delay(Direction::ToClient, late);
+    ((proxy, pool), connection)
+}
+
+const INSERT_ID: &str = "INSERT INTO t (id) VALUES (?)";
+
+#[test]
+fn a_few_rows_and_their_transaction_share_one_timeout() {
+    let db = database();
+    // BEGIN, the rows and COMMIT would each be in time.
+    let (late, timeout) = (Duration::from_millis(600), Duration::from_secs(1));
+    let (_open, mut connection) = slow_connection(&db, late, timeout);
+    let error = connection.exec_many(INSERT_ID, [[1], [2]]).unwrap_err();
+    assert_error(&error, ErrorKind::Timeout, Outcome::NotSent, "deadline");
+    assert_eq!(count(&db), 1);
+}
+
+#[test]
+fn the_time_that_a_program_takes_for_its_rows_is_not_limited() {
+    let db = database();
+    let timeout = Duration::from_secs(2);
+    let (_open, mut connection) = slow_connection(&db, Duration::ZERO, timeout);
+    // Before the first row, and after the last one of a round trip.
+    let rows = (0..).map_while(|id| {
+        if id % 256 == 0 {
+            std::thread::sleep(timeout);
+        }
+        (id < 256).then_some([id])
+    });
+    assert_eq!(connection.exec_many(INSERT_ID, rows).unwrap(), 256);
+    // The deadline has ended with its call.
+    std::thread::sleep(timeout);
+    connection.ping().unwrap();
 }
 
 #[test]

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #define TEXT QUORATE_TEXT
+#define TIMEOUT_MS 2000
 #define DEFAULTS QUORATE_TIMEOUT_DEFAULT, NULL
 
 static const char *const INSERT = "INSERT INTO written (client, n) VALUES (?, ?)";
@@ -121,7 +122,8 @@ static void batch(void)
         if (quorate_batch_queue(batch, TEXT(INSERT), row, 2, NULL) != QUORATE_STATUS_OK) abort();
     }
     double start = begin("batch", first, 4);
-    quorate_status status = quorate_pool_send_batch(pool, batch, DEFAULTS, &results, &error);
+    /* The configured timeout would begin anew for each result. */
+    quorate_status status = quorate_pool_send_batch(pool, batch, TIMEOUT_MS, NULL, &results, &error);
     if (status != QUORATE_STATUS_OK) {
         strcat(outcomes, outcome(status, error));
     } else {

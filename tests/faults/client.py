@@ -9,6 +9,7 @@ from pathlib import Path
 import quorate
 
 INSERT = "INSERT INTO written (client, n) VALUES (?, ?)"
+TIMEOUT = 2
 # Makes the client repeat writes that may have been applied, which the checker must find.
 REPEATS_UNKNOWN = "QUORATE_FAULTS_REPEAT" in os.environ
 
@@ -77,7 +78,8 @@ class Client:
         values = self.values(4)
 
         def run():
-            answers = self.pool.send_batch([(INSERT, (self.name, value)) for value in values])
+            # The configured timeout would begin anew for each result.
+            answers = self.pool.send_batch([(INSERT, (self.name, value)) for value in values], timeout=TIMEOUT)
             return [self.outcome(answer) if isinstance(answer, quorate.Error) else "ok" for answer in answers]
 
         self.call("batch", values, run)

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use quorate::{Batch, Error, Outcome, Pool, Result, TransactionMode};
 
 const INSERT: &str = "INSERT INTO written (client, n) VALUES (?, ?)";
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Client {
     pool: Pool,
@@ -83,13 +84,13 @@ impl Client {
     }
 
     fn many(&mut self) {
+        let Ok(mut connection) = self.pool.acquire() else {
+            return;
+        };
         let values = self.values(10);
-        self.call("many", &values, |pool, name| {
+        self.call("many", &values, |_, name| {
             let rows = values.iter().map(|value| (name, *value));
-            let result = pool.transaction(TransactionMode::Immediate, |transaction| {
-                transaction.exec_many(INSERT, rows.clone())
-            });
-            vec![outcome(&result).to_owned()]
+            vec![outcome(&connection.exec_many(INSERT, rows)).to_owned()]
         });
     }
 
@@ -119,7 +120,8 @@ impl Client {
                     .queue(INSERT, (name, *value))
                     .expect("no more than the limit");
             }
-            match pool.send_batch(&batch) {
+            // The configured timeout would begin anew for each result.
+            match pool.within(TIMEOUT).send_batch(&batch) {
                 Ok(mut results) => values
                     .iter()
                     .map(|_| outcome(&results.exec()).to_owned())

@@ -9,7 +9,7 @@ from contextlib import suppress
 from ctypes import byref, c_bool
 from itertools import chain, islice
 from pickle import dumps
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Union
 
 from quorate import _declarations as c
 from quorate._batch import Batch
@@ -31,6 +31,8 @@ _LARGE_BATCH = 1024
 _PLACE = re.compile(r"\b(set|statement) (\d+)(?=: | of the batch: )")
 # The types that the library reads from a pickle (src/ffi/pickle.rs).
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
+# The parameters that are sent at once, and what is sent.
+_Part = tuple[list[Parameters], Union[Batch, bytes]]
 
 
 class Many:
@@ -52,46 +54,60 @@ class Many:
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, several hundred in one round trip."""
         connection, parts = self.connection, self._parts(iter(seq_of_parameters))
-        first = next(parts, None)
-        if first is None:
+        current = next(parts, None)
+        if current is None:
             return
         # One statement is a transaction by itself.
-        own = len(first[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
-        committing = False
-        try:
-            with connection._inside():
+        own = len(current[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
+        with connection._inside():
+            committing = False
+            try:
                 if own:
                     connection.begin()
                 else:
                     connection._keep_open_rows()
                     connection._prepare(self.operation)
                 connection._may_write = True
-                for sets, part in chain((first,), parts):
-                    # Each round trip is a call of its own.
-                    connection._turn.began = time.monotonic()
-                    connection._keep_open_rows()
-                    if isinstance(part, Batch):
-                        self._send(part)
-                    elif not self._send_pickled(part):
-                        self._send(self._queued(sets))
-                    self._sent += len(sets)
+                while current is not None:
+                    self._write(*current)
+                    current = self._next(parts)
                 connection._written = connection._written or self.rows > 0
                 committing = own
                 if own:
                     connection.commit()
-        except BaseException as error:
-            connection._note_failure(error)
-            if isinstance(error, Error):
-                self._correct_place(error)
-            if own and not committing:
-                with suppress(Error):
-                    connection.rollback()
+            except BaseException as error:
+                connection._note_failure(error)
                 if isinstance(error, Error):
-                    mark_not_applied(error)
-                    error.rows_written = 0
-            elif isinstance(error, Error) and not committing:
-                self._report_partial_write(error)
-            raise
+                    self._correct_place(error)
+                if own and not committing:
+                    with suppress(Error):
+                        connection.rollback()
+                    if isinstance(error, Error):
+                        mark_not_applied(error)
+                        error.rows_written = 0
+                elif isinstance(error, Error) and not committing:
+                    self._report_partial_write(error)
+                raise
+
+    def _next(self, parts: Iterator[_Part]) -> _Part | None:
+        """Return what the next round trip sends, which has a timeout of its own. If there is none, the end of the
+        transaction gets what is left of the last one. The time that the program takes for its rows does not count."""
+        turn = self.connection._turn
+        used = time.monotonic() - turn.began
+        found = None
+        try:
+            found = next(parts, None)
+        finally:
+            turn.began = time.monotonic() - (used if found is None else 0)
+        return found
+
+    def _write(self, sets: list[Parameters], part: Batch | bytes) -> None:
+        self.connection._keep_open_rows()
+        if isinstance(part, Batch):
+            self._send(part)
+        elif not self._send_pickled(part):
+            self._send(self._queued(sets))
+        self._sent += len(sets)
 
     def _correct_place(self, error: Error) -> None:
         """Make an error count the statements from the first one of all, not of its round trip."""
@@ -99,8 +115,8 @@ class Many:
             text = _PLACE.sub(lambda found: f"{found[1]} {int(found[2]) + self._sent}", str(error), count=1)
             error.args = (text,)
 
-    def _parts(self, sets: Iterator[Parameters]) -> Iterator[tuple[list[Parameters], Batch | bytes]]:
-        """Yield the parameters that are sent at once, and what is sent."""
+    def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
+        """Yield what each round trip sends."""
         # If an error undoes everything, only the first error has to be reported.
         is_one = self.connection.pool.has_transactions and not self._answers_rows
         while part := list(islice(sets, _LARGE_BATCH if is_one else BATCH)):
@@ -116,7 +132,7 @@ class Many:
         """Send a batch whose results are not read one by one, and wait for them, in one call. Return false if nothing was
         sent, because the library does not read one of the values from a pickle."""
         connection, text, result = self.connection, self._text, self.result
-        run, timeout, carried = library.quorate_connection_exec_pickle, connection._timeout(), connection._turn.handle
+        run, timeout, carried = library.quorate_connection_exec_pickle, connection._time_left(), connection._turn.handle
         try:
             invoke_interruptible(
                 run, connection._handle, text, len(text), pickled, len(pickled), timeout, carried, byref(result)
@@ -133,7 +149,7 @@ class Many:
         connection = self.connection
         results, failure = ResultsHandle(), None
         send, carried = library.quorate_connection_send_batch, connection._turn.handle
-        invoke_interruptible(send, connection._handle, batch.handle, connection._timeout(), carried, byref(results))
+        invoke_interruptible(send, connection._handle, batch.handle, connection._time_left(), carried, byref(results))
         try:
             for _ in range(len(batch)):
                 try:

@@ -315,10 +315,15 @@ class Connection(Owner):
     def _timeout(self) -> int:
         """Return the time that is left for the current call. A part of it may have passed while waiting or beginning
         a transaction."""
+        if monotonic() - self._turn.began < 0.01 and self._until is None:
+            return c.TIMEOUT_DEFAULT if self.timeout is None else milliseconds(self.timeout)
+        return self._time_left()
+
+    def _time_left(self) -> int:
+        """Like `_timeout`, but as a number that also limits the reading of all results, which the library's default
+        does not."""
         now = monotonic()
         gone = now - self._turn.began
-        if gone < 0.01 and self._until is None:
-            return c.TIMEOUT_DEFAULT if self.timeout is None else milliseconds(self.timeout)
         limit = self._limit()
         if self._until is not None:
             limit = max(0.0, self._until - now) if limit is None else min(limit - gone, self._until - now)

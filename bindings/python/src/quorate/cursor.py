@@ -162,6 +162,8 @@ class Cursor(Owner, ArrowRows, Closing):
         All of them are one transaction, even in autocommit: if one fails, nothing is written. Picodata has no
         transactions: there, the other statements of the same round trip are applied nevertheless. The first error is
         raised, and its `rows_written` tells how many rows stay.
+
+        The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
         self._check()
         self._forget()

@@ -67,8 +67,8 @@ class Pool(Owner, Closing):
     As a context manager, it is closed after the last connection in use has been returned, or at once if an exception
     leaves the block.
 
-    Every call that blocks takes `timeout` in seconds; None means the option `timeout`. A forked child needs a pool of
-    its own: there, calls on this one raise InterfaceError.
+    Every call that blocks takes `timeout` in seconds; None means the option `timeout`, which begins anew for each read
+    of further rows or results. A forked child needs a pool of its own: there, calls on this one raise InterfaceError.
     """
 
     def __init__(
