@@ -20,10 +20,12 @@ import (
 //		return []any{record[0], record[1]}, nil
 //	})
 //
-// ExecMany writes all rows in one transaction: either all of them are written or none. Picodata has no transactions:
-// the rows written before an error stay, and are counted. ExecMany returns the number of rows changed; an error names
-// the row that caused it. It does not retry, because next returns each row only once. To retry, call it from Retry,
-// which supplies the rows again.
+// ExecMany writes all rows in one transaction: either all of them are written or none. It returns the number
+// of rows changed; an error names the row that caused it. It does not retry, because next returns each row only once.
+// To retry, call it from Retry, which supplies the rows again.
+//
+// Picodata has no transactions: the rows written before an error stay, and are counted, as are up to 255 after it. If
+// there are any, the outcome of the error is Unknown, and Retry does not write them again.
 func ExecMany(ctx context.Context, db *sql.DB, query string, next func() ([]interface{}, error)) (int64, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -3,6 +3,7 @@ package quorate_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"encoding/csv"
 	"encoding/json"
 	"errors"
@@ -164,5 +165,41 @@ func TestManyRowsAreWrittenOnceDespiteALostLeader(t *testing.T) {
 	}
 	if n := ask[int](t, db, "SELECT count(DISTINCT id) * 100000 + count(*) FROM many"); n != 20_000*100_001 {
 		t.Errorf("%d", n)
+	}
+}
+
+func TestManyRowsWithoutATransactionAreNotRetriedAfterAPartWasWritten(t *testing.T) {
+	db, err := sql.Open("quorate", strings.Replace(testcluster.Standin(t).URL, "postgres://", "picodata://", 1))
+	must(t, err)
+	defer db.Close()
+	_, err = db.Exec("CREATE TABLE many (id INTEGER PRIMARY KEY, name TEXT)")
+	must(t, err)
+	const insert = "INSERT INTO many VALUES ($1, $2)"
+	lost := &quorate.Error{Kind: quorate.KindDisconnected, Retryable: true}
+	for name, last := range map[string]func() ([]interface{}, error){
+		"a duplicate key":      func() ([]interface{}, error) { return []interface{}{1, ""}, nil },
+		"a value":              func() ([]interface{}, error) { return []interface{}{0, make(chan int)}, nil },
+		"an error of the rows": func() ([]interface{}, error) { return nil, fmt.Errorf("source: %w", lost) },
+	} {
+		_, err = db.Exec("DELETE FROM many")
+		must(t, err)
+		next, given := numbered(300), 0
+		written, err := quorate.ExecMany(context.Background(), db, insert, func() ([]interface{}, error) {
+			if given++; given == 257 {
+				return last()
+			}
+			return next()
+		})
+		var failure *quorate.Error
+		if !errors.As(err, &failure) || failure.Outcome != quorate.Unknown || failure.Retryable || errors.Is(err, driver.ErrBadConn) {
+			t.Errorf("%s: %v, %#v", name, err, failure)
+		}
+		if n := ask[int64](t, db, "SELECT count(*) FROM many"); n != written || n < 256 {
+			t.Errorf("%s: %d rows are stored, and %d counted", name, n, written)
+		}
+	}
+	_, err = quorate.ExecMany(context.Background(), db, insert, numbered(2))
+	if failure := new(quorate.Error); !errors.As(err, &failure) || failure.Outcome != quorate.Rejected {
+		t.Errorf("nothing was written: %v", err)
 	}
 }

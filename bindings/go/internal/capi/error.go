@@ -117,6 +117,13 @@ func (f *Failure) Error() string { return f.Text }
 // imported by every package that programs import.
 var Publish = func(f *Failure) error { return f }
 
+// WithOutcome returns err with the outcome of a statement that has run before err arose, and not retryable. An unknown
+// outcome stays. It is set like Publish.
+var WithOutcome = func(err error, _ Outcome) error { return err }
+
+// MayBeApplied reports whether the outcome of an error is unknown. It is set like Publish.
+var MayBeApplied = func(error) bool { return true }
+
 // ErrNoLeader matches errors, with errors.Is, if no node of a cluster is the leader or no leader could be reached.
 var ErrNoLeader = errors.New("no available leader")
 

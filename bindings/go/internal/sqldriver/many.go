@@ -19,6 +19,14 @@ const batch = 256
 // trip, and returns the number of rows changed. An error names the row, counted from 1.
 func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interface{}, error)) (int64, error) {
 	changed, row, ended := int64(0), 0, false
+	// Outside of a transaction, a row that was written stays.
+	final, applied := !c.conn.InTransaction(), false
+	whole := func(err error) error {
+		if final && applied {
+			return capi.WithOutcome(err, capi.Unknown)
+		}
+		return err
+	}
 	for !ended {
 		statements := make([]capi.Statement, 0, batch)
 		for len(statements) < batch && !ended {
@@ -28,7 +36,7 @@ func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interf
 				break
 			}
 			if err != nil {
-				return changed, err
+				return changed, whole(err)
 			}
 			params, err := c.toParameters(args)
 			if err == nil {
@@ -36,17 +44,17 @@ func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interf
 				params, err = c.conn.KeepParams(ctx, query, params)
 			}
 			if err != nil {
-				return changed, inRow(row+len(statements), c.fail(err))
+				return changed, inRow(row+len(statements), c.fail(whole(err)))
 			}
 			statements = append(statements, capi.Statement{SQL: query, Args: params})
 		}
 		if len(statements) == 0 {
 			break
 		}
-		count, at, err := c.sendAll(ctx, statements)
+		count, at, err := c.sendAll(ctx, statements, &applied)
 		changed += count
 		if err != nil {
-			return changed, inRow(row+at, c.fail(err))
+			return changed, inRow(row+at, c.fail(whole(err)))
 		}
 		row += len(statements)
 	}
@@ -54,8 +62,8 @@ func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interf
 }
 
 // sendAll sends statements at once. It returns the first error among the results, with the index of its statement.
-// Later statements may have been applied, and are counted.
-func (c *Conn) sendAll(ctx context.Context, statements []capi.Statement) (changed int64, at int, err error) {
+// Later statements may have been applied, and are counted. It sets applied if a statement was applied, or may have been.
+func (c *Conn) sendAll(ctx context.Context, statements []capi.Statement, applied *bool) (changed int64, at int, err error) {
 	results, err := c.conn.SendBatch(ctx, statements)
 	if err != nil {
 		return 0, 0, err
@@ -63,6 +71,7 @@ func (c *Conn) sendAll(ctx context.Context, statements []capi.Statement) (change
 	for i := range statements {
 		result, failed := results.Exec()
 		changed += int64(result.RowsAffected)
+		*applied = *applied || failed == nil || capi.MayBeApplied(failed)
 		if failed != nil && err == nil {
 			at, err = i, failed
 		}

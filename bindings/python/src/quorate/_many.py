@@ -49,6 +49,8 @@ class Many:
         self._text = operation.encode()
         self._sent = 0
         """How many statements earlier round trips have run."""
+        self._applied = False
+        """Whether a statement has succeeded, even one that counts no rows."""
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
@@ -154,6 +156,7 @@ class Many:
             for _ in range(len(batch)):
                 try:
                     self.rows += self._answer(results)
+                    self._applied = True
                 except Error as error:
                     if connection.pool.has_transactions:
                         raise
@@ -193,7 +196,7 @@ class Many:
         if self.connection.pool.has_transactions:
             return
         error.rows_written = self.rows
-        if self.rows:
+        if self._applied:
             self.connection._written = True
             error.outcome, error.is_retryable = Outcome.UNKNOWN, False
             error.args = (f"{error}; {self.rows} rows of the others were written and cannot be rolled back",)

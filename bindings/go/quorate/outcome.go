@@ -1,0 +1,57 @@
+package quorate
+
+import (
+	"database/sql/driver"
+	"errors"
+
+	"github.com/quorate/quorate/bindings/go/internal/capi"
+)
+
+func init() {
+	capi.WithOutcome = withOutcome
+	capi.MayBeApplied = func(err error) bool {
+		var failure *Error
+		return errors.As(err, &failure) && failure.Outcome == Unknown
+	}
+}
+
+// corrected is an error that arose after a statement had run. errors.As finds an *Error with the outcome of that
+// statement before any other.
+type corrected struct {
+	err   error
+	whole *Error
+}
+
+func withOutcome(err error, outcome capi.Outcome) error {
+	whole := Error{Kind: KindConversion, Message: err.Error(), text: err.Error()}
+	var inner *Error
+	if errors.As(err, &inner) {
+		if inner.Outcome == Unknown || inner.Outcome == Outcome(outcome) {
+			return err
+		}
+		whole = *inner
+	}
+	whole.Outcome, whole.Retryable = Outcome(outcome), false
+	if err == error(inner) {
+		return &whole
+	}
+	return &corrected{err, &whole}
+}
+
+func (c *corrected) Error() string { return c.err.Error() }
+
+// Unwrap hides an error that would make database/sql, or the program, run the statement again.
+func (c *corrected) Unwrap() error {
+	if errors.Is(c.err, driver.ErrBadConn) {
+		return c.whole
+	}
+	return c.err
+}
+
+func (c *corrected) As(target interface{}) bool {
+	whole, ok := target.(**Error)
+	if ok {
+		*whole = c.whole
+	}
+	return ok
+}
