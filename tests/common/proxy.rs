@@ -1,4 +1,4 @@
-//! A TCP proxy that disturbs the traffic through it: delay, black hole, refusal, cut, half-close, reset.
+//! A TCP proxy that disturbs the traffic through it: delay, hold, black hole, refusal, cut, half-close, reset.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -56,6 +56,10 @@ struct Shared {
     bytes_to_client: AtomicU64,
     round_trips: AtomicU64,
     bursts: AtomicU64,
+    /// The value of `bytes_to_client` when the latest round trip began.
+    before_last_response: AtomicU64,
+    holding: AtomicBool,
+    open: AtomicU64,
 }
 
 #[derive(Clone, Default)]
@@ -70,6 +74,8 @@ struct Settings {
     cut_after: Option<u64>,
     /// Whether that connection, instead of being cut, stays open and moves no more bytes.
     stall: bool,
+    /// The direction of the latest hold, and the number of bytes that pass before it; `None` after a release.
+    hold: Option<(Direction, u64)>,
     orders: Orders,
 }
 
@@ -78,6 +84,7 @@ struct Settings {
 struct Orders {
     reset: u64,
     close: u64,
+    hold: u64,
     half_close_to_server: u64,
     half_close_to_client: u64,
 }
@@ -160,6 +167,39 @@ impl Proxy {
         self.shared.settings().cut_after.is_some()
     }
 
+    /// Lets this many more bytes pass in one direction of each open connection, and keeps the rest until
+    /// [`release`](Proxy::release). New connections are not affected.
+    pub fn hold_after(&self, direction: Direction, bytes: u64) {
+        self.set_hold(Some((direction, bytes)));
+    }
+
+    /// Forwards the bytes that a hold has kept.
+    pub fn release(&self) {
+        self.set_hold(None);
+    }
+
+    fn set_hold(&self, hold: Option<(Direction, u64)>) {
+        let mut settings = self.shared.settings();
+        settings.hold = hold;
+        settings.orders.hold += 1;
+        self.shared.holding.store(false, Ordering::Relaxed);
+    }
+
+    /// Reports whether the latest hold has kept a byte.
+    pub fn is_holding(&self) -> bool {
+        self.shared.holding.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of connections that are open.
+    pub fn open_connections(&self) -> u64 {
+        self.shared.open.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of bytes that servers had sent when the latest round trip began.
+    pub fn bytes_before_last_response(&self) -> u64 {
+        self.shared.before_last_response.load(Ordering::Relaxed)
+    }
+
     /// Ends one direction of the open connections: its reader sees the end of the
     /// stream, and the other direction continues.
     pub fn half_close(&self, direction: Direction) {
@@ -239,11 +279,13 @@ fn accept(listener: TcpListener, address: SocketAddr, shared: &Arc<Shared>) {
             continue;
         };
         shared.connections.fetch_add(1, Ordering::Relaxed);
+        shared.open.fetch_add(1, Ordering::Relaxed);
         connections.retain(|connection| !connection.is_finished());
         let shared = Arc::clone(shared);
         connections.push(thread::spawn(move || {
             // The proxy is there to break connections, so an error is expected here.
             let _ = Connection::open(client, &shared).and_then(|mut connection| connection.run());
+            shared.open.fetch_sub(1, Ordering::Relaxed);
         }));
     }
     for connection in connections {
@@ -274,6 +316,8 @@ struct Flow {
     closed: bool,
     /// The last write would have blocked.
     full: bool,
+    /// The number of bytes that may pass before a hold.
+    allowed: Option<u64>,
 }
 
 impl<'a> Connection<'a> {
@@ -319,6 +363,13 @@ impl<'a> Connection<'a> {
             self.to_server.write(&mut self.server, None)?;
             let cut = settings.cut_after;
             let written = self.to_client.write(&mut self.client, cut)?;
+            if self.to_server.is_holding() || self.to_client.is_holding() {
+                // Under the lock, so that an earlier hold is not taken for the latest.
+                let latest = self.shared.settings();
+                if latest.orders.hold == self.followed_orders.hold {
+                    self.shared.holding.store(true, Ordering::Relaxed);
+                }
+            }
             if cut.is_some() && self.count_down(written) {
                 return if settings.stall {
                     self.stall()
@@ -338,6 +389,14 @@ impl<'a> Connection<'a> {
             set_socket_linger(&self.client, Some(Duration::ZERO))?;
             set_socket_linger(&self.server, Some(Duration::ZERO))?;
             return Ok(true);
+        }
+        if new.hold != old.hold {
+            let allowed = |wanted| {
+                let (direction, bytes) = settings.hold?;
+                (direction == wanted).then_some(bytes)
+            };
+            self.to_server.allowed = allowed(Direction::ToServer);
+            self.to_client.allowed = allowed(Direction::ToClient);
         }
         if new.half_close_to_server != old.half_close_to_server {
             self.server.shutdown(Shutdown::Write)?;
@@ -360,7 +419,7 @@ impl<'a> Connection<'a> {
         let now = Instant::now();
         let due = [&self.to_server, &self.to_client]
             .into_iter()
-            .filter(|flow| !flow.full)
+            .filter(|flow| !flow.full && !flow.is_holding())
             .filter_map(|flow| flow.held.front())
             .map(|(due, _)| due.saturating_duration_since(now))
             .min()
@@ -389,6 +448,9 @@ impl<'a> Connection<'a> {
             if self.turn {
                 self.turn = false;
                 self.shared.round_trips.fetch_add(1, Ordering::Relaxed);
+                let sent = self.shared.bytes_to_client.load(Ordering::Relaxed);
+                let before = &self.shared.before_last_response;
+                before.store(sent, Ordering::Relaxed);
             }
         }
         Ok(())
@@ -445,6 +507,10 @@ impl Flow {
         !self.ended && self.bytes < HELD
     }
 
+    fn is_holding(&self) -> bool {
+        self.allowed == Some(0) && !self.held.is_empty()
+    }
+
     /// Reads once, without blocking, and returns the number of bytes.
     fn read(&mut self, source: &mut TcpStream, delay: Duration) -> io::Result<usize> {
         if !self.wants() {
@@ -467,7 +533,11 @@ impl Flow {
 
     /// Writes the data that is due, `limit` bytes at most, and returns the number of bytes.
     fn write(&mut self, sink: &mut TcpStream, limit: Option<u64>) -> io::Result<u64> {
-        let mut left = limit.unwrap_or(u64::MAX);
+        let mut left = limit
+            .into_iter()
+            .chain(self.allowed)
+            .min()
+            .unwrap_or(u64::MAX);
         let mut written = 0;
         self.full = false;
         if self.closed {
@@ -487,6 +557,7 @@ impl Flow {
                     self.bytes -= count;
                     written += count as u64;
                     left -= count as u64;
+                    self.allowed = self.allowed.map(|allowed| allowed - count as u64);
                     if bytes.is_empty() {
                         self.held.pop_front();
                     }
