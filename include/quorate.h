@@ -499,7 +499,7 @@ enum quorate_column_detail
      */
     QUORATE_COLUMN_DETAIL_SCALE = 2,
     /**
-     * The server's number for the type: PostgreSQL's `oid` in `pg_type`.
+     * The server's number for the type: PostgreSQL's `oid` in `pg_type`. A domain counts as the type beneath it.
      */
     QUORATE_COLUMN_DETAIL_TYPE_NUMBER = 3,
 };

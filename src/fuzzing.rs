@@ -210,7 +210,7 @@ pub fn postgres(data: &[u8]) {
         cells.clear();
         written.clear();
         let read = read_row(&[*form], &row, &mut cells, &mut written);
-        if let (Ok(()), Some(Cell::Json(span)), Form::Array(_) | Form::ArrayAsText(_)) =
+        if let (Ok(()), Some(Cell::Json(span)), Form::Array(_) | Form::ArrayAsText(..)) =
             (read, cells.first(), form)
             && let Ok(text) = std::str::from_utf8(&written[span.start as usize..])
         {

@@ -6,6 +6,7 @@
 mod batch;
 mod effects;
 mod guard;
+mod operands;
 mod rows;
 mod settings;
 mod statements;
@@ -17,6 +18,7 @@ use std::sync::atomic::AtomicU64;
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
+use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::rows::Reading;
 use crate::dqlite::session::statements::{
     Kind, Prepared, Statement, check_no_returning, one_statement, shares,
@@ -436,6 +438,7 @@ impl Session for DqliteSession {
         if is_blank(sql, Dialect::Sqlite) {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
+        let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         let kind = statement.kind;
         if kind.several && !params.is_empty() {
@@ -467,6 +470,7 @@ impl Session for DqliteSession {
             self.reading.clear();
             return check_count(0, params.len());
         }
+        let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         let kind = statement.kind;
         one_statement(sql, kind)?;
@@ -490,6 +494,7 @@ impl Session for DqliteSession {
         {
             return None;
         }
+        let sql = &*adapted(sql, params).ok()?;
         let prepared = self.statements.get(sql).copied()?;
         let statement = Statement::prepared(sql, prepared);
         let kind = prepared.kind;
@@ -572,7 +577,7 @@ impl Session for DqliteSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin_batch(items, call)
+        self.begin_batch(&adapted_items(items)?, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {

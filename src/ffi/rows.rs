@@ -220,7 +220,7 @@ pub enum quorate_column_detail {
     Precision = 1,
     /// The number of these digits after the decimal point: 2 for `numeric(10, 2)`. Known if the precision is not 0.
     Scale = 2,
-    /// The server's number for the type: PostgreSQL's `oid` in `pg_type`.
+    /// The server's number for the type: PostgreSQL's `oid` in `pg_type`. A domain counts as the type beneath it.
     TypeNumber = 3,
 }
 
@@ -242,7 +242,7 @@ pub unsafe extern "C" fn quorate_rows_column_detail(
             0 => i64::from(columns.has_time_zone(column) == Some(false)),
             1 => digits.0.into(),
             2 => digits.1.into(),
-            3 => columns.type_number(column).unwrap_or_default().into(),
+            3 => columns.base_type_number(column).unwrap_or_default().into(),
             _ => {
                 return Err(Failure::misuse(format!(
                     "{detail} is not a quorate_column_detail"

@@ -387,6 +387,7 @@ impl Described {
             server_type: Some(ServerType {
                 name: array::Name(kind).to_string(),
                 number: self.oid,
+                base_number: array::base_oid(kind),
                 digits: digits(self.modifier).filter(|_| is_decimal),
                 has_time_zone,
             }),

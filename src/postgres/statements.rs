@@ -13,6 +13,7 @@ use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::options::Server;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
+use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};
 use crate::sql;
@@ -139,6 +140,7 @@ pub(crate) struct Prepared {
     pub(crate) name: Option<Box<str>>,
     /// The types of its parameters.
     pub(crate) params: Box<[Type]>,
+    checks: Checks,
     /// The messages that run it.
     pub(crate) template: Template,
     pub(crate) shape: RowShape,
@@ -273,6 +275,7 @@ impl Prepared {
             server,
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
             name: asked.name,
+            checks: Checks::of(&asked.text, &params),
             params,
             kind: asked.kind,
             names: asked.names,
@@ -350,6 +353,7 @@ impl Prepared {
         let values = in_order(params, self.names.as_ref())?;
         check_count(self.params.len(), values.len())?;
         check_doubles(self.server, self.params.iter(), &values)?;
+        self.checks.run(&values)?;
         Ok(values)
     }
 }

@@ -15,6 +15,7 @@ use crate::postgres::message::Described;
 use crate::postgres::response::{Progress, RowReader};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{RowShape, form_of_text};
+use crate::postgres::value::array::with_delimiter;
 use crate::postgres::value::decode::Form;
 use crate::value::convert::FromRow;
 use crate::value::row::Row;
@@ -98,12 +99,13 @@ impl PostgresSession {
         }
         // The columns of its base type and of its element type are 0 if there is none.
         let sql = format!(
-            "SELECT t.typname, n.nspname, t.typtype, t.typbasetype, t.typelem \
+            "SELECT t.typname, n.nspname, t.typtype, t.typbasetype, t.typelem, t.typdelim \
              FROM pg_catalog.pg_type AS t, pg_catalog.pg_namespace AS n \
              WHERE t.oid = {oid} AND n.oid = t.typnamespace"
         );
-        let found = self.catalogue::<(String, String, String, String, String)>(oid, &sql, call)?;
-        let Some((name, schema, kind, base, element)) = found.into_iter().next() else {
+        let found =
+            self.catalogue::<(String, String, String, String, String, String)>(oid, &sql, call)?;
+        let Some((name, schema, kind, base, element, delimiter)) = found.into_iter().next() else {
             return Ok(None);
         };
         let number = |text: &str| text.parse().ok().filter(|number| *number != 0);
@@ -117,6 +119,10 @@ impl PostgresSession {
             self.parts(oid, &kind, depth, call)?
         };
         let kind = kind.unwrap_or(Kind::Simple);
+        let name = match kind {
+            Kind::Array(_) => with_delimiter(name, &delimiter),
+            _ => name,
+        };
         Ok(Some(Type::new(name, oid, kind, schema)))
     }
 

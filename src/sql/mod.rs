@@ -8,6 +8,7 @@
 //! | `split` | which statements does a text contain, and which `;` ends each? |
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
+//! | `operand` | is a parameter compared, listed or cast? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `session` | does it change the session permanently? does a query call anything that may write or lock? |
@@ -18,6 +19,7 @@
 //! reject it. A NUL is a token like any other illegal byte. SQLite stops reading there, so a caller must
 //! refuse such a text first.
 
+mod operand;
 mod parameter;
 mod placeholder;
 mod session;
@@ -39,6 +41,7 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
+pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, rewrite,

@@ -1,5 +1,40 @@
 //! Splits the text of a decimal number into its parts, for all code that needs the digits.
 
+use crate::error::{Error, ErrorKind, Result};
+
+/// The most decimal digits that PostgreSQL keeps before and after the point (manual, "Numeric Types"). No database
+/// keeps more.
+pub(crate) const MAX_WHOLE: usize = 131_072;
+pub(crate) const MAX_PLACES: usize = 16_383;
+
+/// Returns an error if the exponent of a number puts it beyond these limits. Other texts are left to their reader.
+///
+/// # Errors
+///
+/// [`ErrorKind::Misuse`].
+pub(crate) fn check_range(text: &str) -> Result<()> {
+    let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
+        return Ok(());
+    };
+    // A float holds an exponent of any length.
+    let (Some(number), Ok(exponent)) = (Decimal::parse(mantissa), exponent.parse::<f64>()) else {
+        return Ok(());
+    };
+    let first = number.digits().position(|digit| digit != 0);
+    let whole = first.map(|first| number.whole.len() as f64 - first as f64 + exponent);
+    let places = number.fraction.len() as f64 - exponent;
+    if whole.is_some_and(|whole| whole > MAX_WHOLE as f64) || places > MAX_PLACES as f64 {
+        return Err(Error::new(
+            ErrorKind::Misuse,
+            format!(
+                "the number has more digits than a decimal number can hold: {MAX_WHOLE} before the point, and \
+                 {MAX_PLACES} after it"
+            ),
+        ));
+    }
+    Ok(())
+}
+
 /// A number: the digits before and after its point, times ten to the power of the exponent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Decimal<'a> {

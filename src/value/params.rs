@@ -272,8 +272,20 @@ fn misuse(text: impl Into<String>) -> Error {
 
 /// Names the parameter in an error.
 #[cold]
-fn at(index: usize, error: Error) -> Error {
+pub(crate) fn at(index: usize, error: Error) -> Error {
     error.context(format_args!("parameter {}", index + 1))
+}
+
+/// Reports whether a value is a JSON array, which is how the bindings pass a list.
+pub(crate) fn is_list(value: &ValueRef<'_>) -> bool {
+    matches!(value, ValueRef::Json(text) if text.trim_start().starts_with('['))
+}
+
+/// Returns the error of a list at `index` that is a member of `IN (…)`. `cure` says what to write instead.
+#[cold]
+pub(crate) fn list_as_member(index: usize, cure: &str) -> Error {
+    let text = format!("a list in `IN (…)` would be compared as one text; {cure}");
+    at(index, misuse(text))
 }
 
 impl Params for () {

@@ -67,6 +67,8 @@ pub(crate) struct ServerType {
     pub(crate) name: String,
     /// The server's number for the type.
     pub(crate) number: u32,
+    /// The same, except for an array of a domain: the number for an array of the type beneath the domain.
+    pub(crate) base_number: u32,
     /// The number of digits that a decimal number may have, and how many of them are after the point.
     pub(crate) digits: Option<(u16, i16)>,
     /// Whether a timestamp is a point in time. `None` for other types.
@@ -127,6 +129,12 @@ impl Columns {
     /// Returns the server's number for the type of the column at `index`: PostgreSQL's `oid` in `pg_type`.
     pub fn type_number(&self, index: usize) -> Option<u32> {
         self.server_type(index).map(|known| known.number)
+    }
+
+    /// Like [`type_number`](Columns::type_number), but for an array of a domain, returns the number for an array of the
+    /// type beneath it. The server does the same for a column of a domain.
+    pub(crate) fn base_type_number(&self, index: usize) -> Option<u32> {
+        self.server_type(index).map(|known| known.base_number)
     }
 
     /// Reports whether the timestamps of the column at `index` are points in time. Those of PostgreSQL's type

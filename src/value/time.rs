@@ -1,7 +1,7 @@
 //! Timestamps: the text formats that dqlite's clients write, and the numbers that PostgreSQL sends.
 
 use chrono::{
-    DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
+    DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
 };
 
 /// Parses a timestamp in any of the formats that go-dqlite accepts (`internal/protocol/message.go`,
@@ -45,10 +45,13 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<DateTime<FixedOffset>> {
     NaiveDateTime::parse_from_str(text, format).ok().map(utc)
 }
 
-/// Returns the timestamp of a Unix time in seconds, or `None` for a year that a
-/// timestamp cannot represent.
+/// Returns the timestamp of a Unix time in seconds, or `None` outside of the years 1 to 9999: such a number has
+/// another unit, such as milliseconds.
 pub(crate) fn from_unix(seconds: i64) -> Option<DateTime<FixedOffset>> {
-    DateTime::<Utc>::from_timestamp(seconds, 0).map(|time| time.fixed_offset())
+    let time = DateTime::<Utc>::from_timestamp(seconds, 0)?;
+    (1..=9999)
+        .contains(&time.year())
+        .then(|| time.fixed_offset())
 }
 
 /// Returns the timestamp of a Unix time in microseconds, or `None` for a year that a

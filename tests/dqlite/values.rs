@@ -584,3 +584,94 @@ fn a_value_that_ends_the_server_does_not_end_the_pool() {
     let row = pool.query_row::<(String, f64)>("SELECT +b, +d FROM v", ());
     assert_eq!(row.unwrap(), ("maybe".into(), 1.5));
 }
+
+#[test]
+fn a_time_that_was_read_finds_its_row() {
+    let db = table("DATETIME");
+    db.exec("CREATE INDEX by_time ON v (x)", ()).unwrap();
+    let others = "INSERT INTO v VALUES (0, '2024-02-29 23:59:59.9'), (2, '2024-03-01 10:00:01')";
+    db.exec(others, ()).unwrap();
+    let ids = |condition: &str| {
+        format!(
+            "SELECT ifnull(group_concat(id, ''), '') FROM (SELECT id FROM v WHERE {condition} ORDER BY +id)"
+        )
+    };
+    let equal = [
+        ("x = ?", "1"),
+        ("? == v.x", "1"),
+        ("x<>?", "02"),
+        ("x NOT IN (?)", "02"),
+    ];
+    let ordered = [
+        ("x >= ?", "12"),
+        ("x > ?", "2"),
+        ("x <= ?", "01"),
+        ("? > x", "0"),
+        ("x BETWEEN :at AND :at", "1"),
+    ];
+    for (text, is_ordered) in [
+        ("2024-03-01", true),
+        ("2024-03-01 10:00", true),
+        ("2024-03-01 10:00:00", true),
+        ("2024-03-01 10:00:00.000", true),
+        ("2024-03-01 10:00:00.250000", true),
+        ("2024-03-01 10:00:00.25+00:00", true),
+        ("2024-03-01 10:00:00.123456789+00:00", true),
+        ("2024-03-01 10:00:00.500000+02:00", true),
+        ("2024-03-01T10:00:00", false),
+        ("2024-03-01T10:00:00.250Z", false),
+        ("1709287200", false),
+    ] {
+        let read = store(&db, text);
+        assert!(matches!(read, Value::Timestamp(_)), "{text}");
+        for (condition, expected) in equal.iter().chain(ordered.iter().filter(|_| is_ordered)) {
+            let found: String = db.query_row(ids(condition), (&read,)).unwrap();
+            assert_eq!(found, *expected, "{text}: {condition}");
+        }
+    }
+    // A time is written as ever, also beside one that is compared, by name, and in a batch.
+    let read = store(&db, "2024-03-01 10:00:00");
+    let mut batch = quorate::Batch::new();
+    let update = "UPDATE v SET x = :at WHERE x = :at AND id = :id";
+    let params = quorate::named_params! {"id": 1, "at": read};
+    batch.queue(update, params).unwrap();
+    db.send_batch(&batch).unwrap().close().unwrap();
+    let text: String = db.query_row("SELECT +x FROM v WHERE id = 1", ()).unwrap();
+    assert_eq!(text, "2024-03-01 10:00:00+00:00");
+    for condition in ["x = ?", "x >= ?", "x <= ?"] {
+        let sql = format!("EXPLAIN QUERY PLAN SELECT id FROM v WHERE {condition}");
+        let (.., plan): (i64, i64, i64, String) = db.query_row(sql, (&read,)).unwrap();
+        assert!(plan.starts_with("SEARCH"), "{condition}: {plan}");
+    }
+}
+
+#[test]
+fn a_number_that_is_no_time_in_seconds_stays_a_number() {
+    let db = table("DATETIME");
+    for number in [1_700_000_000_123_i64, 253_402_300_800, -100_000_000_000] {
+        assert_eq!(store(&db, number), Value::Int(number));
+    }
+}
+
+#[test]
+fn a_value_that_would_become_another_is_refused() {
+    let db = table("NUMERIC");
+    let list = ValueRef::Json("[1,2]");
+    assert_eq!(store(&db, list), Value::Text("[1,2]".into()));
+    for (sql, value) in [
+        ("DELETE FROM v WHERE id NOT IN (?)", list),
+        ("delete from v where id not in (0, /* ids */ :ids)", list),
+        ("UPDATE v SET x = ?", ValueRef::Decimal("1e999999999")),
+        ("UPDATE v SET x = ?", ValueRef::Decimal("1e-999999999")),
+    ] {
+        let mut batch = quorate::Batch::new();
+        batch.queue(sql, (value,)).unwrap();
+        let in_batch = db.send_batch(&batch).and_then(|results| results.close());
+        for error in [db.exec(sql, (value,)).unwrap_err(), in_batch.unwrap_err()] {
+            let found = (error.kind(), error.outcome());
+            assert_eq!(found, (ErrorKind::Misuse, Outcome::NotSent), "{error}");
+        }
+    }
+    let sql = "SELECT count(*) FROM v WHERE x = ?1 AND id IN (SELECT value FROM json_each(?1))";
+    assert_eq!(db.query_row::<i64>(sql, (list,)).unwrap(), 1);
+}

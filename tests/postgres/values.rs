@@ -178,14 +178,84 @@ fn a_number_is_rounded_to_the_nearest_float() {
         (ValueRef::Float(0.1), f64::from(0.1_f32)),
         (ValueRef::Float(16_777_217.0), 16_777_216.0),
         (ValueRef::Int(16_777_217), 16_777_216.0),
-        (ValueRef::Float(1e-300), 0.0),
-        (ValueRef::Decimal("1e-400"), 0.0),
+        (ValueRef::Decimal("0e-400"), 0.0),
     ] {
         assert_eq!(real(value).unwrap(), expected, "{value:?}");
     }
-    let tiny = (ValueRef::Decimal("1e-400"),);
-    assert_eq!(
-        pool.query_row::<f64>("SELECT $1::float8", tiny).unwrap(),
-        0.0
-    );
+}
+
+#[test]
+fn a_value_that_would_become_another_is_refused() {
+    let (_cluster, pool) = start();
+    let types = "CREATE DOMAIN day AS date; CREATE TABLE t (d date, own day, days day[], name text, j jsonb)";
+    pool.exec(types, ()).unwrap();
+    let time = |text| ValueRef::Timestamp(DateTime::parse_from_rfc3339(text).unwrap());
+    let noon = time("2024-01-02T12:00:00+03:00");
+    let noons = ValueRef::Json(r#"["2024-01-02","2024-01-02 12:00:00+03"]"#);
+    let list = ValueRef::Json(r#"["a","b"]"#);
+    for (sql, value, part) in [
+        ("SELECT $1::real", ValueRef::Float(1e-50), "range"),
+        ("SELECT $1::real[]", ValueRef::Json("[-1e-50]"), "range"),
+        ("SELECT $1::float8", ValueRef::Decimal("1e-400"), "range"),
+        (
+            "SELECT $1::text",
+            ValueRef::Decimal("1e999999999"),
+            "digits",
+        ),
+        (
+            "SELECT $1::jsonb",
+            ValueRef::Decimal("1e-99999999999"),
+            "digits",
+        ),
+        ("SELECT date '2024-01-02' < $1", noon, "time of day"),
+        ("INSERT INTO t (own) VALUES ($1)", noon, "time of day"),
+        ("INSERT INTO t (days) VALUES ($1)", noons, "time of day"),
+        ("DELETE FROM t WHERE d = ANY($1)", noons, "time of day"),
+        ("DELETE FROM t WHERE name NOT IN ($1)", list, "<> ALL"),
+    ] {
+        let mut batch = Batch::new();
+        batch.queue(sql, (value,)).unwrap();
+        let in_batch = pool.send_batch(&batch).and_then(|results| results.close());
+        for error in [pool.exec(sql, (value,)).unwrap_err(), in_batch.unwrap_err()] {
+            let found = (error.kind(), error.outcome());
+            assert_eq!(found, (ErrorKind::Misuse, Outcome::NotSent), "{error}");
+            assert!(error.message().contains(part), "{sql}: {error}");
+        }
+    }
+    let midnights = ValueRef::Json(r#"["2024-01-02T00:00:00.000-11:00",null]"#);
+    for (sql, value) in [
+        (
+            "SELECT date '2024-01-02' = $1",
+            time("2024-01-02T00:00:00+14:00"),
+        ),
+        ("SELECT date '2024-01-02' = ANY($1)", midnights),
+        ("SELECT date '2024-01-02' = CAST($1 AS date)", noon),
+        ("SELECT date '2024-01-02' = ALL($1::date[])", noons),
+        (r#"SELECT '["a","b"]'::jsonb IN ($1)"#, list),
+    ] {
+        assert!(pool.query_row::<bool>(sql, (value,)).unwrap(), "{sql}");
+    }
+}
+
+#[test]
+fn an_array_has_the_delimiter_of_its_type() {
+    let (_cluster, pool) = start();
+    let types = "CREATE TYPE shape;
+        CREATE FUNCTION shape_in(cstring) RETURNS shape STRICT LANGUAGE internal AS 'textin';
+        CREATE FUNCTION shape_out(shape) RETURNS cstring STRICT LANGUAGE internal AS 'textout';
+        CREATE TYPE shape (INPUT = shape_in, OUTPUT = shape_out, LIKE = text, DELIMITER = ':');
+        CREATE DOMAIN own_shape AS shape; CREATE DOMAIN own_box AS box";
+    pool.exec(types, ()).unwrap();
+    let shapes = r#"[["01","a,b"],["c:d e",null]]"#;
+    let boxes = r#"["(1,1),(0,0)","(2,2),(0,0)"]"#;
+    for (kind, list) in [
+        ("shape", shapes),
+        ("own_shape", shapes),
+        ("box", boxes),
+        ("own_box", boxes),
+    ] {
+        let sql = format!("SELECT $1::{kind}[]");
+        let back: String = pool.query_row(sql, (ValueRef::Json(list),)).unwrap();
+        assert_eq!(back, list, "{kind}");
+    }
 }

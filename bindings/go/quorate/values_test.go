@@ -3,6 +3,7 @@ package quorate_test
 import (
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
 	"fmt"
 	"math"
 	"net"
@@ -45,7 +46,7 @@ func (a *texts) Scan(source interface{}) error {
 // The values that lib/pq and pgx accept and return through database/sql.
 func TestValuesOfPostgreSQL(t *testing.T) {
 	db := openPostgres(t, testcluster.Picodata(t))
-	_, err := db.Exec("CREATE TYPE mood AS ENUM ('sad', 'ok')")
+	_, err := db.Exec("CREATE TYPE mood AS ENUM ('sad', 'ok'); CREATE DOMAIN span AS interval")
 	must(t, err)
 	type document struct{ A int }
 	zone := time.FixedZone("", 2*60*60)
@@ -64,6 +65,11 @@ func TestValuesOfPostgreSQL(t *testing.T) {
 		{"$1::int8[]::text", []sql.NullInt64{{Int64: 1, Valid: true}, {}}, "{1,NULL}"},
 		{"$1::mood[]::text", []sql.NullString{{String: "ok", Valid: true}, {}}, "{ok,NULL}"},
 		{"$1::mood[]::text", []string{"ok"}, "{ok}"},
+		{"array_to_json($1::jsonb[])::text", []string{`{"n":1}`, "1", "word"}, `[{"n": 1},1,"word"]`},
+		{"array_to_json($1::jsonb[])::text", []any{"1", json.RawMessage(`"1"`), nil}, `[1,"1",null]`},
+		{"array_to_json($1::jsonb[])::text", []any{"1", cents(150)}, `[1,1.50]`},
+		{"$1::json::text", []any{"1", json.RawMessage(`"1"`)}, `["1","1"]`},
+		{"$1::span::text", -90 * time.Minute, "-01:30:00"},
 		{"$1::float8[]::text", []float64{1, math.NaN()}, "{1,NaN}"},
 		{"$1::macaddr::text", net.HardwareAddr{8, 0, 0x2b, 1, 2, 3}, "08:00:2b:01:02:03"},
 		{"$1::jsonb::text", document{3}, `{"A": 3}`},

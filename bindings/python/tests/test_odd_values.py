@@ -96,8 +96,8 @@ def test_an_odd_value_of_dqlite_belongs_to_its_row(dqlite: str) -> None:
     with quorate.connect(dqlite) as connection:
         connection.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v DATETIME)")
         good = "2024-02-29 12:30:01"
-        # Times in milliseconds, as some programs store them.
-        values = [(1, good), (2, 1709209801000), (3, good), (4, -(10**12)), (5, good)]
+        # Python has no year 0.
+        values = [(1, good), (2, "0000-01-01"), (3, good), (4, "0000-01-01T10:00:00Z"), (5, good)]
         connection.executemany("INSERT INTO t VALUES (?, ?)", values)
         moment = datetime.datetime(2024, 2, 29, 12, 30, 1, tzinfo=datetime.timezone.utc)
         query = "SELECT id, v FROM t ORDER BY id"

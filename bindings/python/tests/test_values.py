@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import datetime
 import enum
 import math
@@ -233,3 +234,67 @@ def test_an_exception_of_a_value_is_an_error_of_pep_249(dqlite: str) -> None:
 
     with quorate.connect(dqlite) as connection, pytest.raises(quorate.DataError, match=r"Odd cannot be sent.*: no offset"):
         connection.execute("SELECT ?", (Odd(2024, 1, 1),))
+
+
+def test_a_time_that_was_read_finds_its_row(dqlite: str) -> None:
+    forms: list[Any] = ["2024-03-01", "2024-03-01 10:00:00", "2024-03-01 10:00:00.50", "2024-03-01 10:00:00.123456789+00:00"]
+    forms += ["2024-03-01T10:00:00", "2024-03-01T10:00:00.000Z", "2024-03-01T10:00:00+02:00", 1709287200, 1709287200123]
+    with quorate.connect(dqlite) as connection:
+        connection.execute("CREATE TABLE t (at DATETIME)")
+        connection.execute("INSERT INTO t VALUES (NULL)")
+        for stored in forms:
+            connection.execute("UPDATE t SET at = ?", (stored,))
+            (read,) = copy.deepcopy(connection.execute("SELECT at FROM t").fetchone())
+            if stored == 1709287200123:
+                assert read == stored
+            else:
+                assert isinstance(read, datetime.datetime) and read.day == 1
+            query = "SELECT at = :a, at >= :a, at <= :a, at < :a, at > :a FROM t"
+            assert connection.execute(query, {"a": read}).fetchone() == (1, 1, 1, 0, 0), stored
+        connection.execute("UPDATE t SET at = 0")
+        (read,) = connection.execute("SELECT at FROM t").fetchone()
+        later = (read + datetime.timedelta(days=1), read.replace(year=1971))
+        assert connection.execute("SELECT ?, ?", later).fetchone() == ("1970-01-02 00:00:00+00:00", "1971-01-01 00:00:00+00:00")
+
+
+def test_a_list_is_no_member_of_in(url: str) -> None:
+    with quorate.connect(url, autocommit=True) as connection, pytest.raises(quorate.ProgrammingError, match="a list in"):
+        connection.execute("SELECT 'a' || '' NOT IN (?)", (["a", "b"],))
+
+
+@pytest.mark.parametrize("text", ["1e999999999", "-1e-999999999", "0e-999999999", "1e999999999999999"])
+def test_a_decimal_out_of_range_is_not_written_out(url: str, text: str) -> None:
+    with quorate.connect(url, autocommit=True) as connection, pytest.raises(quorate.ProgrammingError, match="digits"):
+        connection.execute("SELECT CAST(? AS numeric)", (Decimal(text),))
+
+
+def test_texts_in_an_array_of_json_are_documents(picodata: str) -> None:
+    given = ['{"n": 1}', "1", "word", quorate.Json("1"), quorate.Json(None), quorate.Json([1]), {"a": "1"}, None]
+    with quorate.connect(picodata, autocommit=True) as connection:
+        query = "SELECT array_agg(jsonb_typeof(one)) FROM unnest(?::jsonb[]) AS one"
+        kinds = ["object", "number", "string", "string", "null", "array", "object", None]
+        assert connection.execute(query, (given,)).fetchone() == (kinds,)
+        assert connection.execute(query, (given[:3],)).fetchone() == (kinds[:3],)
+        with pytest.raises(quorate.ProgrammingError, match=r"element \[1\].*not valid JSON"):
+            connection.execute(query, (['{"n": 1'],))
+        found = connection.execute("SELECT ?::json::text, ?::text[]", (given[1:5], given[:2])).fetchone()
+        assert found == ('["1","word","1",null]', given[:2])
+
+
+def test_an_array_of_a_domain_is_read_as_that_of_its_type(picodata: str, table: str) -> None:
+    with quorate.connect(picodata) as connection:
+        connection.execute(f"CREATE DOMAIN {table} AS numeric")
+        connection.execute(f"CREATE DOMAIN {table}_float AS float8")
+        numbers = [Decimal("12345678901234567.89"), None]
+        query = f"SELECT ?::{table}[], '{{inf}}'::{table}_float[]"
+        assert connection.execute(query, (numbers,)).fetchone() == (numbers, [math.inf])
+
+
+@pytest.mark.parametrize("style", ["postgres", "postgres_verbose", "sql_standard", "iso_8601"])
+def test_a_negative_interval_arrives_in_every_style(picodata: str, style: str) -> None:
+    with quorate.connect(picodata) as connection:
+        connection.execute(f"SET IntervalStyle = {style}")
+        for seconds in (-7200, -86400, -90000.5, 90000):
+            span = datetime.timedelta(seconds=seconds)
+            query = "SELECT extract(epoch FROM ?::interval)::float8, extract(epoch FROM (?::interval[])[1])::float8"
+            assert connection.execute(query, (span, [span])).fetchone() == (seconds, seconds)

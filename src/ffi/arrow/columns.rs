@@ -510,6 +510,7 @@ mod tests {
                 server_type: Some(ServerType {
                     name: "t".to_owned(),
                     number: 1,
+                    base_number: 1,
                     digits,
                     has_time_zone,
                 }),

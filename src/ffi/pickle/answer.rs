@@ -52,10 +52,12 @@ enum Class {
     Decimal,
     /// The function that parses a JSON document.
     Json,
+    /// The function that adds to a time the form in which dqlite stores it.
+    StoredTime,
 }
 
 /// The module and the name of each [`Class`].
-const NAMES: [(&str, &str); 8] = [
+const NAMES: [(&str, &str); 9] = [
     ("datetime", "datetime"),
     ("datetime", "date"),
     ("datetime", "timezone"),
@@ -64,6 +66,7 @@ const NAMES: [(&str, &str); 8] = [
     ("uuid", "UUID"),
     ("decimal", "Decimal"),
     ("json", "loads"),
+    ("quorate._stored_time", "stored_time"),
 ];
 
 /// PostgreSQL's number for the type `numeric[]`, in its `pg_type`.
@@ -129,7 +132,7 @@ impl<'b> Pickle<'b> {
             self.out.sized(TEXT, name.as_bytes());
             let kind = quorate_type::of_column(columns.value_type(index)) as i32;
             self.out.integer(kind.into());
-            let number = columns.type_number(index).unwrap_or_default();
+            let number = columns.base_type_number(index).unwrap_or_default();
             self.out.integer(number.into());
             self.out.put([TUPLE3]);
         }
@@ -217,7 +220,23 @@ impl<'b> Pickle<'b> {
             ValueRef::Blob(bytes) => self.out.sized(BYTES, bytes),
             ValueRef::Timestamp(time) => {
                 let has_zone = row.columns().has_time_zone(column) != Some(false);
-                self.timestamp(time, has_zone);
+                match row.cell(column) {
+                    Some(Cell::UnixTime(seconds)) => {
+                        self.class(Class::StoredTime);
+                        self.timestamp(time, has_zone);
+                        self.out.integer(seconds);
+                        self.out.put([TUPLE2, REDUCE]);
+                    }
+                    Some(Cell::TimeText(span))
+                        if !is_usual_time(row.span(span)) && time.year() > 0 =>
+                    {
+                        self.class(Class::StoredTime);
+                        self.timestamp(time, has_zone);
+                        self.out.sized(TEXT, row.span(span));
+                        self.out.put([TUPLE2, REDUCE]);
+                    }
+                    _ => self.timestamp(time, has_zone),
+                }
             }
             ValueRef::Date(date) => self.date(date),
             ValueRef::Uuid(uuid) => {
@@ -227,7 +246,9 @@ impl<'b> Pickle<'b> {
             }
             ValueRef::Decimal(text) => self.call_class(Class::Decimal, text),
             // Python's JSON would read the numbers as floats, and lose digits.
-            ValueRef::Json(text) if row.columns().type_number(column) == Some(NUMERIC_ARRAY) => {
+            ValueRef::Json(text)
+                if row.columns().base_type_number(column) == Some(NUMERIC_ARRAY) =>
+            {
                 self.out.sized(TEXT, text.as_bytes());
             }
             ValueRef::Json(text) => self.call_class(Class::Json, text),
@@ -308,6 +329,22 @@ impl<'b> Pickle<'b> {
         }
         self.out.put([TUPLE2, REDUCE]);
     }
+}
+
+/// Reports whether Python's `datetime` holds all of the text of a time, and every comparison with it finds that text
+/// (`dqlite/session/operands`).
+fn is_usual_time(text: &[u8]) -> bool {
+    let end = text.get("2024-03-01 10:00:00".len()..).unwrap_or_default();
+    let fraction = end.strip_prefix(b".").unwrap_or(end);
+    let digits = fraction.iter().take_while(|byte| byte.is_ascii_digit());
+    let (fraction, offset) = fraction.split_at(digits.count());
+    let is_usual_fraction = match fraction.len() {
+        0 | 3 | 6 => true,
+        len => len < 6 && !fraction.ends_with(b"0"),
+    };
+    is_usual_fraction
+        && matches!(offset.len(), 0 | 6)
+        && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
 }
 
 /// Returns the year in two bytes, if Python supports it.

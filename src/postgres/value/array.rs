@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::postgres::value::decode::{EPOCH_MICROS, Form, read_element};
-use crate::postgres::value::encode::write_as_text;
+use crate::postgres::value::encode::{base, write_as_text};
 use crate::value::ValueRef;
 use crate::value::row::{Cell, Span};
 use crate::value::time;
@@ -43,6 +43,41 @@ pub(crate) fn element_of(kind: &Type) -> Option<&Type> {
         Kind::Array(element) => Some(element),
         _ => None,
     }
+}
+
+/// Precedes the delimiter at the end of the name of an array's type. No name of the server contains it.
+const BEFORE_DELIMITER: char = '\0';
+
+/// Returns the name to give to an array's type whose elements have `delimiter` between them in text form (`typdelim`
+/// in `pg_type`). [`Type`] has no other place for it. [`Name`] does not show the name of an array's type.
+pub(crate) fn with_delimiter(name: String, delimiter: &str) -> String {
+    match delimiter {
+        "," => name,
+        _ => format!("{name}{BEFORE_DELIMITER}{delimiter}"),
+    }
+}
+
+/// Returns the byte between the elements in the text form of an array of the type `kind`.
+pub(crate) fn delimiter(kind: &Type) -> u8 {
+    match kind.name().split_once(BEFORE_DELIMITER) {
+        Some((_, delimiter)) => delimiter.bytes().next().unwrap_or(b','),
+        // The only such type that is built in.
+        None if *kind == Type::BOX_ARRAY => b';',
+        None => b',',
+    }
+}
+
+/// Returns the OID of `kind` or, for an array of a domain over a built-in type, that of an array of this type.
+pub(crate) fn base_oid(kind: &Type) -> u32 {
+    /// OIDs from this one on are not built in (`FirstGenbkiObjectId` in PostgreSQL's `access/transam.h`).
+    const BUILT_IN: u32 = 10_000;
+    let domain = element_of(kind).filter(|element| matches!(element.kind(), Kind::Domain(_)));
+    let found = domain.map(base).and_then(|element| {
+        let mut all = (0..BUILT_IN).filter_map(Type::from_oid);
+        let is_vector = |kind: &Type| matches!(*kind, Type::INT2_VECTOR | Type::OID_VECTOR);
+        all.find(|array| element_of(array) == Some(element) && !is_vector(array))
+    });
+    found.map_or(kind.oid(), |array| array.oid())
 }
 
 /// The name of a type. The name of an array contains that of its elements, as in SQL.
@@ -308,6 +343,7 @@ fn in_year(like: NaiveDate, cycles: i128, text: &[u8]) -> Vec<u8> {
 #[inline(never)]
 pub(crate) fn write_json_of_text(
     form: &'static Form,
+    delimiter: u8,
     text: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
@@ -323,7 +359,6 @@ pub(crate) fn write_json_of_text(
     if rest.first() != Some(&b'{') {
         return Err(malformed());
     }
-    let delimiter = if *form == Form::Box { b';' } else { b',' };
     let (mut item, mut scratch) = (Vec::new(), Vec::new());
     while let Some((byte, after)) = rest.split_first() {
         match byte {
@@ -475,7 +510,13 @@ mod tests {
         assert_eq!(error.message(), "an array is too large");
         let mut text = "{".to_owned() + &"1e131071,".repeat(100);
         text.replace_range(text.len() - 1.., "}");
-        let error = write_json_of_text(&Form::Numeric, text.as_bytes(), 1 << 20, &mut Vec::new());
+        let error = write_json_of_text(
+            &Form::Numeric,
+            b',',
+            text.as_bytes(),
+            1 << 20,
+            &mut Vec::new(),
+        );
         assert_eq!(error.unwrap_err().message(), "an array is too large");
     }
 
@@ -487,7 +528,7 @@ mod tests {
         write_json(element(&Type::TEXT), &bytes, 100, &mut out).unwrap();
         assert_eq!(out, b"[\"a\xff\"]");
         // Bytes are written as digits, so the fault could not be noticed later.
-        let cut = write_json_of_text(&Form::Blob, b"{\x8d", 100, &mut Vec::new());
+        let cut = write_json_of_text(&Form::Blob, b',', b"{\x8d", 100, &mut Vec::new());
         assert_eq!(cut.unwrap_err().kind(), ErrorKind::Protocol);
     }
 
@@ -495,7 +536,7 @@ mod tests {
     fn decimal_numbers_as_text() {
         let read = |text: &str| {
             let mut out = b"before".to_vec();
-            write_json_of_text(&Form::Numeric, text.as_bytes(), 1 << 20, &mut out)?;
+            write_json_of_text(&Form::Numeric, b',', text.as_bytes(), 1 << 20, &mut out)?;
             let text = String::from_utf8(out).unwrap();
             Ok(text.strip_prefix("before").unwrap().to_owned())
         };

@@ -51,14 +51,12 @@ pub(crate) enum Form {
     /// No value at all: the result of a function that returns nothing.
     Void,
     Array(Element),
-    /// The only type whose arrays have `;` between their elements. It is received as text.
-    Box,
     /// Numbers separated by spaces, which are an array. They are received as text.
     Vector,
     /// A value in text form.
     AsText(&'static Form),
-    /// An array in text form.
-    ArrayAsText(&'static Form),
+    /// An array in text form, and the byte between its elements.
+    ArrayAsText(&'static Form, u8),
 }
 
 /// The forms that elements of arrays, and values in text form, may have.
@@ -90,13 +88,13 @@ impl Form {
             Form::Bool => ValueType::Bool,
             Form::Int2 | Form::Int4 | Form::Int8 | Form::Oid => ValueType::Int,
             Form::Float4 | Form::Float8 => ValueType::Float,
-            Form::Text | Form::Time | Form::Void | Form::Box => ValueType::Text,
+            Form::Text | Form::Time | Form::Void => ValueType::Text,
             Form::Blob => ValueType::Blob,
             Form::Numeric | Form::DecimalText => ValueType::Decimal,
             Form::Timestamp | Form::LocalTimestamp => ValueType::Timestamp,
             Form::Date => ValueType::Date,
             Form::Uuid => ValueType::Uuid,
-            Form::Json | Form::Jsonb | Form::Vector | Form::Array(_) | Form::ArrayAsText(_) => {
+            Form::Json | Form::Jsonb | Form::Vector | Form::Array(_) | Form::ArrayAsText(..) => {
                 ValueType::Json
             }
             Form::AsText(form) => form.value_type(),
@@ -161,7 +159,7 @@ impl Form {
             Form::Oid => Cell::Int(i64::from(u32::from_be_bytes(fixed(bytes)?))),
             Form::Float4 => Cell::Float(f64::from(f32::from_be_bytes(fixed(bytes)?))),
             Form::Float8 => Cell::Float(f64::from_be_bytes(fixed(bytes)?)),
-            Form::Text | Form::Box | Form::Vector => Cell::Text(span(place)?),
+            Form::Text | Form::Vector => Cell::Text(span(place)?),
             Form::Blob => Cell::Blob(span(place)?),
             Form::Uuid => {
                 fixed::<16>(bytes)?;
@@ -175,7 +173,9 @@ impl Form {
             Form::Void => Cell::Null,
             Form::Array(element) => Cell::Json(write_array(element, bytes, row, written)?),
             Form::AsText(form) => return text::read(form, place, row, written),
-            Form::ArrayAsText(form) => Cell::Json(write_written(form, bytes, row, written)?),
+            Form::ArrayAsText(form, delimiter) => {
+                Cell::Json(write_written(form, delimiter, bytes, row, written)?)
+            }
             Form::Timestamp | Form::LocalTimestamp => match i64::from_be_bytes(fixed(bytes)?) {
                 i64::MAX => Cell::Text(write(b"infinity", row, written)?),
                 i64::MIN => Cell::Text(write(b"-infinity", row, written)?),
@@ -322,12 +322,13 @@ fn write_array(element: Element, bytes: &[u8], row: &[u8], written: &mut Vec<u8>
 #[inline(never)]
 fn write_written(
     form: &'static Form,
+    delimiter: u8,
     bytes: &[u8],
     row: &[u8],
     written: &mut Vec<u8>,
 ) -> Result<Span> {
     write_with(row, written, |out| {
-        array::write_json_of_text(form, bytes, row.len() + MAX_WRITTEN, out)
+        array::write_json_of_text(form, delimiter, bytes, row.len() + MAX_WRITTEN, out)
     })
 }
 

@@ -22,12 +22,13 @@ use uuid::Uuid;
 use crate::error::{Error, ErrorKind, Result};
 use crate::postgres::options::Server;
 use crate::postgres::value::array;
-use crate::postgres::value::array::parameter::literal;
+use crate::postgres::value::array::parameter::{literal, split_texts};
 use crate::postgres::value::decode::{EPOCH_DAYS, EPOCH_MICROS};
 use crate::postgres::value::numeric;
 use crate::postgres::value::numeric::NumericError;
 use crate::postgres::value::text;
 use crate::value::ValueRef;
+use crate::value::decimal::{Decimal, check_range};
 use crate::value::time;
 
 /// Appends the value of parameter `number`, counted from 1, in the form that its type `kind` takes. Returns false for
@@ -40,6 +41,16 @@ pub(crate) fn encode(
     out: &mut Vec<u8>,
 ) -> Result<bool> {
     let kind = base(kind);
+    let value = match value {
+        ValueRef::Json(text) if array::element_of(kind).is_none() => {
+            ValueRef::Json(split_texts(text).0)
+        }
+        ValueRef::Decimal(text) => {
+            check_range(text).map_err(|error| error.context(format_args!("parameter {number}")))?;
+            value
+        }
+        _ => value,
+    };
     let written = match (value, array::element_of(kind)) {
         // The server parses the text.
         (ValueRef::Text(text), None) if is_text_for(value, kind, server) => {
@@ -345,8 +356,10 @@ fn to_float(value: ValueRef<'_>, kind: &Type) -> Result<f64> {
         ))),
         ValueRef::Text(text) | ValueRef::Decimal(text) => {
             let value: f64 = text.parse().map_err(|_| invalid_text(kind))?;
-            // A number that is too large is parsed as infinity.
-            if value.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit()) {
+            // A number that is too large is parsed as infinity, and one that is too small as 0.
+            let mantissa = text.split(['e', 'E']).next().and_then(Decimal::parse);
+            let is_nonzero = mantissa.is_some_and(|number| number.digits().any(|digit| digit != 0));
+            if is_nonzero && (value.is_infinite() || value == 0.0) {
                 return Err(out_of_range("the number", kind));
             }
             Ok(value)
@@ -358,7 +371,7 @@ fn to_float(value: ValueRef<'_>, kind: &Type) -> Result<f64> {
 fn to_float4(value: ValueRef<'_>, kind: &Type) -> Result<f32> {
     let wide = to_float(value, kind)?;
     let narrow = wide as f32;
-    if narrow.is_infinite() && wide.is_finite() {
+    if narrow.is_infinite() && wide.is_finite() || narrow == 0.0 && wide != 0.0 {
         return Err(out_of_range(format_args!("{wide:?}"), kind));
     }
     Ok(narrow)
@@ -441,7 +454,7 @@ fn to_micros(value: ValueRef<'_>, kind: &Type) -> Result<i64> {
 fn to_days(value: ValueRef<'_>, kind: &Type) -> Result<i32> {
     let date = match value {
         ValueRef::Date(date) => date,
-        // The local date.
+        // The local date; see `check` for a time of day.
         ValueRef::Timestamp(time) => time.date_naive(),
         ValueRef::Text("infinity") => return Ok(i32::MAX),
         ValueRef::Text("-infinity") => return Ok(i32::MIN),

@@ -1,6 +1,7 @@
 //! Converts values to and from PostgreSQL's forms.
 
 pub(crate) mod array;
+pub(crate) mod check;
 pub(crate) mod decode;
 pub(crate) mod encode;
 pub(crate) mod numeric;

@@ -4,7 +4,7 @@
 //! weight of the first one, the sign, the number of decimal places to show, and then the digits, each a 16-bit number
 //! from 0 to 9999. The digit of weight 0 is the last one before the decimal point.
 
-use crate::value::decimal::Decimal;
+use crate::value::decimal::{Decimal, MAX_PLACES, MAX_WHOLE};
 
 const POSITIVE: u16 = 0x0000;
 const NEGATIVE: u16 = 0x4000;
@@ -14,9 +14,6 @@ const NEGATIVE_INFINITY: u16 = 0xF000;
 
 /// The number of decimal digits in one digit of the binary form.
 const GROUP: usize = 4;
-/// The most decimal digits that PostgreSQL keeps before and after the point (manual, "Numeric Types").
-const MAX_WHOLE: usize = 131_072;
-const MAX_PLACES: usize = 16_383;
 
 /// Appends the text of a binary number. Returns `None` if it is malformed.
 pub(crate) fn decode(bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {

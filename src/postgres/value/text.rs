@@ -21,17 +21,14 @@ use crate::value::time;
 impl Form {
     /// Returns the form of a column of the type `kind` that is received as text.
     pub(crate) fn of_text(kind: &Type) -> Form {
-        let of = |kind: &Type| match *kind {
-            Type::BOX => &Form::Box,
-            _ => (Form::of(kind).and_then(Form::shared)).unwrap_or(&Form::Text),
-        };
+        let of = |kind: &Type| (Form::of(kind).and_then(Form::shared)).unwrap_or(&Form::Text);
         match array::element_of(kind) {
             _ if matches!(*kind, Type::INT2_VECTOR | Type::OID_VECTOR) => {
                 Form::AsText(&Form::Vector)
             }
-            Some(element) => Form::ArrayAsText(of(element)),
+            Some(element) => Form::ArrayAsText(of(element), array::delimiter(kind)),
             None => match of(kind) {
-                Form::Text | Form::Box => Form::Text,
+                Form::Text => Form::Text,
                 Form::Numeric => Form::DecimalText,
                 Form::Json | Form::Jsonb => Form::Json,
                 form => Form::AsText(form),

@@ -28,7 +28,7 @@ func pack(args []value.Value) *C.char {
 	const paramSize = int(unsafe.Sizeof(param{}))
 	size := 0
 	for i := range args {
-		size += len(args[i].Name) + len(args[i].Bytes)
+		size += len(args[i].Name) + len(args[i].Bytes) + len(args[i].Suffix)
 	}
 	memory := make([]param, len(args)+(size+paramSize-1)/paramSize)
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(&memory[0])), len(memory)*paramSize)
@@ -46,8 +46,9 @@ func pack(args []value.Value) *C.char {
 			*(*float64)(unsafe.Pointer(&native.data)) = arg.Float
 		case value.Text, value.Blob, value.Decimal, value.JSON:
 			native.data[0] = uint64(end)
-			native.data[1] = uint64(len(arg.Bytes))
+			native.data[1] = uint64(len(arg.Bytes) + len(arg.Suffix))
 			end += copy(bytes[end:], arg.Bytes)
+			end += copy(bytes[end:], arg.Suffix)
 		case value.Timestamp:
 			_, offset := arg.Time.Zone()
 			*(*C.quorate_timestamp)(unsafe.Pointer(&native.data)) = C.quorate_timestamp{

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"reflect"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -32,9 +33,17 @@ func FromDuration(d time.Duration) value.Value {
 		case 0, value.TypeInterval:
 			return value.FromText(intervalText(d)), nil
 		}
+		// The type may be a domain of intervals. In -1h30m, the server would take the sign for the hours alone.
+		if number >= firstOwnType && d < 0 {
+			return value.FromText(intervalText(d)), nil
+		}
 		return value.FromText(d.String()), nil
 	}}
 }
+
+// firstOwnType is the least number of a type that is defined in a database (FirstNormalObjectId in PostgreSQL's
+// access/transam.h).
+const firstOwnType = 16384
 
 // intervalText returns an interval in a form that every IntervalStyle reads. An interval has microseconds.
 func intervalText(d time.Duration) string {
@@ -74,7 +83,7 @@ func fromList(v reflect.Value) (value.Value, error) {
 	// would silently be another.
 	isReplaced := bytes.Contains(whole.Bytes, []byte(`\ufffd`)) || bytes.ContainsRune(whole.Bytes, utf8.RuneError)
 	if err == nil && !isReplaced && !dependsOnType(v) {
-		return whole, nil
+		return withTexts(whole, v)
 	}
 	whole.Kind = value.JSON
 	whole.ForType = func(number uint32) (value.Value, error) {
@@ -86,9 +95,74 @@ func fromList(v reflect.Value) (value.Value, error) {
 		if err != nil {
 			return value.Value{}, err
 		}
-		return toJSON(items)
+		list, err := toJSON(items)
+		if err != nil || !isJSON(element) {
+			return list, err
+		}
+		return withTexts(list, reflect.ValueOf(items))
 	}
 	return whole, nil
+}
+
+// withTexts tells the library which elements of a list are texts, which an array of JSON takes for documents. whole is
+// the list as JSON.
+func withTexts(whole value.Value, list reflect.Value) (value.Value, error) {
+	element := list.Type().Elem()
+	if element.Kind() != reflect.Interface {
+		if isText(element) && mayHaveDocument(list) {
+			whole.Suffix = "\x00"
+		}
+		return whole, nil
+	}
+	var others []int
+	hasText := false
+	for i := 0; i < list.Len(); i++ {
+		if item := itemAt(list, i); item.IsValid() && isText(item.Type()) {
+			hasText = true
+		} else {
+			others = append(others, i)
+		}
+	}
+	if !hasText {
+		return whole, nil
+	}
+	var items []json.RawMessage
+	if err := json.Unmarshal(whole.Bytes, &items); err != nil || len(items) != list.Len() {
+		// The list defines its own JSON.
+		return whole, nil
+	}
+	for _, i := range others {
+		if items[i][0] == '"' {
+			text, err := json.Marshal(string(items[i]))
+			if err != nil {
+				return value.Value{}, err
+			}
+			items[i] = text
+		}
+	}
+	texts, err := toJSON(items)
+	whole.Suffix = "\x00" + string(texts.Bytes)
+	return whole, err
+}
+
+// mayHaveDocument reports whether a text of a list begins as a JSON document can.
+func mayHaveDocument(texts reflect.Value) bool {
+	for i := 0; i < texts.Len(); i++ {
+		if item := reflect.Indirect(texts.Index(i)); item.IsValid() {
+			if text := strings.TrimSpace(item.String()); text != "" && strings.Contains(`{["-0123456789tfn`, text[:1]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isText reports whether a type is a string, or a pointer to one, that encoding/json writes as it is.
+func isText(item reflect.Type) bool {
+	if isEncoded(item) {
+		return false
+	}
+	return item.Kind() == reflect.String || item.Kind() == reflect.Ptr && item.Elem().Kind() == reflect.String
 }
 
 // otherType stands for the type of elements that this package does not know, such as the program's enums. They are sent

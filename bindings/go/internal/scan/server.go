@@ -136,7 +136,7 @@ var units = map[string]time.Duration{
 func scanInterval(dst *time.Duration, v value.Value) error {
 	length, ok := parseInterval(string(v.Bytes))
 	if !ok {
-		return fmt.Errorf("cannot scan an interval that is not in the form of IntervalStyle postgres into %T", dst)
+		return fmt.Errorf("cannot scan an interval that is too long, or not in the form of IntervalStyle postgres, into %T", dst)
 	}
 	*dst = length
 	return nil
@@ -150,15 +150,24 @@ func parseInterval(text string) (length time.Duration, ok bool) {
 		if err != nil || !known {
 			return 0, false
 		}
-		length += time.Duration(count) * unit
+		part := time.Duration(count) * unit
+		if length, ok = sum(length, part); !ok || part/unit != time.Duration(count) {
+			return 0, false
+		}
 		words = words[2:]
 	}
 	if len(words) == 0 {
 		return length, text != ""
 	}
 	clock, ok := parseClock(words[0])
-	return length + clock, ok
+	if !ok {
+		return 0, false
+	}
+	return sum(length, clock)
 }
+
+// sum adds two durations. It returns false if the result is too long for one.
+func sum(a, b time.Duration) (time.Duration, bool) { return a + b, (a+b > a) == (b > 0) }
 
 // parseClock parses hours, minutes and seconds, with or without a sign.
 func parseClock(text string) (length time.Duration, ok bool) {

@@ -35,6 +35,8 @@ type Value struct {
 	Bytes []byte
 	Time  time.Time
 	UUID  [16]byte
+	// Suffix is sent after the Bytes of a list that has texts; see split_texts in the library's source.
+	Suffix string
 	// Name is the name of a parameter, with or without its prefix; empty for one that is bound by position.
 	Name string
 	// ForType returns the value of a parameter that differs between types of the server. It receives the server's

@@ -15,6 +15,7 @@ from quorate import _declarations as c
 from quorate._errors import DataError, Error, ProgrammingError
 from quorate._library import shown
 from quorate._statements import names
+from quorate._stored_time import StoredTime
 
 Parameters = Union[Sequence[Any], Mapping[str, Any], None]
 """By position, for `?`; or by name, for `:name`, if the database supports names (dqlite). None means no
@@ -88,6 +89,15 @@ def _put_datetime(slot: c.Value, value: datetime.datetime) -> None:
     slot.utc_offset = offset // _SECOND
 
 
+def _put_stored_time(slot: c.Value, value: StoredTime) -> None:
+    if value.stored is None:
+        _put_datetime(slot, value)
+    elif isinstance(value.stored, int):
+        _put_int(slot, value.stored)
+    else:
+        _put_str(slot, value.stored)
+
+
 def _put_date(slot: c.Value, value: datetime.date) -> None:
     slot.kind = c.TYPE_DATE
     slot.integer = value.toordinal() - _EPOCH_DAY
@@ -97,18 +107,32 @@ def _put_time(slot: c.Value, value: datetime.time) -> None:
     _put_str(slot, value.isoformat())
 
 
-def _span_text(value: datetime.timedelta) -> str:
+def _span_text(value: datetime.timedelta, sign: str = "") -> str:
     hours, rest = divmod(value.seconds, 3600)
-    # PostgreSQL reads this form with any IntervalStyle.
-    return f"{value.days} days {hours:02}:{rest // 60:02}:{rest % 60:02}.{value.microseconds:06}"
+    return f"{value.days} days {sign}{hours:02}:{rest // 60:02}:{rest % 60:02}.{value.microseconds:06}"
 
 
 def _put_timedelta(slot: c.Value, value: datetime.timedelta) -> None:
     _put_str(slot, _span_text(value))
 
 
+def _interval_text(value: datetime.timedelta) -> str:
+    # With the IntervalStyle sql_standard, a leading minus holds for every field, unless another one has a sign.
+    return _span_text(value, "+" if value.days < 0 else "")
+
+
+def _put_interval(slot: c.Value, value: datetime.timedelta) -> None:
+    _put_str(slot, _interval_text(value))
+
+
+# No database holds a number with a larger exponent. It is not written out in digits, and the library refuses it.
+_LARGEST_EXPONENT = 1 << 17
+
+
 def _decimal_text(value: decimal.Decimal) -> str:
-    return format(value, "f") if value.is_finite() else str(value)
+    exponent = value.adjusted()
+    is_plain = value.is_finite() and exponent > -_LARGEST_EXPONENT and (exponent < _LARGEST_EXPONENT or not value)
+    return format(value, "f") if is_plain else str(value)
 
 
 def _put_decimal(slot: c.Value, value: decimal.Decimal) -> None:
@@ -120,12 +144,24 @@ def _put_uuid(slot: c.Value, value: uuid.UUID) -> None:
     slot.uuid[:] = value.bytes
 
 
-def _put_json(slot: c.Value, value: Any) -> None:
+def _unmarked(value: Any) -> Any:
+    if isinstance(value, Json):
+        return value.value
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_unmarked)
+
+
+def _json_text(value: Any) -> bytes:
     try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+        return _ENCODER.encode(value).encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise DataError(f"the value cannot be sent as JSON: {error}") from error
-    _put_bytes(slot, c.TYPE_JSON, text)
+
+
+def _put_json(slot: c.Value, value: Any) -> None:
+    _put_bytes(slot, c.TYPE_JSON, _json_text(value))
 
 
 def moment_text(value: datetime.datetime) -> str:
@@ -142,7 +178,7 @@ _ELEMENT_TEXTS: dict[type, Callable[[Any], str]] = {
     datetime.datetime: moment_text,
     datetime.date: datetime.date.isoformat,
     datetime.time: datetime.time.isoformat,
-    datetime.timedelta: _span_text,
+    datetime.timedelta: _interval_text,
     decimal.Decimal: _decimal_text,
     uuid.UUID: str,
     bytes: _bytes_text,
@@ -167,19 +203,32 @@ def _put_array(slot: c.Value, value: list[Any]) -> None:
     """Store a list as JSON, which the library converts if the parameter is an array."""
     try:
         try:
-            _put_json(slot, value)
+            text = _json_text(value)
         except DataError as error:
             if not isinstance(error.__cause__, TypeError):
                 raise
-            _put_json(slot, _element(value))
+            value = _element(value)
+            text = _json_text(value)
     except DataError as error:
         if "Out of range float" in str(error.__cause__):
             error.args = (f"{error}; in an array, write NaN as the text 'NaN', and NULL as None",)
         raise
+    # In an array of JSON, a text is a document. The NUL tells the library so; see `split_texts` in its source.
+    if any(issubclass(kind, Json) for kind in set(map(type, value))):
+        texts = [_json_text(one).decode() if isinstance(one, Json) else one for one in value]
+        text += b"\0" + _json_text(texts)
+    elif b'"' in text:
+        text += b"\0"
+    _put_bytes(slot, c.TYPE_JSON, text)
 
 
 def _put_marked_json(slot: c.Value, value: Json) -> None:
     _put_json(slot, value.value)
+
+
+def _put_json_as_text(slot: c.Value, value: Json) -> None:
+    """Store a document as the text that dqlite gets for it. Unlike a list, that may stand in `IN (?)`."""
+    _put_bytes(slot, c.TYPE_TEXT, _json_text(value.value))
 
 
 _Put = Callable[[c.Value, Any], None]
@@ -194,6 +243,7 @@ _PUT: dict[type, _Put] = {
     bytearray: _put_blob,
     memoryview: _put_blob,
     datetime.datetime: _put_datetime,
+    StoredTime: _put_stored_time,
     datetime.date: _put_date,
     datetime.time: _put_time,
     datetime.timedelta: _put_timedelta,
@@ -201,10 +251,17 @@ _PUT: dict[type, _Put] = {
     uuid.UUID: _put_uuid,
     dict: _put_json,
     list: _put_json,
-    Json: _put_marked_json,
+    Json: _put_json_as_text,
 }
 # Those for PostgreSQL and Picodata, which also have larger numbers, and arrays.
-_PUT_ELSEWHERE: dict[type, _Put] = {**_PUT, int: _put_any_int, list: _put_array}
+_PUT_ELSEWHERE: dict[type, _Put] = {
+    **_PUT,
+    int: _put_any_int,
+    StoredTime: _put_datetime,
+    datetime.timedelta: _put_interval,
+    list: _put_array,
+    Json: _put_marked_json,
+}
 
 
 def _is_missing(value: Any) -> bool:

@@ -1,5 +1,6 @@
 //! Encodes JSON as an array, as a parameter takes it.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::iter::repeat_n;
 
@@ -8,7 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::error::{Error, Result};
 use crate::postgres::options::Server;
-use crate::postgres::value::array::{LEN, MAX_DIMENSIONS, Name, bounds_at, sizes};
+use crate::postgres::value::array::{LEN, MAX_DIMENSIONS, Name, bounds_at, delimiter, sizes};
 use crate::postgres::value::encode::{
     base, check_double, mismatch, misuse, out_of_range, write_value,
 };
@@ -28,6 +29,19 @@ pub(crate) fn literal(value: ValueRef<'_>) -> Option<&str> {
             .split_once('=')
             .is_some_and(|(start, _)| is_bounds(start));
     (!is_json).then_some(text)
+}
+
+/// Splits a JSON parameter into its document and, if it is a list of texts, the list that an array of JSON takes.
+///
+/// In such an array, a text of the program is a document, as it is for a parameter of JSON, while a string in a JSON
+/// array is a string. So a binding ends a list with a NUL, which no document contains, to say that its strings are
+/// texts. If that is not true of all of them, another list follows of which it is.
+pub(crate) fn split_texts(json: &str) -> (&str, Option<&str>) {
+    match json.split_once('\0') {
+        Some((list, "")) => (list, Some(list)),
+        Some((list, texts)) if texts.starts_with('[') => (list, Some(texts)),
+        _ => (json, None),
+    }
 }
 
 /// Reports whether an array given as JSON contains texts.
@@ -65,15 +79,19 @@ pub(crate) fn encode(
         out.extend_from_slice(text.as_bytes());
         return Ok(());
     }
-    let text = match value {
-        ValueRef::Json(text) => text,
+    let (text, has_documents) = match value {
+        ValueRef::Json(json) => match split_texts(json) {
+            (_, Some(texts)) if is_json(base(element)) => (texts, true),
+            (list, _) => (list, false),
+        },
         other => match text_in(other) {
-            Some(text) => text,
+            Some(text) => (text, false),
             None => return mismatch(other, kind),
         },
     };
     let mut items = Items {
         element: base(element),
+        has_documents,
         lens: Vec::new(),
         leaves: Vec::new(),
         path: Vec::new(),
@@ -93,7 +111,7 @@ pub(crate) fn encode(
     if is_binary {
         items.write_binary(element.oid(), server, out)
     } else {
-        items.write_literal(server, out)
+        items.write_literal(delimiter(kind), server, out)
     }
 }
 
@@ -112,9 +130,12 @@ impl fmt::Display for Subscripts<'_> {
 struct Items<'a> {
     /// The type of the elements, beneath any domain.
     element: &'a Type,
+    /// Whether strings are the texts of JSON documents; see [`split_texts`].
+    has_documents: bool,
     /// The length of each dimension.
     lens: Vec<usize>,
-    leaves: Vec<&'a str>,
+    /// The elements as JSON; `None` for NULL.
+    leaves: Vec<Option<Cow<'a, str>>>,
     /// The subscripts, from 0, of the element that is being read.
     path: Vec<usize>,
 }
@@ -148,7 +169,11 @@ impl<'a> Items<'a> {
             if item.starts_with('[') && !is_document {
                 self.read(item)?;
             } else if self.lens.len() == self.path.len() {
-                self.leaves.push(item);
+                self.leaves.push(match item {
+                    "null" => None,
+                    _ if self.has_documents && item.starts_with('"') => Some(document(item)?),
+                    _ => Some(item.into()),
+                });
             } else {
                 return Err(misuse("it is not an array, but its sibling is".to_owned()));
             }
@@ -166,7 +191,7 @@ impl<'a> Items<'a> {
         } else {
             &self.lens
         };
-        let has_null = self.leaves.contains(&"null");
+        let has_null = self.leaves.contains(&None);
         out.extend_from_slice(&count(dimensions.len())?.to_be_bytes());
         out.extend_from_slice(&i32::from(has_null).to_be_bytes());
         out.extend_from_slice(&oid.to_be_bytes());
@@ -177,7 +202,9 @@ impl<'a> Items<'a> {
         for (index, leaf) in self.leaves.iter().enumerate() {
             let at = out.len();
             out.extend_from_slice(&(-1_i32).to_be_bytes());
-            if write_leaf(leaf, self.element, server, out).map_err(|error| self.at(index, error))? {
+            if let Some(leaf) = leaf {
+                write_leaf(leaf, self.element, server, out)
+                    .map_err(|error| self.at(index, error))?;
                 let len = count(out.len() - at - LEN)?;
                 if let Some(place) = out.get_mut(at..at + LEN) {
                     place.copy_from_slice(&len.to_be_bytes());
@@ -188,7 +215,7 @@ impl<'a> Items<'a> {
     }
 
     /// Appends the text form of an array (PostgreSQL's manual, "Array Input and Output Syntax").
-    fn write_literal(&self, server: Server, out: &mut Vec<u8>) -> Result<()> {
+    fn write_literal(&self, delimiter: u8, server: Server, out: &mut Vec<u8>) -> Result<()> {
         if self.leaves.is_empty() {
             out.extend_from_slice(b"{}");
         }
@@ -196,16 +223,17 @@ impl<'a> Items<'a> {
         let mut text = Vec::new();
         for (index, leaf) in self.leaves.iter().enumerate() {
             if index > 0 {
-                out.push(b',');
+                out.push(delimiter);
             }
             out.extend(repeat_n(b'{', bounds_at(&sizes, index)));
-            text.clear();
-            let written = match server {
-                Server::Postgres => write_leaf_text(leaf, self.element, &mut text),
-                Server::Picodata => write_leaf(leaf, self.element, server, &mut text),
-            };
-            if written.map_err(|error| self.at(index, error))? {
-                quote(&text, out);
+            if let Some(leaf) = leaf {
+                text.clear();
+                let written = match server {
+                    Server::Postgres => write_leaf_text(leaf, self.element, &mut text),
+                    Server::Picodata => write_leaf(leaf, self.element, server, &mut text),
+                };
+                written.map_err(|error| self.at(index, error))?;
+                quote(&text, delimiter, out);
             } else {
                 out.extend_from_slice(b"NULL");
             }
@@ -235,9 +263,20 @@ fn is_json(kind: &Type) -> bool {
     matches!(*kind, Type::JSON | Type::JSONB)
 }
 
-fn quote(text: &[u8], out: &mut Vec<u8>) {
+/// Returns the document that the text in a JSON string is. A text that is none, and does not begin like an object, an
+/// array or a string, can only mean a string.
+fn document(string: &str) -> Result<Cow<'_, str>> {
+    let text = serde_json::from_str::<String>(string).map_err(invalid_json)?;
+    match serde_json::from_str::<&RawValue>(&text).err() {
+        None => Ok(text.into()),
+        Some(error) if text.trim_start().starts_with(['{', '[', '"']) => Err(invalid_json(error)),
+        Some(_) => Ok(string.into()),
+    }
+}
+
+fn quote(text: &[u8], delimiter: u8, out: &mut Vec<u8>) {
     let is_number = |byte: &u8| byte.is_ascii_digit() || b"+-.".contains(byte);
-    if !text.is_empty() && text.iter().all(is_number) {
+    if delimiter == b',' && !text.is_empty() && text.iter().all(is_number) {
         out.extend_from_slice(text);
         return;
     }
@@ -251,24 +290,22 @@ fn quote(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// Appends an element, a JSON value, as text that the server parses as the type `kind`. Returns false for NULL.
-fn write_leaf_text(leaf: &str, kind: &Type, out: &mut Vec<u8>) -> Result<bool> {
+/// Appends an element, a JSON value, as text that the server parses as the type `kind`.
+fn write_leaf_text(leaf: &str, kind: &Type, out: &mut Vec<u8>) -> Result<()> {
     match leaf.as_bytes() {
-        b"null" => return Ok(false),
         [b'"', ..] if !is_json(kind) => {
             let text = serde_json::from_str::<String>(leaf).map_err(invalid_json)?;
             out.extend_from_slice(text.as_bytes());
         }
         _ => out.extend_from_slice(leaf.as_bytes()),
     }
-    Ok(true)
+    Ok(())
 }
 
-/// Appends an element, a JSON value, in the form of the type `kind`. Returns false for NULL.
-fn write_leaf(leaf: &str, kind: &Type, server: Server, out: &mut Vec<u8>) -> Result<bool> {
+/// Appends an element, a JSON value, in the form of the type `kind`.
+fn write_leaf(leaf: &str, kind: &Type, server: Server, out: &mut Vec<u8>) -> Result<()> {
     let (text, bytes);
     let value = match leaf.as_bytes() {
-        b"null" => ValueRef::Null,
         _ if is_json(kind) => ValueRef::Json(leaf),
         b"true" => ValueRef::Bool(true),
         b"false" => ValueRef::Bool(false),
@@ -299,7 +336,7 @@ fn write_leaf(leaf: &str, kind: &Type, server: Server, out: &mut Vec<u8>) -> Res
     if *kind == Type::FLOAT8 {
         check_double(value, kind, server)?;
     }
-    write_value(value, kind, server, out)
+    write_value(value, kind, server, out).map(drop)
 }
 
 /// Returns the value of a JSON number for an element of type `kind`, with all its digits.
@@ -416,7 +453,7 @@ mod tests {
             let bytes = write(&text, &kind, !is_text, server).unwrap();
             let mut out = Vec::new();
             if is_text {
-                write_json_of_text(&Form::Numeric, &bytes, 1 << 20, &mut out).unwrap();
+                write_json_of_text(&Form::Numeric, b',', &bytes, 1 << 20, &mut out).unwrap();
             } else {
                 let element = Element {
                     oid: kind.oid(),

@@ -187,8 +187,6 @@ fn a_number_is_rounded_to_a_real() {
         (ValueRef::Int(1 << 40), 1_099_511_627_776.0),
         (ValueRef::Int((1 << 24) + 1), 16_777_216.0),
         (ValueRef::Float(1e-45), 1e-45),
-        (ValueRef::Float(-1e-300), -0.0),
-        (ValueRef::Decimal("1e-400"), 0.0),
         (ValueRef::Float(-0.0), -0.0),
         (ValueRef::Decimal("0e5"), 0.0),
         (ValueRef::Decimal("0.1"), 0.1),

@@ -17,7 +17,7 @@ from sqlalchemy.dialects.postgresql import ARRAY, base, ranges
 from sqlalchemy.engine import Dialect
 
 from quorate._server_types import read_interval, read_time
-from quorate._values import moment_text
+from quorate._values import Json, moment_text
 
 Change = Callable[[Any], Any]
 
@@ -51,8 +51,8 @@ _READ: dict[type, Change] = {
     sqltypes.LargeBinary: _read_bytes,
 }
 _WRITE: dict[type, Change] = {
-    # SQLAlchemy has made a text of the document, which the driver would send as a JSON string.
-    sqltypes.JSON: loads,
+    # SQLAlchemy has made a text of the document.
+    sqltypes.JSON: lambda text: Json(document) if isinstance(document := loads(text), str) else document,
     # JSON, in which the driver receives the array, has no such number.
     sqltypes.Float: lambda value: value if math.isfinite(value) else str(value),
 }
