@@ -5,7 +5,7 @@ use std::fs;
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
-use crate::common::shell::{pipe, run};
+use crate::common::shell::{Shell, pipe, run};
 
 /// Exports the table `old` and imports the file into the table `new`.
 #[track_caller]
@@ -245,4 +245,79 @@ fn a_number_that_is_no_time_in_seconds_is_refused() {
     fs::write(&path, "at\n1709210700\n").unwrap();
     let ended = run(&["--no-header", &url, &import, "select at from t"]);
     assert_eq!(ended.good(), "2024-02-29T12:45:00Z\n");
+}
+
+#[test]
+fn a_column_may_have_any_name() {
+    let postgres = PostgresCluster::start(&PostgresOptions::new());
+    let cluster = Cluster::start(1);
+    for url in [
+        format!("dqlite://{}/app", cluster.address(0)),
+        format!("postgres://postgres@{}/postgres", postgres.address()),
+    ] {
+        let names = ["current_user", "localtime", "only", "escape", "isnull"];
+        let columns = names.map(|name| format!("\"{name}\" text")).join(", ");
+        let rows = format!("{}\na,b,c,d,e\n", names.join(","));
+        for table in ["values", "isnull"] {
+            let create = format!("create table \"{table}\" ({columns})");
+            let (import, export) = (format!(".import - {table}"), format!(".export - {table}"));
+            assert_eq!(pipe(&[&url, &create, &import, &export], &rows).good(), rows);
+        }
+    }
+}
+
+#[test]
+fn a_damaged_file_is_not_imported_in_silence() {
+    let cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app", cluster.address(0));
+    run(&[&url, "create table t (a text, b text, c text)"]).good();
+    for (rows, status, part) in [
+        ("1,x,y\n2,12", 1, "cut off: line 3"),
+        ("1,x,y\r\n2,\"12\"", 1, "cut off: line 3"),
+        ("1,\"say \\\"hi\\\" now\",y\n", 1, "line 2 goes on after"),
+        ("1,\"x,y\n2,\"x\",y\n", 1, "line 2 goes on after"),
+        ("1,x,y\n2,first\nsecond,y\n", 0, ": 2, the first in line 3"),
+    ] {
+        let ended = pipe(&[&url, ".import - t"], &format!("a,b,c\n{rows}"));
+        assert_eq!(ended.status.code(), Some(status), "{rows:?}: {ended:?}");
+        assert!(ended.err.contains(part), "{rows:?}: {ended:?}");
+    }
+    let steps = ["--no-header", &url, ".import - t", "select count(*) from t"];
+    let ended = pipe(&steps, "a,b,c\n3\" x,\"\"\"\",\"y\"");
+    assert_eq!(ended.good(), "4\n");
+}
+
+#[test]
+fn the_times_of_postgresql_are_imported() {
+    let cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app", cluster.address(0));
+    let rows = "at\n2024-01-01 10:00:00+00\n2024-01-01 10:00:00.5-03\n2024-01-01 10:00:00+05:30\n\
+                1890-01-01 12:00:00+00:53:28\ninfinity\n";
+    let select = "select ifnull(datetime(at), at) from t";
+    let create = "create table t (at timestamp)";
+    assert_eq!(
+        pipe(&["--no-header", &url, create, ".import - t", select], rows).good(),
+        "2024-01-01 10:00:00\n2024-01-01 13:00:00\n2024-01-01 04:30:00\n1890-01-01 11:06:32\ninfinity\n"
+    );
+}
+
+#[test]
+fn a_terminal_gets_no_control_characters_and_a_pipe_all() {
+    let cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app", cluster.address(0));
+    let odd = "\x1b]0;title\x07\u{9d}0;title";
+    let create = format!("create table t (\"{odd}\"); insert into t values ('{odd}')");
+    run(&[&url, &create]).good();
+    for (format, command, shown) in [
+        ("csv", "select * from t", "\\x07\\x9d0;"),
+        ("json", "select * from t", "\\u0007\\u009d0;"),
+        ("table", ".schema", "\\x07\\x9d0;"),
+        ("table", ".export - t", "\\x07\\x9d0;"),
+    ] {
+        let arguments = ["--format", format, &url, command];
+        let out = Shell::at_terminal(&arguments).wait().out;
+        assert!(out.contains(shown), "{command}: {out:?}");
+        assert!(!out.contains(['\x1b', '\u{9d}']), "{command}: {out:?}");
+        assert!(run(&arguments).good().contains('\u{9d}'), "{command}");
+    }
 }

@@ -15,7 +15,7 @@ use quorate::Database;
 use serde_json::json;
 
 use crate::common::{Stop, config, duration, text, unexpected, with_time_limit};
-use crate::sql::output::text::escape;
+use crate::sql::output::text::{escape, for_terminal};
 
 const HELP: &str = "\
 Usage: quorate check [options] [URL]
@@ -60,6 +60,7 @@ pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
         _ => postgres::check(&config, time_limit, &mut report),
     }
     let written = match json {
+        true if io::stdout().is_terminal() => for_terminal(&report.json(), true),
         true => report.json(),
         false => report.text(io::stdout().is_terminal()),
     };

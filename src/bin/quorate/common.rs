@@ -20,6 +20,7 @@ use quorate::node_store::NodeStore;
 use quorate::{Config, Error, ErrorKind, Instance, LogLevel, Pool};
 
 use crate::help_text::HelpText;
+use crate::sql::output::text::for_terminal;
 
 /// The reason a command ends before its work is done.
 pub(crate) enum Stop {
@@ -173,6 +174,11 @@ pub(crate) fn say(text: &str) -> Result<(), Stop> {
     writeln!(stdout, "{text}")
         .and_then(|()| stdout.flush())
         .map_err(Stop::cannot(ErrorKind::Node, "write to standard output"))
+}
+
+/// Writes lines to standard error, with control characters escaped. Ignores an error.
+pub(crate) fn tell(text: &str) {
+    let _ = writeln!(io::stderr(), "{}", for_terminal(text, false));
 }
 
 /// Reports whether an argument is a connection string, `scheme://…` or `keyword=…`, and not a statement or an

@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use common::Stop;
+use common::{Stop, tell};
 use generate::{Command, Program};
 use help_text::HelpText;
 
@@ -62,11 +62,11 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(Stop::Usage(message)) => {
-            eprintln!("quorate: {message}");
+            tell(&format!("quorate: {message}"));
             ExitCode::from(2)
         }
         Err(Stop::Failure(error)) => {
-            eprintln!("quorate: {error}");
+            tell(&format!("quorate: {error}"));
             ExitCode::FAILURE
         }
         Err(Stop::Reported) => ExitCode::FAILURE,

@@ -18,7 +18,7 @@ use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use crate::common::{Stop, missing, say, shown, unexpected, value};
+use crate::common::{Stop, missing, say, shown, tell, unexpected, value};
 
 const HELP: &str = "\
 Usage: quorate node --address HOST:PORT --dir DIR [options]
@@ -123,7 +123,9 @@ pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
             join(Box::new(move || joining.ready(Deadline::NONE)));
             wait(events, app.id(), app.address())?;
             if let Err(error) = app.handover(HANDOVER_TIMEOUT) {
-                eprintln!("quorate: the node stops without a handover: {error}");
+                tell(&format!(
+                    "quorate: the node stops without a handover: {error}"
+                ));
             }
             app.close()
         }
@@ -140,7 +142,7 @@ pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
     };
     match stopped {
         Err(error) if error.kind() == ErrorKind::Timeout => {
-            eprintln!("quorate: {error}");
+            tell(&format!("quorate: {error}"));
             // Exits at once: libdqlite's thread still runs, and must not see the process torn down.
             signal_hook::low_level::exit(0)
         }
@@ -150,7 +152,7 @@ pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
 
 fn log(level: LogLevel, message: &str) {
     if level < LogLevel::Debug {
-        eprintln!("quorate: {}: {message}", level.as_str());
+        tell(&format!("quorate: {}: {message}", level.as_str()));
     }
 }
 
@@ -191,12 +193,12 @@ fn make_voter(cluster: &ClusterClient, id: u64, address: &str) -> quorate::Resul
             // The next list of nodes shows whether a change with an unknown outcome was made.
             Err(error) if error.outcome() == Outcome::Unknown || error.is_retryable() => {
                 if error.kind() == ErrorKind::NoLeader {
-                    eprintln!("quorate: node {id} is waiting to join: {error}");
+                    tell(&format!("quorate: node {id} is waiting to join: {error}"));
                 }
                 thread::sleep(PAUSES.0);
             }
             Err(error) => {
-                eprintln!("quorate: node {id} is waiting to join: {error}");
+                tell(&format!("quorate: node {id} is waiting to join: {error}"));
                 thread::sleep(PAUSES.1);
             }
         }

@@ -7,6 +7,7 @@ mod csv;
 mod export;
 mod fault;
 mod import;
+mod input;
 mod interrupt;
 pub(crate) mod output;
 mod script;

@@ -30,8 +30,10 @@ impl Server {
 /// A column of a table or a view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Column {
-    /// The table as a statement names it: quoted if necessary, and with the schema if the name alone is not enough.
+    /// The table as a user writes it: quoted if necessary, and with the schema if the name alone is not enough.
     pub(super) table: String,
+    /// The table as the shell's own statements name it.
+    pub(super) table_in_sql: String,
     pub(super) name: String,
     /// The declared type.
     pub(super) kind: String,
@@ -96,9 +98,10 @@ pub(super) fn read_columns(
             return Ok(tables.into_iter().flat_map(|table| table.columns).collect());
         }
     };
+    // PostgreSQL knows best which of its names need quotes.
     let quote = |name: String| match server {
-        Server::Dqlite => quoted(server, &name),
-        _ => name,
+        Server::Dqlite => (as_typed(server, &name), quoted(&name)),
+        _ => (name.clone(), name),
     };
     Ok(ask(sql, &[table])?
         .into_iter()
@@ -107,8 +110,10 @@ pub(super) fn read_columns(
             let mut next = || fields.next().flatten();
             let (table, name) = (next().unwrap_or_default(), next().unwrap_or_default());
             let kind = next().unwrap_or_default();
+            let (table, table_in_sql) = quote(table);
             Column {
-                table: quote(table),
+                table,
+                table_in_sql,
                 name,
                 is_nullable: is_true(next()),
                 default: next(),
@@ -177,7 +182,8 @@ fn picodata_tables(table: &str, ask: Ask<'_>) -> quorate::Result<Vec<PicodataTab
                     other => other.to_owned(),
                 };
                 Column {
-                    table: quoted(Server::Picodata, name),
+                    table: as_typed(Server::Picodata, name),
+                    table_in_sql: quoted(name),
                     base: kind.clone(),
                     kind,
                     is_nullable: column["is_nullable"] == true,
@@ -301,7 +307,7 @@ fn read_schema(server: Server, table: &str, ask: Ask<'_>) -> quorate::Result<Vec
 
 /// Returns names as a statement for Picodata lists them.
 fn list(names: &[String]) -> String {
-    let names = names.iter().map(|name| quoted(Server::Picodata, name));
+    let names = names.iter().map(|name| as_typed(Server::Picodata, name));
     names.collect::<Vec<_>>().join(", ")
 }
 
@@ -326,14 +332,14 @@ fn create_index(table: &PicodataTable, index: &PicodataIndex) -> String {
     };
     format!(
         "CREATE {unique}INDEX {} ON {} {kind}({}){options};",
-        quoted(Server::Picodata, &index.name),
-        quoted(Server::Picodata, &table.name),
+        as_typed(Server::Picodata, &index.name),
+        as_typed(Server::Picodata, &table.name),
         list(&index.columns)
     )
 }
 
 fn create_on_picodata(table: &PicodataTable) -> String {
-    let quoted = |name: &str| quoted(Server::Picodata, name);
+    let quoted = |name: &str| as_typed(Server::Picodata, name);
     let mut lines: Vec<_> = table
         .columns
         .iter()
@@ -392,18 +398,33 @@ pub(super) fn keywords() -> impl Iterator<Item = &'static str> {
     KEYWORDS.split(' ')
 }
 
-/// Returns a name as a statement writes it. Except for SQLite, servers fold unquoted capitals to lower case.
-pub(super) fn quoted(server: Server, name: &str) -> String {
+/// The other words that one of the servers reserves, or reads as a value or a type.
+const RESERVED: &str = "\
+    analyse array asymmetric authorization autoincrement bigint binary bool boolean both char collation concurrently \
+    current_catalog current_role current_schema current_user datetime decimal deferrable double escape fetch filter \
+    for freeze glob ilike initially int integer isnull lateral leading localtime localtimestamp match nothing notnull \
+    number numeric only option overlaps placing raise regexp session_user similar smallint some string substring \
+    symmetric system_user tablesample text trailing trim unknown unsigned uuid varchar variadic verbose";
+
+/// Returns a name for a statement that the shell runs. It is always quoted: no list of keywords fits every version of
+/// a server, and PostgreSQL reads some of them as values.
+pub(super) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Returns a name for a user to read, with quotes only if it needs them. Except for SQLite, servers fold unquoted
+/// capitals to lower case.
+pub(super) fn as_typed(server: Server, name: &str) -> String {
     let is_letter = |c: char| match server {
         Server::Dqlite => c.is_ascii_alphabetic() || c == '_',
         _ => c.is_ascii_lowercase() || c == '_',
     };
     let is_plain = name.starts_with(is_letter)
         && name.chars().all(|c| is_letter(c) || c.is_ascii_digit())
-        && !keywords().any(|word| word.eq_ignore_ascii_case(name));
+        && !(keywords().chain(RESERVED.split(' '))).any(|word| word.eq_ignore_ascii_case(name));
     match is_plain {
         true => name.to_owned(),
-        false => format!("\"{}\"", name.replace('"', "\"\"")),
+        false => quoted(name),
     }
 }
 
@@ -510,7 +531,7 @@ mod tests {
             (Server::Dqlite, "a \"b\"", "\"a \"\"b\"\"\""),
             (Server::Postgres, "", "\"\""),
         ] {
-            assert_eq!(quoted(server, name), expected);
+            assert_eq!(as_typed(server, name), expected);
         }
     }
 }

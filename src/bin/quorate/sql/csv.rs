@@ -1,18 +1,24 @@
 //! Reads the records of a CSV file, and converts their fields to values for a column. Refuses fields that could be read
 //! in two ways, because a column would accept them silently.
 
-use std::fs::File;
-
-use chrono::{DateTime, NaiveDate, NaiveDateTime};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Offset, Utc};
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use quorate::Value;
 
 use super::catalog::Server;
+use super::input::Input;
 use super::output::text::float;
 use super::text_reader::TextReader;
 
+/// The most bytes of a record, and so of a field. Without a limit, a quote that is not closed would bring the rest of
+/// the file into memory.
+pub(super) const MAX_RECORD: usize = 64 << 20;
+
+/// The most fields of a record. No database has more columns.
+const MAX_FIELDS: usize = 1 << 15;
+
 /// A row of a CSV file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Record {
     /// The line in which the record ends.
     pub(super) line: usize,
@@ -20,6 +26,10 @@ pub(super) struct Record {
     pub(super) fields: Vec<Option<String>>,
     /// Whether each field has a quote.
     pub(super) quoted: Vec<bool>,
+    /// The line of the first field in quotes that contains a quote which is not written twice.
+    pub(super) stray_quote: Option<usize>,
+    /// Whether the file ends with the record, without a line end.
+    pub(super) ends_file: bool,
 }
 
 impl Record {
@@ -33,9 +43,34 @@ impl Record {
     }
 }
 
+/// How far the quotes of a field have been read. The reader accepts any text after the closing quote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Quotes {
+    Start,
+    Without,
+    Open,
+    Closed,
+    Stray,
+}
+
+impl Quotes {
+    fn after(self, byte: u8, delimiter: u8) -> Quotes {
+        match (self, byte) {
+            (Quotes::Start | Quotes::Closed, b'"') => Quotes::Open,
+            (Quotes::Start, _) => Quotes::Without,
+            (Quotes::Open, b'"') => Quotes::Closed,
+            (Quotes::Closed, _) if ![delimiter, b'\r', b'\n'].contains(&byte) => Quotes::Stray,
+            _ => self,
+        }
+    }
+}
+
 pub(super) struct Records {
-    text: TextReader<File>,
+    text: TextReader<Input>,
     reader: Reader,
+    delimiter: u8,
+    /// The most bytes of a record.
+    limit: usize,
     /// The piece of the text that is being read, and how many of its bytes have been read.
     piece: Vec<u8>,
     taken: usize,
@@ -46,9 +81,11 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn new(file: File, delimiter: u8) -> Records {
+    pub(super) fn new(input: &Input, delimiter: u8, limit: usize) -> Records {
         Records {
-            text: TextReader::new(file),
+            text: TextReader::new(input.clone()),
+            delimiter,
+            limit,
             reader: ReaderBuilder::new().delimiter(delimiter).build(),
             piece: Vec::new(),
             taken: 0,
@@ -64,13 +101,15 @@ impl Records {
             return Ok(Some(Record {
                 line,
                 fields: vec![None],
-                quoted: Vec::new(),
+                ..Record::default()
             }));
         }
         let (mut fields, mut marks) = (Vec::new(), Vec::new());
         let mut field = Vec::new();
         // The line of the field's first quote.
         let mut quoted = None;
+        let (mut quotes, mut stray_quote) = (Quotes::Start, None);
+        let (first_line, mut size) = (self.line, 0);
         let mut out = [0; 4096];
         loop {
             self.fill()?;
@@ -87,8 +126,21 @@ impl Records {
             {
                 quoted = Some(self.line + newlines(&rest[..at]));
             }
+            if quoted.is_none() && read > 0 {
+                quotes = Quotes::Without;
+            } else {
+                quotes = (rest.iter()).fold(quotes, |now, byte| now.after(*byte, self.delimiter));
+            }
             self.line += newlines(rest);
             self.taken += read;
+            size += read;
+            if size > self.limit || fields.len() >= MAX_FIELDS {
+                return Err(format!(
+                    "the row that begins in line {first_line} exceeds the limit of {} MiB or {MAX_FIELDS} fields; look \
+                     for a double quote that is not closed",
+                    self.limit >> 20
+                ));
+            }
             field.extend_from_slice(&out[..written]);
             match (result, quoted) {
                 (ReadFieldResult::InputEmpty, Some(line)) if self.at_end => {
@@ -100,11 +152,12 @@ impl Records {
                 (ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull, _) => {}
                 (ReadFieldResult::End, _) => return Ok(None),
                 (ReadFieldResult::Field { record_end }, _) => {
-                    let text = String::from_utf8_lossy(&field).into_owned();
+                    let text = String::from_utf8(std::mem::take(&mut field));
+                    let text = text.map_err(|error| error.to_string())?;
                     fields.push((quoted.is_some() || !text.is_empty()).then_some(text));
                     marks.push(quoted.is_some());
-                    field.clear();
-                    quoted = None;
+                    stray_quote = stray_quote.or(quoted.filter(|_| quotes == Quotes::Stray));
+                    (quoted, quotes) = (None, Quotes::Start);
                     if record_end {
                         let last = self.piece[..self.taken].last();
                         self.ended_in_cr = last == Some(&b'\r');
@@ -112,6 +165,8 @@ impl Records {
                             line: self.line - usize::from(last == Some(&b'\n')),
                             fields,
                             quoted: marks,
+                            stray_quote,
+                            ends_file: self.at_end,
                         }));
                     }
                 }
@@ -260,7 +315,7 @@ impl Kind {
                 // A smaller number may be a day as spreadsheets count them, or a date without separators. A larger one
                 // may be in milliseconds, or a date and time without separators.
                 Ok(seconds) if plain.len() >= 9 && digits(plain) <= 10 => Ok(Value::Int(seconds)),
-                _ => time(plain).map(|_| Value::Text(plain.to_owned())),
+                _ => sqlite_time(plain).map(Value::Text),
             },
             Kind::Timestamp => time(plain).map(Value::Timestamp),
             Kind::Time if is_ambiguous(plain) => Err(no_time(plain)),
@@ -294,10 +349,15 @@ fn number(text: &str) -> Result<Value, String> {
         _ => {}
     }
     // Rust also parses words, such as "inf".
-    let is_number = text.parse::<f64>().is_ok() && text.contains(|c: char| c.is_ascii_digit());
-    match is_number {
-        true => Ok(Value::Decimal(text.to_owned())),
-        false => Err(format!(
+    let has_digits = text.contains(|c: char| c.is_ascii_digit());
+    let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+    let is_zero = !mantissa.contains(|c| matches!(c, '1'..='9'));
+    match text.parse::<f64>().ok().filter(|_| has_digits) {
+        Some(value) if value.is_infinite() || value == 0.0 && !is_zero => Err(format!(
+            "{text:?} is out of the range of a number: declare the column TEXT"
+        )),
+        Some(_) => Ok(Value::Decimal(text.to_owned())),
+        None => Err(format!(
             "{text:?} is not a number: write it with a decimal point and without spaces or separators, as in 1234.5, \
              or declare the column TEXT"
         )),
@@ -344,7 +404,43 @@ fn blob(text: &str) -> Result<Value, String> {
     })
 }
 
-fn time(text: &str) -> Result<DateTime<chrono::FixedOffset>, String> {
+/// Returns the text to store for a time: the same, unless SQLite's functions do not read its offset.
+fn sqlite_time(text: &str) -> Result<String, String> {
+    // PostgreSQL writes these. As texts, they are in the right order with every time.
+    if matches!(text, "infinity" | "-infinity") {
+        return Ok(text.to_owned());
+    }
+    let time = time(text)?;
+    let Some((local, offset)) = split_offset(text) else {
+        return Ok(text.to_owned());
+    };
+    Ok(match offset.local_minus_utc() % 60 {
+        0 => format!("{local}{offset}"),
+        _ => format!("{}+00:00", time.naive_utc()),
+    })
+}
+
+/// Splits a time at its offset, which PostgreSQL writes as `+02`, `+05:30` or `+00:53:28`, and others as `+0530`.
+fn split_offset(text: &str) -> Option<(&str, FixedOffset)> {
+    let at = text
+        .rfind(['+', '-'])
+        .filter(|at| *at > "2024-02-29".len())?;
+    let (local, offset) = text.split_at(at);
+    let digits = offset[1..].replace(':', "");
+    if !matches!(digits.len(), 2 | 4 | 6) || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let number: i32 = format!("{digits:0<6}").parse().ok()?;
+    let (hours, minutes, seconds) = (number / 10_000, number / 100 % 100, number % 100);
+    let sign = if offset.starts_with('-') { -1 } else { 1 };
+    let offset = FixedOffset::east_opt(sign * (hours * 3600 + minutes * 60 + seconds));
+    Some((
+        local.trim_end(),
+        offset.filter(|_| minutes < 60 && seconds < 60)?,
+    ))
+}
+
+fn time(text: &str) -> Result<DateTime<FixedOffset>, String> {
     const FORMATS: [&str; 4] = [
         "%Y-%m-%d %H:%M:%S%.f",
         "%Y-%m-%dT%H:%M:%S%.f",
@@ -354,9 +450,10 @@ fn time(text: &str) -> Result<DateTime<chrono::FixedOffset>, String> {
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {
         return Ok(time);
     }
+    let (local, offset) = split_offset(text).unwrap_or((text, Utc.fix()));
     let plain = FORMATS
         .iter()
-        .find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
+        .find_map(|format| NaiveDateTime::parse_from_str(local, format).ok());
     let date = || {
         NaiveDate::parse_from_str(text, "%Y-%m-%d")
             .ok()?
@@ -364,7 +461,7 @@ fn time(text: &str) -> Result<DateTime<chrono::FixedOffset>, String> {
     };
     plain
         .or_else(date)
-        .map(|time| time.and_utc().fixed_offset())
+        .and_then(|time| time.and_local_timezone(offset).single())
         .ok_or_else(|| no_time(text))
 }
 
@@ -383,13 +480,12 @@ fn is_ambiguous(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{Seek, Write};
+    use std::io::Write;
 
     fn records(text: &str, delimiter: u8) -> Vec<(usize, Vec<Option<String>>)> {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(text.as_bytes()).unwrap();
-        file.rewind().unwrap();
-        let mut records = Records::new(file, delimiter);
+        let mut records = Records::new(&Input::of_file(file), delimiter, MAX_RECORD);
         let mut all = Vec::new();
         while let Some(record) = records.next().unwrap() {
             all.push((record.line, record.fields));
@@ -430,8 +526,7 @@ mod tests {
         ] {
             let mut file = tempfile::tempfile().unwrap();
             file.write_all(text.as_bytes()).unwrap();
-            file.rewind().unwrap();
-            let mut records = Records::new(file, b',');
+            let mut records = Records::new(&Input::of_file(file), b',', MAX_RECORD);
             let error = loop {
                 match records.next() {
                     Ok(record) => assert!(record.is_some(), "{text:?}"),
@@ -442,6 +537,22 @@ mod tests {
         }
         // A quote within a field is an ordinary character.
         assert_eq!(records("3\" x\n\"a\"", b',').len(), 2);
+    }
+
+    #[test]
+    fn a_record_has_limits() {
+        for text in [
+            "x".repeat(100_001),
+            format!("\"{}", "\n".repeat(100_000)),
+            ",".repeat(MAX_FIELDS),
+        ] {
+            let mut file = tempfile::tempfile().unwrap();
+            write!(file, "a\n{text}\n").unwrap();
+            let mut records = Records::new(&Input::of_file(file), b',', 100_000);
+            records.next().unwrap();
+            let error = records.next().unwrap_err();
+            assert!(error.contains("line 2 exceeds the limit"), "{error}");
+        }
     }
 
     #[test]
@@ -523,6 +634,10 @@ mod tests {
             (Server::Dqlite, "REAL", "1 234"),
             (Server::Dqlite, "INTEGER", "inf"),
             (Server::Dqlite, "INTEGER", ""),
+            (Server::Dqlite, "REAL", "1e999999999"),
+            (Server::Dqlite, "REAL", "-1e-400"),
+            (Server::Dqlite, "DATETIME", "2024-01-01 10:00:00+0"),
+            (Server::Dqlite, "DATETIME", "2024-01-01 10:00:00+00:61"),
             (Server::Dqlite, "BOOLEAN", "maybe"),
             (Server::Dqlite, "BLOB", "x'0g'"),
             (Server::Dqlite, "BLOB", "x'+1'"),

@@ -13,12 +13,15 @@ use super::fault::Fault;
 use super::interrupt::Interrupt;
 use super::output::Writer;
 use super::output::formats::Csv;
+use super::output::screen::Screen;
 use super::output::text;
 use super::shell::{Shell, UNLIMITED, begins_with, values};
 
 pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let (path, what) = (words[0], words[1]);
-    let is_query = begins_with(what.trim_start(), &["select", "with", "values"]);
+    // One of these words alone is the name of a table.
+    let is_query = begins_with(what.trim_start(), &["select", "with", "values"])
+        && !what.chars().all(char::is_alphabetic);
     let server = shell.server()?;
     let query = match is_query {
         true => what.to_owned(),
@@ -26,7 +29,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     };
     let is_output = matches!(path, "-" | "/dev/stdout");
     let to: Box<dyn Write> = match is_output {
-        true => Box::new(io::stdout()),
+        true => Box::new(Screen::new()),
         false => Box::new(
             File::create_new(path)
                 .map_err(|error| Fault::Command(format!("cannot write {path}: {error}")))?,
@@ -79,7 +82,7 @@ fn select(server: Server, columns: &[Column]) -> String {
         .iter()
         .filter(|column| column.source != Source::Expression)
         .map(|column| {
-            let name = quoted(server, &column.name);
+            let name = quoted(&column.name);
             match server {
                 // dqlite converts the values of a column by its declared type, and changes some of them. An expression
                 // has no declared type.
@@ -91,7 +94,11 @@ fn select(server: Server, columns: &[Column]) -> String {
             }
         })
         .collect();
-    let query = format!("SELECT {} FROM {}", values.join(", "), columns[0].table);
+    let query = format!(
+        "SELECT {} FROM {}",
+        values.join(", "),
+        columns[0].table_in_sql
+    );
     match server {
         // The limits would refuse a table of a few thousand rows.
         Server::Picodata => format!("{query} {UNLIMITED}"),

@@ -6,23 +6,24 @@
 //! one by one to find the line.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
-use std::io::{self, IsTerminal, Seek, SeekFrom};
+use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::os::unix::fs::FileTypeExt;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::{Batch, CancelHandle, Connection, Error, ErrorKind, Outcome, TransactionMode, Value};
 
-use super::catalog::{Column, Server, Source, columns_of, quoted};
-use super::csv::{Kind, Record, Records};
+use super::catalog::{Column, Server, Source, as_typed, columns_of, quoted};
+use super::csv::{Kind, MAX_RECORD, Record, Records};
 use super::fault::Fault;
+use super::input::Input;
 use super::interrupt::Interrupt;
 use super::output::text;
 use super::shell::Shell;
-use crate::common::temporary_directory;
 
-/// The number of rows that are sent at once.
+/// The most rows that are sent at once, and the number of their bytes from which on they are sent.
 const BATCH: usize = 1000;
+const BATCH_BYTES: usize = 16 << 20;
 
 /// The maximum number of rows and of parameters in a statement. dqlite before 1.15 accepts at most 255 parameters.
 const MAX_ROWS: usize = 100;
@@ -34,19 +35,21 @@ const ATTEMPTS: usize = 5;
 /// The maximum number of lines above the column names.
 const MAX_TITLES: usize = 10;
 
+/// The most bytes of such a line, and of that with the names. Each is read with every delimiter.
+const MAX_HEADER: usize = 1 << 20;
+
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let (path, table) = (words[0], words[1]);
-    let mut file = open(shell, path)?;
+    let file = open(shell, path)?;
     let server = shell.server()?;
-    let columns =
-        columns_of(shell, table).map_err(|fault| missing_table(fault, &mut file, table))?;
+    let columns = columns_of(shell, table).map_err(|fault| missing_table(fault, &file, table))?;
     let (generated, columns): (Vec<_>, Vec<_>) = columns
         .into_iter()
         .partition(|column| column.source == Source::Expression);
     let refused = |error| Fault::Command(format!("nothing was imported from {path}: {error}"));
-    let layout = Layout::find(&mut file, server, &columns).map_err(|error| {
+    let layout = Layout::find(&file, server, &columns).map_err(|error| {
         let names: Vec<_> = generated.iter().map(|column| &*column.name).collect();
         refused(match names.is_empty() {
             true => error,
@@ -55,13 +58,21 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     })?;
     let interrupt = &shell.interrupt;
     // There is no call to cancel yet.
-    let found = interrupt.during(CancelHandle::new(), || layout.check(&mut file, interrupt));
-    let (count, ignored) = found
+    let found = interrupt.during(CancelHandle::new(), || layout.check(&file, interrupt));
+    let checked = found
         .map_err(refused)?
         .ok_or(Fault::Cancelled(Outcome::NotSent))?;
     if layout.titles > 0 {
         shell.note(&format!(
             "ignored the lines above line {}, which names the columns",
+            layout.header
+        ));
+    }
+    let Checked { count, ignored, .. } = checked;
+    if let Some((line, count)) = checked.short {
+        shell.note(&format!(
+            "rows with fewer fields than line {} names columns: {count}, the first in line {line}; their missing fields \
+             are NULL. Check them: a field that contains a line break must be in double quotes",
             layout.header
         ));
     }
@@ -86,14 +97,16 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
         },
         done: 0,
         failed: None,
+        has_unknown: false,
     };
     let handle = connection.cancel_handle();
+    let is_in_transaction = connection.in_transaction();
     let result = interrupt.during(handle, || match server {
         Server::Picodata => import.send(connection),
-        _ if connection.in_transaction() => import.send(connection),
+        _ if is_in_transaction => import.send(connection),
         _ => import.in_transaction(connection),
     });
-    let (done, failed) = (import.done, import.failed);
+    let (done, failed, has_unknown) = (import.done, import.failed, import.has_unknown);
     bar.finish_and_clear();
     if let Err(error) = result {
         match failed {
@@ -103,14 +116,19 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
             )),
             None => {}
         }
-        shell.note(&match (server, shell.in_transaction()) {
+        let is_unknown = error.outcome() == Outcome::Unknown;
+        shell.note(&match (server, is_in_transaction && shell.in_transaction()) {
+            (Server::Picodata, _) if is_unknown || has_unknown => format!(
+                "{done} rows were imported despite the error, and more may have been: check the table before you \
+                 import them again"
+            ),
             (Server::Picodata, _) => format!(
                 "{done} rows were imported despite the error, because Picodata has no transactions"
             ),
             (_, true) => {
                 "the rows before it are part of the open transaction; ROLLBACK undoes them".into()
             }
-            _ if error.outcome() == Outcome::Unknown => {
+            _ if is_unknown => {
                 "the rows may have been imported: check the table before you import them again"
                     .into()
             }
@@ -122,8 +140,8 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Opens a file that can be read twice. Copies the content of a pipe to a temporary file. `-` is standard input.
-fn open(shell: &Shell, path: &str) -> Result<File, Fault> {
+/// Opens a file or a pipe. `-` is standard input.
+fn open(shell: &Shell, path: &str) -> Result<Input, Fault> {
     let is_input = matches!(path, "-" | "/dev/stdin");
     if is_input && (shell.reads_standard_input || io::stdin().is_terminal()) {
         return Err(Fault::Command(
@@ -131,30 +149,17 @@ fn open(shell: &Shell, path: &str) -> Result<File, Fault> {
         ));
     }
     let cannot = |error: io::Error| Fault::Command(format!("cannot open {path}: {error}"));
-    let mut file = File::open(if is_input { "/dev/stdin" } else { path }).map_err(cannot)?;
+    let file = File::open(if is_input { "/dev/stdin" } else { path }).map_err(cannot)?;
     let kind = file.metadata().map_err(cannot)?.file_type();
     if kind.is_file() {
-        return Ok(file);
+        return Ok(Input::of_file(file));
     }
     if !kind.is_fifo() {
         return Err(Fault::Command(format!(
             "{path} is neither a file nor a pipe"
         )));
     }
-    copy(&mut file).map_err(|error| Fault::Command(format!("cannot copy {path}: {error}")))
-}
-
-/// Copies the rest of a file to a temporary file, which exists until it is closed.
-fn copy(file: &mut File) -> io::Result<File> {
-    let directory = temporary_directory("import")?;
-    let name = directory.join("rows.csv");
-    let mut options = File::options();
-    let copy = options.read(true).write(true).create_new(true).open(&name);
-    let _ = fs::remove_file(&name);
-    let _ = fs::remove_dir(&directory);
-    let mut copy = copy?;
-    io::copy(file, &mut copy)?;
-    Ok(copy)
+    Input::of_pipe(file).map_err(|error| Fault::Command(format!("cannot copy {path}: {error}")))
 }
 
 fn style() -> ProgressStyle {
@@ -165,14 +170,14 @@ fn style() -> ProgressStyle {
 }
 
 /// Returns an error with the statement that creates the table.
-fn missing_table(fault: Fault, file: &mut File, table: &str) -> Fault {
+fn missing_table(fault: Fault, file: &Input, table: &str) -> Fault {
     let Fault::Command(_) = fault else {
         return fault;
     };
     let names = DELIMITERS
         .iter()
         .filter_map(|delimiter| {
-            let mut records = records(file, *delimiter).ok()?;
+            let mut records = Records::new(file, *delimiter, MAX_HEADER);
             let mut all = std::iter::from_fn(|| records.next().ok()?);
             all.find(|record| !record.is_blank())
         })
@@ -181,20 +186,11 @@ fn missing_table(fault: Fault, file: &mut File, table: &str) -> Fault {
         .into_iter()
         .flat_map(|record| record.fields)
         .flatten()
-        .map(|name| format!("{} TEXT", quoted(Server::Postgres, name.trim())))
+        .map(|name| format!("{} TEXT", as_typed(Server::Postgres, name.trim())))
         .collect();
     Fault::Command(format!(
         "there is no table {table:?}: create it first, with suitable types: CREATE TABLE {table} ({});",
         names.join(", ")
-    ))
-}
-
-/// Reads the records of the file from its beginning.
-fn records(file: &mut File, delimiter: u8) -> Result<Records, String> {
-    let copy = file.seek(SeekFrom::Start(0)).and_then(|_| file.try_clone());
-    Ok(Records::new(
-        copy.map_err(|error| error.to_string())?,
-        delimiter,
     ))
 }
 
@@ -204,6 +200,17 @@ struct Field {
     kind: Kind,
     /// Whether `""` is NULL, because the file has every field in quotes, and the column accepts no empty text.
     has_quoted_null: bool,
+}
+
+/// What has been found in a file before it is sent.
+#[derive(Default)]
+struct Checked {
+    /// The number of rows.
+    count: u64,
+    /// The number of rows without values after the last one with a value.
+    ignored: usize,
+    /// The line of the first row that has too few fields, and the number of such rows.
+    short: Option<(usize, u64)>,
 }
 
 /// The layout of a file, and how its rows are inserted.
@@ -222,12 +229,12 @@ struct Layout {
 
 impl Layout {
     /// Finds the line with the column names, and with it the delimiter.
-    fn find(file: &mut File, server: Server, columns: &[Column]) -> Result<Layout, String> {
+    fn find(file: &Input, server: Server, columns: &[Column]) -> Result<Layout, String> {
         // The line that names the most columns: how many it names, and what is wrong with it.
         let mut nearest = (0, String::new());
         let mut unreadable = None;
         for delimiter in DELIMITERS {
-            let mut records = records(file, delimiter)?;
+            let mut records = Records::new(file, delimiter, MAX_HEADER);
             let mut titles = 0;
             while titles <= MAX_TITLES {
                 let record = match records.next() {
@@ -289,7 +296,7 @@ impl Layout {
         let names: Vec<_> = fields
             .iter()
             .flatten()
-            .map(|column| quoted(server, &column.name))
+            .map(|column| quoted(&column.name))
             .collect();
         let mut given = fields.iter().flatten();
         let overriding = match given.any(|column| column.source == Source::Identity) {
@@ -308,7 +315,7 @@ impl Layout {
             titles,
             insert: format!(
                 "INSERT INTO {} ({}) {overriding}VALUES ",
-                columns[0].table,
+                columns[0].table_in_sql,
                 names.join(", ")
             ),
             server,
@@ -339,39 +346,56 @@ impl Layout {
         self.fields.iter().flatten().count()
     }
 
-    /// Reads the file to its end, in the same way as for sending. Returns the number of rows, and that of the rows
-    /// without values after the last one with a value, or `None` if Ctrl-C was pressed meanwhile.
-    fn check(
-        &self,
-        file: &mut File,
-        interrupt: &Interrupt,
-    ) -> Result<Option<(u64, usize)>, String> {
-        let mut rows = self.rows(file)?;
-        let mut count = 0;
+    /// Reads the file to its end, in the same way as for sending. Returns `None` if Ctrl-C was pressed meanwhile.
+    fn check(&self, file: &Input, interrupt: &Interrupt) -> Result<Option<Checked>, String> {
+        let mut rows = self.rows(file);
+        let mut checked = Checked::default();
         while let Some(record) = rows.next()? {
             if interrupt.was_pressed() {
                 return Ok(None);
             }
             self.values(&record)?;
-            count += 1;
+            checked.count += 1;
+            if self.is_short(&record) {
+                checked.short.get_or_insert((record.line, 0)).1 += 1;
+            }
         }
-        Ok(Some((count, rows.empty.len())))
+        checked.ignored = rows.empty.len();
+        Ok(Some(checked))
+    }
+
+    /// Reports whether a record ends before the field of a column.
+    fn is_short(&self, record: &Record) -> bool {
+        let mut missing = self.fields.iter().skip(record.fields.len());
+        missing.any(Option::is_some)
     }
 
     /// Reads the rows of the file from its beginning.
-    fn rows(&self, file: &mut File) -> Result<RowReader, String> {
-        Ok(RowReader {
-            records: records(file, self.delimiter)?,
+    fn rows(&self, file: &Input) -> RowReader {
+        RowReader {
+            records: Records::new(file, self.delimiter, MAX_RECORD),
             header: self.header,
             fields: self.fields.len(),
             empty: VecDeque::new(),
             found: None,
-        })
+        }
     }
 
     fn values(&self, record: &Record) -> Result<Vec<Value>, String> {
         let line = record.line;
         let (found, expected) = (record.fields.len(), self.fields.len());
+        if let Some(line) = record.stray_quote {
+            return Err(format!(
+                "a field in double quotes in line {line} goes on after its closing quote; in a field in quotes, write \
+                 a quote twice, as in \"say \"\"yes\"\"\""
+            ));
+        }
+        if record.ends_file && self.is_short(record) {
+            return Err(format!(
+                "the file seems to be cut off: line {line} has {found} fields of {expected}, and no line end; if it \
+                 is complete, add the missing delimiters"
+            ));
+        }
         // Spreadsheets omit empty fields at the end of a row, or add some.
         let beyond = record.fields.iter().skip(expected).any(Option::is_some);
         if beyond || found < expected && found == 1 {
@@ -440,7 +464,7 @@ impl RowReader {
         let empty = self.empty.pop_front().map(|line| Record {
             line,
             fields: vec![None; self.fields],
-            quoted: Vec::new(),
+            ..Record::default()
         });
         Ok(empty.or_else(|| self.found.take()))
     }
@@ -482,7 +506,7 @@ fn header<'c>(record: &Record, columns: &'c [Column]) -> Option<Vec<Option<&'c C
 
 /// An import in progress.
 struct Import<'i> {
-    file: File,
+    file: Input,
     layout: &'i Layout,
     interrupt: &'i Interrupt,
     bar: &'i ProgressBar,
@@ -491,6 +515,8 @@ struct Import<'i> {
     done: u64,
     /// The line of the first row that the server rejected, and the number of rows in its statement.
     failed: Option<(usize, u64)>,
+    /// Whether the outcome of a statement is unknown.
+    has_unknown: bool,
 }
 
 impl Import<'_> {
@@ -502,6 +528,8 @@ impl Import<'_> {
             let sent = self.send(&mut transaction);
             let is_sent = sent.is_ok();
             match sent.and_then(|()| transaction.commit()) {
+                // The commit may have been applied.
+                Err(error) if is_sent && error.outcome() == Outcome::Unknown => return Err(error),
                 Err(error) if error.is_retryable() && attempt < ATTEMPTS => attempt += 1,
                 Err(error)
                     if self.failed.is_some()
@@ -520,12 +548,19 @@ impl Import<'_> {
     fn send(&mut self, connection: &mut Connection) -> quorate::Result<()> {
         (self.done, self.failed) = (0, None);
         let unreadable = |text: String| Error::new(ErrorKind::Misuse, text);
-        let mut records = self.layout.rows(&mut self.file).map_err(unreadable)?;
-        let mut rows = Vec::new();
+        let mut records = self.layout.rows(&self.file);
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(record) = records.next().map_err(unreadable)? {
             let values = self.layout.values(&record).map_err(unreadable)?;
             rows.push((record.line, values));
-            if rows.len() == BATCH {
+            bytes += record
+                .fields
+                .iter()
+                .flatten()
+                .map(String::len)
+                .sum::<usize>();
+            if rows.len() == BATCH || bytes >= BATCH_BYTES {
+                bytes = 0;
                 self.send_rows(connection, &mut rows)?;
             }
         }
@@ -559,7 +594,10 @@ impl Import<'_> {
         let mut results = connection.send_batch(&batch)?;
         let mut first = None;
         for (line, count) in statements {
-            match results.exec() {
+            let result = results.exec();
+            self.has_unknown |=
+                (result.as_ref()).is_err_and(|error| error.outcome() == Outcome::Unknown);
+            match result {
                 Ok(_) => self.done += count,
                 Err(error) if first.is_none() => {
                     // No row is the cause of a lost connection.

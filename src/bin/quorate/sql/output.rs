@@ -1,7 +1,7 @@
 //! Writes results to standard output.
 
 pub(crate) mod formats;
-mod screen;
+pub(crate) mod screen;
 mod table;
 pub(crate) mod text;
 
@@ -97,7 +97,7 @@ impl Output {
             format,
             header,
         } = self;
-        out.get_mut().begin();
+        out.get_mut().begin(*format == Format::Json);
         let writer: Box<dyn Writer> = match format {
             Format::Expanded => Box::new(Expanded::new(names)),
             Format::Table => Box::new(Table::new(names, *header)),
@@ -136,7 +136,7 @@ impl Output {
 
     /// Writes text that is not a result.
     pub(crate) fn text(&mut self, text: &str) -> io::Result<()> {
-        self.out.get_mut().begin();
+        self.out.get_mut().begin(false);
         self.out.write_all(text.as_bytes())?;
         self.out.flush()?;
         self.out.get_mut().end()

@@ -8,9 +8,9 @@ use quorate::Database;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::fault::Fault;
-use super::shell::{Shell, begins_with, note, tell};
+use super::shell::{Shell, begins_with, note};
 use super::text_reader::{self, TextReader};
-use crate::common::Stop;
+use crate::common::{Stop, tell};
 
 /// The maximum depth of files that read others. A file that reads itself has no end.
 const MAX_DEPTH: usize = 16;

@@ -1,6 +1,5 @@
 //! The shell: one connection on which statements run one after the other.
 
-use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use quorate::dqlite::ClusterClient;
@@ -16,7 +15,7 @@ use super::interrupt::Interrupt;
 use super::output::text::{escape, rows};
 use super::output::{Format, Output};
 use super::script::Piece;
-use crate::common::{Stop, Warnings, ask_all, instance_pool, written_duration};
+use crate::common::{Stop, Warnings, ask_all, instance_pool, tell, written_duration};
 
 /// The time limit for rolling back an open transaction when the shell ends.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -270,6 +269,8 @@ impl Shell {
         let mut result = interrupt.during(handle, || execute(connection, sql, output, interrupt));
         if let Err(Fault::Cancelled(outcome)) = &mut result
             && is_reading(sql)
+            // There, a query may write through a function, a view or an operator.
+            && Server::of(&self.pool) != Server::Postgres
         {
             *outcome = Outcome::Rejected;
         }
@@ -386,7 +387,7 @@ fn execute(
     let mut write = || {
         loop {
             if interrupt.was_pressed() {
-                return Err(Fault::Cancelled(Outcome::Rejected));
+                return Err(Fault::Cancelled(Outcome::Unknown));
             }
             if results.has_quit_pager() {
                 return Ok(());
@@ -497,11 +498,6 @@ pub(super) fn begins_with(sql: &str, words: &[&str]) -> bool {
 /// Shows the user a message that is not a result.
 pub(super) fn note(text: &str) {
     tell(&format!("note: {}", escape(text)));
-}
-
-/// Writes a line to standard error. Ignores an error.
-pub(super) fn tell(line: &str) {
-    let _ = writeln!(io::stderr(), "{line}");
 }
 
 #[cfg(test)]

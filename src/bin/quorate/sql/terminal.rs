@@ -18,9 +18,10 @@ use rustyline::history::FileHistory;
 use rustyline::validate::Validator;
 use rustyline::{Behavior, CompletionType, Config, Context, Editor, Helper};
 
-use super::catalog::{self, Column, Server, quoted};
+use super::catalog::{self, Column, Server, as_typed};
 use super::commands::{self, in_home, pager_command};
 use super::output::Format;
+use super::output::text::is_special;
 use super::script::{Input, is_word};
 use super::shell::{Shell, note};
 use crate::common::Stop;
@@ -203,7 +204,7 @@ impl Completion {
             let of_table = columns
                 .iter()
                 .filter(|column| column.table.eq_ignore_ascii_case(table))
-                .map(|column| format!("{table}.{}", quoted(server, &column.name)));
+                .map(|column| format!("{table}.{}", as_typed(server, &column.name)));
             return starting(prefix, of_table.chain(tables));
         }
         let is_capital = prefix.chars().all(|c| c.is_ascii_uppercase() || c == '_');
@@ -211,7 +212,7 @@ impl Completion {
             true => word.to_ascii_uppercase(),
             false => word.to_owned(),
         });
-        let names = columns.iter().map(|column| quoted(server, &column.name));
+        let names = columns.iter().map(|column| as_typed(server, &column.name));
         let names = names.chain(tables);
         match prefix.starts_with('"') {
             true => starting(prefix, names),
@@ -220,12 +221,13 @@ impl Completion {
     }
 }
 
-/// Returns the words that begin with `prefix`, in either case and with or without a quote, each once.
+/// Returns the words that begin with `prefix`, in either case and with or without a quote, each once. Leaves out
+/// those with control characters, which the editor would send to the terminal.
 fn starting(prefix: &str, all: impl IntoIterator<Item = String>) -> Vec<String> {
     let prefix = prefix.trim_start_matches('"');
     let is_match = |word: &String| {
         let start = word.trim_start_matches('"').get(..prefix.len());
-        start.is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+        start.is_some_and(|start| start.eq_ignore_ascii_case(prefix)) && !word.contains(is_special)
     };
     let mut found: Vec<_> = all.into_iter().filter(is_match).collect();
     found.sort();
@@ -342,6 +344,7 @@ mod tests {
         let pool = Pool::open("dqlite://127.0.0.1:1/app").unwrap();
         let completion = Completion::new(pool);
         let column = |table: &str, name: &str| Column {
+            table_in_sql: table.into(),
             table: table.into(),
             name: name.into(),
             kind: String::new(),

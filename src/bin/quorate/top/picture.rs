@@ -104,7 +104,7 @@ impl Picture {
 
 impl Node {
     fn cells(&self) -> [String; 7] {
-        let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".into());
+        let or_dash = |text: &Option<String>| escape(text.as_deref().unwrap_or("-"));
         [
             escape(&self.name),
             escape(&self.role),

@@ -1,11 +1,13 @@
-//! Standard output, through a pager if a result does not fit on the terminal.
+//! Standard output, through a pager if a result does not fit on the terminal. A terminal gets no control characters.
 
-use std::io::{self, Stdout, Write};
+use std::io::{self, IsTerminal, Stdout, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
 use crossterm::terminal;
+
+use super::text::for_terminal;
 
 /// The options of `less`, unless the user has set some: exit at once if everything fits, leave the text on the
 /// screen, and cut long lines, which the arrow keys then scroll.
@@ -15,8 +17,11 @@ const LESS: &str = "FRSX";
 /// and the call does not run into its deadline.
 const MAX_QUEUED: usize = 4096;
 
-pub(super) struct Screen {
+pub(crate) struct Screen {
     out: Stdout,
+    is_terminal: bool,
+    /// Whether the text that is being written is JSON.
+    is_json: bool,
     /// The words of the pager's command. Empty for no pager.
     pub(super) pager: Vec<String>,
     state: State,
@@ -37,9 +42,11 @@ enum State {
 }
 
 impl Screen {
-    pub(super) fn new() -> Screen {
+    pub(crate) fn new() -> Screen {
         Screen {
             out: io::stdout(),
+            is_terminal: io::stdout().is_terminal(),
+            is_json: false,
             pager: Vec::new(),
             state: State::Direct,
         }
@@ -51,7 +58,8 @@ impl Screen {
     }
 
     /// Begins a text that may be longer than the terminal.
-    pub(super) fn begin(&mut self) {
+    pub(super) fn begin(&mut self, is_json: bool) {
+        self.is_json = is_json;
         if !self.pager.is_empty() {
             // The last line is for the prompt.
             let (_, rows) = size();
@@ -91,7 +99,7 @@ impl Screen {
                     thread::spawn(move || rest.iter().try_for_each(|piece| pipe.write_all(&piece)));
                 }
                 self.state = State::Paged { child, pieces };
-                self.write_all(text)
+                self.put(text)
             }
             Err(error) => {
                 // The pager is disabled, because it would fail each time.
@@ -105,16 +113,14 @@ impl Screen {
             }
         }
     }
-}
 
-impl Write for Screen {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.state {
-            State::Direct => return self.out.write(bytes),
+            State::Direct => self.out.write_all(bytes)?,
             State::Held { text, left } => {
                 text.extend_from_slice(bytes);
                 if lines(text, size().0) <= *left {
-                    return Ok(bytes.len());
+                    return Ok(());
                 }
                 let text = std::mem::take(text);
                 self.start_pager(&text)?;
@@ -128,6 +134,20 @@ impl Write for Screen {
                 }
             }
             State::Left(_) => {}
+        }
+        Ok(())
+    }
+}
+
+impl Write for Screen {
+    /// Takes whole characters: every writer passes texts, and a `BufWriter` does not split them.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self.is_terminal {
+            true => {
+                let text = for_terminal(&String::from_utf8_lossy(bytes), self.is_json);
+                self.put(text.as_bytes())?;
+            }
+            false => self.put(bytes)?,
         }
         Ok(bytes.len())
     }

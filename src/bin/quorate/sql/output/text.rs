@@ -73,13 +73,33 @@ pub(crate) fn escape(text: &str) -> String {
             '\r' => out.write_str("\\r"),
             '\t' => out.write_str("\\t"),
             c if c.is_control() => write!(out, "\\x{:02x}", u32::from(c)),
-            // Line separators, and characters that change the direction.
-            '\u{2028}' | '\u{2029}' | '\u{200e}' | '\u{200f}' | '\u{061c}' => unicode(c, &mut out),
-            '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => unicode(c, &mut out),
+            c if is_special(c) => unicode(c, &mut out),
             c => out.write_char(c),
         };
     }
     out
+}
+
+/// Like [`escape`], for a whole output, whose lines and tabs stay. If it is JSON, it remains valid.
+pub(crate) fn for_terminal(text: &str, is_json: bool) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '\n' | '\t' => out.push(c),
+            _ if !is_special(c) => out.push(c),
+            // Writing to a string never fails.
+            _ if is_json => _ = write!(out, "\\u{:04x}", u32::from(c)),
+            _ => out.push_str(&escape(c.encode_utf8(&mut [0; 4]))),
+        }
+    }
+    out
+}
+
+/// Reports whether a character is a control character or a line separator, or changes the direction of writing.
+pub(crate) fn is_special(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        || matches!(c, '\u{200e}' | '\u{200f}' | '\u{061c}')
 }
 
 fn unicode(c: char, out: &mut String) -> std::fmt::Result {
