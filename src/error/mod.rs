@@ -363,7 +363,8 @@ impl fmt::Display for Error {
         if !detail.message.is_empty() {
             write!(f, ": {}", detail.message)?;
         }
-        if detail.outcome == Outcome::Unknown {
+        // A query that finds no row has run to its end. What is unknown is only whether it was one that writes.
+        if detail.outcome == Outcome::Unknown && detail.kind != ErrorKind::NoRows {
             write!(f, " (outcome unknown)")?;
         }
         for cause in &detail.causes {

@@ -17,9 +17,10 @@ use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::postgres::channel::Requests;
-use crate::postgres::error::{Cause, Failure};
+use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::message;
 use crate::postgres::options::{ConnectOptions, Server};
+use crate::postgres::outcome::Evidence;
 use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
 use crate::postgres::run::retryable;
 use crate::postgres::session::PostgresSession;
@@ -329,9 +330,7 @@ impl PostgresSession {
         statement: &BatchStatement,
         response: &Response,
     ) -> Error {
-        let BatchStatement {
-            sql, style, kind, ..
-        } = statement;
+        let BatchStatement { sql, style, .. } = statement;
         match failure.cause {
             Cause::Unsendable => failure.error,
             Cause::Answered | Cause::Stale => {
@@ -342,8 +341,7 @@ impl PostgresSession {
                         .prepared
                         .as_ref()
                         .is_some_and(|known| known.name.is_some());
-                let error = failure.of_statement(sql, (*style, self.dialect), kind.is_plain_read);
-                let error = self.with_committed_part(error, *kind);
+                let error = placed(failure.error, sql, (*style, self.dialect));
                 if !is_stale {
                     return error;
                 }
@@ -401,7 +399,9 @@ impl PostgresSession {
                 written.map_err(|error| error.context(format_args!("set {}", index + 1)))?;
             }
             message::sync(requests.messages)?;
-            Ok(Response::new(TO_MANY, requests.end()))
+            let count = u32::try_from(sets.len()).unwrap_or(u32::MAX);
+            let evidence = Evidence::of(prepared.kind.atomicity, count);
+            Ok(Response::new(TO_MANY, requests.end()).of(evidence))
         });
         let mut response = queued.map_err(Failure::unsendable)?;
         let count = self.finish(&mut response, call)?;
@@ -438,7 +438,7 @@ fn request(
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
         let format = [format_of_text(server)];
         message::write_text(&text, &values, server, &format, requests.messages)?;
-        let response = Response::new(TO_TEXT, requests.end());
+        let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());
         Ok((Some(response), style_of(params, option)))
     })
 }

@@ -15,8 +15,9 @@ use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{Stream, Submission};
-use crate::postgres::error::{Cause, Failure, ServerError};
+use crate::postgres::error::{Cause, Failure};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::server_error::ServerError;
 use crate::postgres::settings::Settings;
 
 /// The size of a message's tag and length, in bytes. The length counts itself but not the tag.
@@ -187,6 +188,11 @@ impl Channel {
         self.is_drained().then_some(self.status)
     }
 
+    /// Reports whether the last ReadyForQuery has reported a failed transaction.
+    pub(crate) fn has_failed_transaction(&self) -> bool {
+        self.status == FAILED
+    }
+
     /// Queues the requests that `write` writes, or nothing if it fails.
     pub(crate) fn queue<T, E>(
         &mut self,
@@ -333,34 +339,32 @@ impl Channel {
     }
 
     /// Reads and discards all outstanding responses, and the messages that the server has sent on its own since.
-    /// Returns whether one of the responses was an error.
     ///
     /// # Errors
     ///
     /// The call ends first, the connection ends, or the server has sent something that no request asked for.
     #[inline]
-    pub(crate) fn drain(&mut self, call: &Call<'_>) -> Result<bool, Failure> {
+    pub(crate) fn drain(&mut self, call: &Call<'_>) -> Result<(), Failure> {
         match self.is_drained() && self.stream.unread().is_empty() {
-            true => Ok(false),
+            true => Ok(()),
             false => self.read_past(call),
         }
     }
 
-    fn read_past(&mut self, call: &Call<'_>) -> Result<bool, Failure> {
-        let mut has_failed = self.skip_received()?;
+    fn read_past(&mut self, call: &Call<'_>) -> Result<(), Failure> {
+        self.skip_received()?;
         // The rest of a partly received message must not be taken for the next response.
         while self.outstanding > 0 || !self.stream.unread().is_empty() {
             // Rows may arrive endlessly, and so fast that no wait ever checks the deadline.
             call.check().map_err(Failure::waiting)?;
             self.receive(call)?;
-            has_failed |= self.skip_received()?;
+            self.skip_received()?;
         }
-        Ok(has_failed)
+        Ok(())
     }
 
-    /// Skips what has been received. Returns whether there was an error among it.
-    fn skip_received(&mut self) -> Result<bool, Failure> {
-        let mut has_failed = false;
+    /// Skips what has been received.
+    fn skip_received(&mut self) -> Result<(), Failure> {
         while let Some(head) = self.head().map_err(Failure::broken)? {
             let is_asked = self.outstanding > 0;
             self.take(head);
@@ -369,12 +373,11 @@ impl Channel {
                 if failure.cause == Cause::Broken || !is_asked {
                     return Err(Failure::broken(failure.error));
                 }
-                has_failed = true;
             } else if !is_asked {
                 return Err(Failure::broken(unexpected(head.tag)));
             }
         }
-        Ok(has_failed)
+        Ok(())
     }
 
     /// Checks an unused connection without blocking: a server may send parameters and notices at any time.

@@ -15,7 +15,8 @@
 //! | `settings` | the session settings that the server reports, for parsing SQL and for restoring the encoding |
 //! | `types` | looks up the types that are defined on the server |
 //! | `value` | encodes parameters and decodes columns |
-//! | `error` | converts server errors to the errors of this library |
+//! | `error` | converts server errors to the errors of this library; `server_error`: parses them |
+//! | `outcome` | the proofs that a statement was not applied |
 
 pub(crate) mod batch;
 pub(crate) mod channel;
@@ -23,9 +24,11 @@ pub(crate) mod error;
 pub(crate) mod login;
 pub(crate) mod message;
 pub(crate) mod options;
+pub(crate) mod outcome;
 pub(crate) mod prepare;
 pub(crate) mod response;
 pub(crate) mod run;
+pub(crate) mod server_error;
 pub(crate) mod session;
 pub(crate) mod settings;
 mod shared_sync;

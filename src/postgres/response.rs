@@ -16,6 +16,8 @@ use crate::postgres::channel::{Channel, Head, unexpected};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::message;
 use crate::postgres::message::Described;
+use crate::postgres::outcome::Evidence;
+use crate::postgres::server_error::ServerError;
 use crate::postgres::statements::{Kind, RowShape};
 use crate::postgres::value::decode::read_row;
 use crate::value::row::Cell;
@@ -23,6 +25,8 @@ use crate::value::row::Cell;
 /// The command tags of a commit and of a rollback, whichever of them was requested.
 const COMMITTED: &[u8] = b"COMMIT\0";
 const ROLLED_BACK: &[u8] = b"ROLLBACK\0";
+/// The command tag after which any session may commit the transaction.
+const PREPARED: &[u8] = b"PREPARE TRANSACTION\0";
 
 /// A part of a response. After the last one, the server is ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +89,9 @@ pub(crate) struct Response {
     /// Whether the first command tag was that of a rollback.
     pub(crate) was_rolled_back: bool,
     /// The server's error, which is returned once the server is ready again.
-    failure: Option<Failure>,
+    error: Option<Box<ServerError>>,
+    /// What decides the outcome of that error.
+    evidence: Evidence,
     /// The end of the request, as returned by [`Requests::end`](crate::postgres::channel::Requests::end).
     pub(crate) request_end: u64,
     /// Whether the last command tag is that of a SELECT, whose number is not that of changed rows.
@@ -115,11 +121,28 @@ impl Response {
             columns: Vec::new(),
             count: None,
             was_rolled_back: false,
-            failure: None,
+            error: None,
+            evidence: Evidence::NO_STATEMENT,
             request_end,
             has_selected: false,
             shares_sync: false,
         }
+    }
+
+    /// Makes this the response to statements of the program.
+    pub(crate) fn of(mut self, evidence: Evidence) -> Self {
+        let is_simple = self.parts == TO_QUERY;
+        self.evidence = Evidence {
+            is_simple,
+            has_begun: is_simple,
+            ..evidence
+        };
+        self
+    }
+
+    /// Reports whether a statement before the error has ended a transaction or set a savepoint.
+    pub(crate) fn has_kept(&self) -> bool {
+        self.evidence.has_kept
     }
 
     /// Makes this the response to a prepared statement that follows a BEGIN in the same request.
@@ -153,18 +176,24 @@ impl Response {
                 if is_of_earlier {
                     continue;
                 }
+                self.evidence.has_failed_transaction = channel.has_failed_transaction();
                 return self.end();
             }
             self.read(head, channel)?;
-            if self.shares_sync && self.parts.is_empty() && self.failure.is_none() {
+            if self.shares_sync && self.parts.is_empty() && self.error.is_none() {
                 return self.end();
             }
         }
         Ok(Progress::Wait)
     }
 
+    fn take_failure(&mut self) -> Option<Failure> {
+        let answer = self.error.take()?;
+        Some(Failure::answered(&answer, &self.evidence))
+    }
+
     fn end(&mut self) -> Result<Progress, Failure> {
-        if let Some(failure) = self.failure.take() {
+        if let Some(failure) = self.take_failure() {
             return Err(failure);
         }
         match (self.parts, self.count) {
@@ -179,18 +208,20 @@ impl Response {
     fn read(&mut self, head: Head, channel: &mut Channel) -> Result<(), Failure> {
         let body = channel.body(head);
         if head.tag == ERROR_RESPONSE_TAG {
-            let failure = Failure::of_response(body)?;
-            if failure.cause == Cause::Broken {
-                return Err(failure);
+            let answer = ServerError::parse(body).map_err(Failure::broken)?;
+            if answer.is_fatal {
+                return Err(Failure::answered(&answer, &self.evidence));
             }
-            self.failure = Some(failure);
+            self.error = Some(Box::new(answer));
             self.takes_rows = false;
             return Ok(());
         }
-        let part = self.parts.first().filter(|_| self.failure.is_none());
+        let part = self.parts.first().filter(|_| self.error.is_none());
         if head.tag == COMMAND_COMPLETE_TAG {
             self.has_selected = body.starts_with(b"SELECT ");
+            self.evidence.complete(body);
         }
+        self.evidence.has_begun |= head.tag == BIND_COMPLETE_TAG;
         match (head.tag, part) {
             (PARSE_COMPLETE_TAG, Some(Part::Parsed))
             | (BIND_COMPLETE_TAG, Some(Part::Bound))
@@ -229,7 +260,7 @@ impl Response {
                 let is_first = self.count.is_none();
                 self.count = Some(count.map_err(Failure::broken)?);
                 self.was_rolled_back |= is_first && body == ROLLED_BACK;
-                if body == COMMITTED {
+                if body == COMMITTED || body == PREPARED {
                     channel.transactions_ended += 1;
                 }
                 match part {
@@ -238,6 +269,8 @@ impl Response {
                         if !self.parts.is_empty() {
                             // This was the BEGIN before the statement.
                             self.count = None;
+                            self.evidence.completed = 0;
+                            self.evidence.has_begun = false;
                         }
                     }
                     _ => self.takes_rows = false,
@@ -260,7 +293,7 @@ impl Response {
     pub(crate) fn wait(&mut self, channel: &mut Channel, call: &Call<'_>) -> Result<(), Failure> {
         channel
             .receive(call)
-            .map_err(|failure| match self.failure.take() {
+            .map_err(|failure| match self.take_failure() {
                 Some(answered) if failure.cause == Cause::Broken => Failure::broken(answered.error),
                 Some(answered) => {
                     channel.owes_end = true;
@@ -351,8 +384,10 @@ pub(crate) struct RowReader {
     pub(crate) response: Option<Response>,
     /// An error that occurred while rows were skipped, and has not been returned yet.
     failure: Option<Failure>,
-    /// Whether the statement writes nothing, so that it can be cut short.
-    pub(crate) reads: bool,
+    /// Whether it is proven that the statement writes nothing.
+    pub(crate) writes_nothing: bool,
+    /// See [`Kind::is_plain_read`].
+    pub(crate) is_plain_read: bool,
     /// Whether each row is one that the statement has changed.
     pub(crate) has_changed_rows: bool,
     pub(crate) shape: RowShape,
@@ -371,7 +406,8 @@ impl RowReader {
         self.shape = shape;
         self.response = Some(response);
         self.failure = None;
-        self.reads = kind.is_plain_read;
+        self.writes_nothing = kind.has_written_nothing(None);
+        self.is_plain_read = kind.is_plain_read;
         self.has_changed_rows = kind.changes_rows;
         self.clear();
     }
@@ -380,7 +416,7 @@ impl RowReader {
     pub(crate) fn begin_empty(&mut self) {
         self.end();
         self.shape = RowShape::default();
-        self.reads = true;
+        self.writes_nothing = true;
         self.has_changed_rows = false;
     }
 
@@ -388,8 +424,7 @@ impl RowReader {
     pub(crate) fn begin_ended(&mut self, shape: RowShape, kind: Kind, result: ExecResult) {
         self.end();
         self.shape = shape;
-        // An UPDATE of no rows has written nothing.
-        self.reads = kind.is_plain_read || kind.changes_rows && result.rows_affected == 0;
+        self.writes_nothing = kind.has_written_nothing(Some(result.rows_affected));
         self.has_changed_rows = kind.changes_rows;
     }
 

@@ -11,13 +11,13 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
-use crate::postgres::error::{Cause, Failure, is_transient};
+use crate::postgres::error::{Cause, Failure, is_transient, placed};
 use crate::postgres::login::connect;
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};
-use crate::sql::{Effect, Placeholders};
+use crate::sql::Effect;
 use crate::value::params::ParamsRef;
 
 /// The time that the server has to cancel a statement whose call has ended, before the connection is given up. A call
@@ -158,10 +158,8 @@ impl PostgresSession {
         }
         let kind = old.kind;
         // In a transaction, the server's error has aborted the transaction.
-        let may_repeat = is_stale
-            && !kind.may_commit_inside
-            && failure.has_no_effect(sql, kind.is_plain_read)
-            && !self.in_transaction();
+        let may_repeat =
+            is_stale && failure.error.outcome() == Outcome::Rejected && !self.in_transaction();
         if !may_repeat && !has_misfit {
             let error = self.error_of(sql, old, failure);
             return Err(if is_stale { retryable(error) } else { error });
@@ -178,11 +176,10 @@ impl PostgresSession {
         Ok(again)
     }
 
-    /// Returns the error of a statement that was to run, with its outcome.
+    /// Returns the error of a statement that was to run.
     pub(crate) fn error_of(&self, sql: &str, prepared: &Prepared, failure: Failure) -> Error {
-        let (kind, style) = (prepared.kind, prepared.style(self.options.placeholders));
-        let error = failure.of_statement(sql, (style, self.dialect), kind.is_plain_read);
-        self.with_committed_part(error, kind)
+        let style = prepared.style(self.options.placeholders);
+        placed(failure.error, sql, (style, self.dialect))
     }
 
     /// Sends a prepared statement, unless it was `sent` before, and waits for its first row or its end.
@@ -204,11 +201,14 @@ impl PostgresSession {
         };
         self.has_session_state |= prepared.kind.marks;
         let first = response.next(&mut self.channel, call);
-        let first = first.map_err(|failure| self.failed_request(failure, &response))?;
+        let first = first.map_err(|failure| self.failed_request(failure, &mut response))?;
         if let Err(error) = prepared.check_columns(&response.columns) {
             // The statement has run, but its rows cannot be read.
             self.finish(&mut response, call)?;
-            return Err(Failure::with_run_outcome(error));
+            return Err(Failure {
+                error: error.with_outcome(Outcome::Unknown),
+                cause: Cause::Answered,
+            });
         }
         Ok((response, first))
     }
@@ -225,36 +225,16 @@ impl PostgresSession {
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
         }
         self.has_session_state |= kind.marks;
-        match self.query_text(sql, call) {
-            Ok((response, count)) => self.completed(kind, &response, count),
-            // Several statements form one transaction, unless they begin or end one themselves.
-            Err(Failure { error, .. })
-                if kind.several
-                    && kind.effect != Effect::None
-                    && error.outcome() != Outcome::NotSent =>
-            {
-                Err(error.with_outcome(Outcome::Unknown).context(
+        let response = self.send_text(sql).map_err(|failure| failure.error)?;
+        let mut response = response.of(kind.evidence());
+        match self.finish(&mut response, call) {
+            Ok(count) => self.completed(kind, &response, count),
+            Err(Failure { error, .. }) if kind.several && response.has_kept() => Err(error
+                .context(
                     "one of several statements failed, and those before it may have been applied",
-                ))
-            }
-            Err(failure) => {
-                let error = failure.of_statement(
-                    sql,
-                    (Placeholders::Native, self.dialect),
-                    kind.is_plain_read,
-                );
-                Err(self.with_committed_part(error, kind))
-            }
+                )),
+            Err(failure) => Err(failure.error),
         }
-    }
-
-    /// Corrects the outcome of a failed statement of which a part may have been committed.
-    pub(crate) fn with_committed_part(&self, error: Error, kind: Kind) -> Error {
-        let is_undone = error.outcome() == Outcome::Rejected && self.in_transaction();
-        if !kind.may_commit_inside || is_undone || error.outcome() == Outcome::NotSent {
-            return error;
-        }
-        error.with_outcome(Outcome::Unknown)
     }
 
     /// Reads a response to its end. Returns the number of rows in the command tag.
@@ -267,8 +247,7 @@ impl PostgresSession {
         finished.map_err(|failure| self.failed_request(failure, response))
     }
 
-    /// Runs a text as it is, with the simple query protocol. Returns its response, and the number of rows
-    /// in the last command tag.
+    /// Runs a text of the driver's own. Returns its response, and the number of rows in the last command tag.
     pub(crate) fn query_text(
         &mut self,
         sql: &str,
@@ -279,7 +258,7 @@ impl PostgresSession {
         Ok((response, count))
     }
 
-    /// Queues a text to be run as it is.
+    /// Queues a text to be run as it is, with the simple query protocol.
     pub(crate) fn send_text(&mut self, sql: &str) -> Result<Response, Failure> {
         let queued = self.channel.queue(|requests| {
             message::query(sql, requests.messages)?;
@@ -301,11 +280,11 @@ impl PostgresSession {
 
     /// Adds to a failure the outcome of its request. If the call has ended, asks the server to cancel the request.
     #[cold]
-    fn failed_request(&mut self, mut failure: Failure, response: &Response) -> Failure {
+    fn failed_request(&mut self, mut failure: Failure, response: &mut Response) -> Failure {
         let mut outcome = self.channel.outcome(response.request_end);
         match failure.cause {
             Cause::Answered | Cause::Stale | Cause::Unsendable => return failure,
-            Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(),
+            Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(Some(response)),
             // A request that was not sent completely must not be sent later.
             Cause::CallEnded | Cause::Broken => self.channel.is_broken = true,
         }
@@ -318,27 +297,32 @@ impl PostgresSession {
     pub(crate) fn abandon(&mut self, cause: Cause) {
         match cause {
             Cause::CallEnded => {
-                self.stop();
+                self.stop(None);
             }
             Cause::Broken => self.channel.is_broken = true,
             Cause::Answered | Cause::Stale | Cause::Unsendable => {}
         }
     }
 
-    /// Has the server cancel the running statement, and returns that statement's outcome. If the server does not
-    /// respond in time, marks the session as broken.
-    pub(crate) fn stop(&mut self) -> Outcome {
+    /// Has the server cancel the running statement, and returns the outcome that the rest of its `response` proves. If the
+    /// server does not respond in time, marks the session as broken.
+    pub(crate) fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
         let call = Call::until(Deadline::after(STOP_TIMEOUT));
-        let cancelled = self.cancel(&call).ok();
-        match cancelled.and_then(|()| self.channel.drain(&call).ok()) {
-            Some(true) => Outcome::Rejected,
-            // The statement had already finished.
-            Some(false) => Outcome::Unknown,
-            None => {
-                self.channel.is_broken = true;
-                Outcome::Unknown
-            }
+        if self.cancel(&call).is_err() {
+            self.channel.is_broken = true;
+            return Outcome::Unknown;
         }
+        let ended = response.map(|response| response.finish(&mut self.channel, &call));
+        let (outcome, is_in_step) = match ended {
+            Some(Err(failure)) if failure.is_answer() => (failure.error.outcome(), true),
+            Some(Err(_)) => (Outcome::Unknown, false),
+            // The statement had already finished.
+            Some(Ok(_)) | None => (Outcome::Unknown, true),
+        };
+        if !is_in_step || self.channel.drain(&call).is_err() {
+            self.channel.is_broken = true;
+        }
+        outcome
     }
 
     fn cancel(&self, call: &Call<'_>) -> Result<()> {

@@ -419,7 +419,7 @@ impl Session for PostgresSession {
     }
 
     fn rows_write(&self) -> bool {
-        !self.reading.reads
+        !self.reading.writes_nothing
     }
 
     fn rows_are_changed_rows(&self) -> bool {
@@ -469,7 +469,7 @@ impl Session for PostgresSession {
     }
 
     fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        let reads = self.reading.reads;
+        let reads = self.reading.is_plain_read;
         let Some(taken) = self.reading.take() else {
             return Ok(());
         };

@@ -12,6 +12,8 @@ use crate::pool::driver::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::options::Server;
+use crate::postgres::outcome::picodata::Reach;
+use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
@@ -32,12 +34,15 @@ pub(crate) struct Kind {
     pub(crate) several: bool,
     /// It begins with SELECT or VALUES, so the number in its command tag is not that of changed rows.
     pub(crate) reads: bool,
-    /// It reads, and calls no function that may write or lock, so nothing is lost if it is cut short.
+    /// It is a query that names no function which may write or lock, so its caller cannot rely on the work for rows that
+    /// it does not read. That is no proof that it writes nothing: a view may call such a function.
     pub(crate) is_plain_read: bool,
     /// It inserts, updates or deletes rows, and returns no others.
     pub(crate) changes_rows: bool,
-    /// Outside of a transaction, a part of it may stay if it fails.
-    pub(crate) may_commit_inside: bool,
+    /// What an error can leave of it.
+    pub(crate) atomicity: Atomicity,
+    /// The number of its statements.
+    count: u32,
     /// It may return rows, judging by its text.
     pub(crate) answers: bool,
     /// The statement is worth preparing, since it is likely to be run again.
@@ -86,6 +91,7 @@ impl Kind {
         // Picodata keeps no state for a session.
         let marks = server == Server::Postgres && sql::changes_session(text, dialect);
         let several = statements == Statements::Many;
+        let (commits, count) = sql::commits(text, dialect);
         let kind = Kind {
             is_empty: statements == Statements::Empty,
             several,
@@ -93,9 +99,11 @@ impl Kind {
             is_plain_read: reads
                 && (server == Server::Picodata || sql::is_plain_read(text, dialect)),
             changes_rows: statements == Statements::One && shape.verb.is_dml(),
-            may_commit_inside: server == Server::Postgres
-                && (marks || shape.keyword == Keyword::Ddl)
-                && sql::may_commit_inside(text, dialect),
+            atomicity: match server {
+                Server::Postgres => Atomicity::Postgres(commits),
+                Server::Picodata => Atomicity::Picodata(Reach::of(text)),
+            },
+            count,
             answers: shape.is_query() || shape.keyword == Keyword::With,
             preparable: statements == Statements::One
                 && (shape.verb.is_dml()
@@ -115,6 +123,21 @@ impl Kind {
             ));
         }
         Ok(kind)
+    }
+
+    /// Returns the evidence of a request that runs the text, before its response.
+    pub(crate) fn evidence(self) -> Evidence {
+        Evidence::of(self.atomicity, self.count)
+    }
+
+    /// Reports whether it is proven that the text wrote nothing, after it has run and `changed` so many rows. On
+    /// PostgreSQL it never is: a view, a policy or a trigger may have written. Picodata has none of these.
+    pub(crate) fn has_written_nothing(self, changed: Option<u64>) -> bool {
+        match self.atomicity {
+            Atomicity::Picodata(Reach::Nowhere) => true,
+            Atomicity::Picodata(_) => self.changes_rows && changed == Some(0),
+            Atomicity::Postgres(_) | Atomicity::NoStatement => false,
+        }
     }
 
     /// Returns an error if the text has several statements.
@@ -307,7 +330,7 @@ impl Prepared {
             Some(_) => TO_PREPARED,
             None => TO_TEXT,
         };
-        Ok(Response::new(parts, requests.end()))
+        Ok(Response::new(parts, requests.end()).of(self.kind.evidence()))
     }
 
     /// Writes the messages that run a named statement with these parameters, without the Sync that ends a request.

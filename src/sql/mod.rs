@@ -6,11 +6,13 @@
 //! | --- | --- |
 //! | `token` | where does each token begin and end? |
 //! | `split` | which statements does a text contain, and which `;` ends each? |
+//! | `words` | which words does a statement have? |
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
 //! | `operand` | is a parameter compared, listed or cast? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
+//! | `commits` | can PostgreSQL commit a part of it before its end? |
 //! | `session` | does it change the session permanently? does a query call anything that may write or lock? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //!
@@ -19,6 +21,7 @@
 //! reject it. A NUL is a token like any other illegal byte. SQLite stops reading there, so a caller must
 //! refuse such a text first.
 
+mod commits;
 mod operand;
 mod parameter;
 mod placeholder;
@@ -28,6 +31,7 @@ mod split;
 pub(crate) mod statement_cache;
 mod token;
 mod transaction;
+mod words;
 mod written;
 
 #[cfg(any(test, fuzzing))]
@@ -41,14 +45,14 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
+pub(crate) use crate::sql::commits::{Commits, commits};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, rewrite,
 };
 pub(crate) use crate::sql::session::{
-    changes_session, copies_to_program, defines, drops_prepared, is_plain_read, may_commit_inside,
-    redefines,
+    changes_session, copies_to_program, defines, drops_prepared, is_plain_read, redefines,
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};

@@ -2,8 +2,8 @@
 //! functions that it calls.
 
 use crate::sql::Dialect;
-use crate::sql::split::next_statement;
 use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::words::{Statement, any_statement};
 
 /// Reports whether a statement of `sql` may leave something in its session that affects the next user of the
 /// connection: a setting, a temporary table, a lock, a prepared statement, an attached database.
@@ -36,16 +36,6 @@ pub(crate) fn redefines(sql: &str, dialect: Dialect) -> bool {
     })
 }
 
-/// Reports whether a statement of `sql` may commit in the middle, so that a part of it stays if it fails: a procedure
-/// of PostgreSQL, a block of code that commits or calls one, and what works CONCURRENTLY.
-pub(crate) fn may_commit_inside(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        statement.is_word(0, &["call"])
-            || statement.is_word(0, &["do"]) && statement.mentions(&["commit", "call", "execute"])
-            || statement.has(&["concurrently"])
-    })
-}
-
 /// Reports whether a statement of `sql` drops prepared statements of PostgreSQL's session.
 pub(crate) fn drops_prepared(sql: &str, dialect: Dialect) -> bool {
     any_statement(sql, dialect, |statement| {
@@ -65,16 +55,6 @@ pub(crate) fn copies_to_program(sql: &str, dialect: Dialect) -> bool {
         ];
         statement.is_word(0, &["copy"]) && words.iter().any(|words| statement.has(words))
     })
-}
-
-fn any_statement(sql: &str, dialect: Dialect, is_one: impl Fn(&Statement<'_>) -> bool) -> bool {
-    let mut rest = Tokens::new(sql, dialect);
-    let mut statements = std::iter::from_fn(|| {
-        let mut tokens = Vec::new();
-        next_statement(&mut rest, |token| tokens.push(token))?;
-        Some(Statement { sql, tokens })
-    });
-    statements.any(|statement| is_one(&statement))
 }
 
 /// PostgreSQL's statements that change the session, by their first word.
@@ -111,48 +91,7 @@ const NEUTRAL_PRAGMAS: [&str; 15] = [
     "optimize",
 ];
 
-/// The tokens of one statement.
-struct Statement<'a> {
-    sql: &'a str,
-    tokens: Vec<Token>,
-}
-
 impl Statement<'_> {
-    fn is_word(&self, index: usize, words: &[&str]) -> bool {
-        let token = self.tokens.get(index);
-        token.is_some_and(|token| words.iter().any(|word| token.is_word(self.sql, word)))
-    }
-
-    /// Reports whether one of these words is anywhere in the text, also within a literal.
-    fn mentions(&self, words: &[&str]) -> bool {
-        let (Some(first), Some(last)) = (self.tokens.first(), self.tokens.last()) else {
-            return false;
-        };
-        let text = self.sql.get(first.start..last.end).unwrap_or_default();
-        let text = text.to_ascii_lowercase();
-        words.iter().any(|word| text.contains(word))
-    }
-
-    /// Reports whether these words follow each other anywhere in the statement.
-    fn has(&self, words: &[&str]) -> bool {
-        let mut parts = self.tokens.windows(words.len());
-        parts.any(|part| {
-            let mut pairs = part.iter().zip(words);
-            pairs.all(|(token, word)| token.is_word(self.sql, word))
-        })
-    }
-
-    /// Reports whether the name of a table begins with the schema called `schema`.
-    fn has_schema(&self, schema: &str) -> bool {
-        self.tokens.windows(2).any(|pair| match pair {
-            [name, dot] if dot.kind == TokenKind::Dot => {
-                let name = name.text(self.sql).trim_matches(['"', '`', '[', ']']);
-                name.eq_ignore_ascii_case(schema)
-            }
-            _ => false,
-        })
-    }
-
     fn marks_postgres(&self) -> bool {
         let first = |words: &[&str]| self.is_word(0, words);
         let second = |words: &[&str]| self.is_word(1, words);
@@ -345,20 +284,6 @@ fn is_harmless(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn statements_that_may_commit_in_the_middle_are_recognised() {
-        for (sql, may) in [
-            ("CALL job()", true),
-            ("DO $$ BEGIN INSERT INTO t VALUES (1); COMMIT; END $$", true),
-            ("DO $$ BEGIN INSERT INTO t VALUES (1); END $$", false),
-            ("create unique index concurrently i on t (a)", true),
-            ("CREATE INDEX i ON t (a)", false),
-            ("SELECT 'CALL'", false),
-        ] {
-            assert_eq!(may_commit_inside(sql, Dialect::Postgres), may, "{sql}");
-        }
-    }
 
     #[test]
     fn session_state_of_postgresql_is_recognised() {

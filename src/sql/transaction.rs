@@ -165,7 +165,7 @@ pub(crate) fn may_end_transaction(sql: &str, dialect: Dialect, by_savepoint: boo
         Effect::Release => by_savepoint && dialect == Dialect::Sqlite,
         // COMMIT AND CHAIN also begins a transaction.
         Effect::Begin => !begins(one, dialect),
-        Effect::None => dialect == Dialect::Postgres && prepares_transaction(one),
+        Effect::None => dialect.is_postgres() && prepares_transaction(one),
         Effect::Savepoint | Effect::RollbackTo => false,
     })
 }

@@ -13,8 +13,9 @@ fn a_statement_that_was_applied_is_not_called_rejected() {
 
     let error = pool.query_row::<(i64,)>(insert, (1,)).unwrap_err();
     assert_error(&error, ErrorKind::Conversion, Outcome::Unknown, "text");
+    // On PostgreSQL, any query may have written.
     let error = pool.query_row::<(i64,)>("SELECT 'a text'", ()).unwrap_err();
-    assert_error(&error, ErrorKind::Conversion, Outcome::Rejected, "text");
+    assert_error(&error, ErrorKind::Conversion, Outcome::Unknown, "text");
 
     let mut batch = Batch::new();
     batch.queue(insert, (2,)).unwrap();
@@ -23,18 +24,15 @@ fn a_statement_that_was_applied_is_not_called_rejected() {
     let error = results.query_row::<(i64,)>().unwrap_err();
     assert_error(&error, ErrorKind::Conversion, Outcome::Unknown, "text");
     let error = results.query_row::<(i64,)>().unwrap_err();
-    assert_error(&error, ErrorKind::Conversion, Outcome::Rejected, "text");
+    assert_error(&error, ErrorKind::Conversion, Outcome::Unknown, "text");
     drop(results);
 
     let (count,) = pool
         .query_row::<(i64,)>("SELECT count(*) FROM item", ())
         .unwrap();
     assert_eq!(count, 2);
-    no_row(
-        &pool,
-        "INSERT INTO item VALUES (3)",
-        "DELETE FROM item WHERE id = 9",
-    );
+    no_row(&pool, "INSERT INTO item VALUES (3)", Outcome::Unknown);
+    no_row(&pool, "DELETE FROM item WHERE id = 9", Outcome::Unknown);
 }
 
 #[test]
@@ -42,24 +40,19 @@ fn a_statement_without_rows_that_was_applied_is_not_called_rejected() {
     let db = TestDatabase::new("");
     db.exec("CREATE TABLE item (id INTEGER)", ()).unwrap();
     let pool = db.pool_with("");
-    no_row(
-        &pool,
-        "INSERT INTO item VALUES (3)",
-        "DELETE FROM item WHERE id = 9",
-    );
+    no_row(&pool, "INSERT INTO item VALUES (3)", Outcome::Unknown);
+    no_row(&pool, "SELECT id FROM item WHERE id = 9", Outcome::Rejected);
 }
 
-/// Requests a row from two statements that return none. The first changes something, the second nothing.
-fn no_row(pool: &Pool, changing: &str, idle: &str) {
-    for (sql, outcome) in [(changing, Outcome::Unknown), (idle, Outcome::Rejected)] {
-        let error = pool.query_row::<(i64,)>(sql, ()).unwrap_err();
-        assert_error(&error, ErrorKind::NoRows, outcome, "no row");
-        let mut batch = Batch::new();
-        batch.queue(sql, ()).unwrap();
-        let mut results = pool.send_batch(&batch).unwrap();
-        let error = results.query_row::<(i64,)>().unwrap_err();
-        assert_error(&error, ErrorKind::NoRows, outcome, "no row");
-    }
+/// Requests a row from a statement that returns none.
+fn no_row(pool: &Pool, sql: &str, outcome: Outcome) {
+    let error = pool.query_row::<(i64,)>(sql, ()).unwrap_err();
+    assert_error(&error, ErrorKind::NoRows, outcome, "no row");
+    let mut batch = Batch::new();
+    batch.queue(sql, ()).unwrap();
+    let mut results = pool.send_batch(&batch).unwrap();
+    let error = results.query_row::<(i64,)>().unwrap_err();
+    assert_error(&error, ErrorKind::NoRows, outcome, "no row");
 }
 
 #[test]

@@ -261,24 +261,17 @@ fn more_than_one_row_has_the_outcome_of_the_statement() {
     let (cluster, url) = start();
     cluster.sql("CREATE TABLE item (n int); CREATE SEQUENCE ids");
     let mut client = Client::connect(&url).unwrap();
-    for (sql, outcome) in [
-        (
-            "SELECT n FROM generate_series(1, 2) AS n",
-            Outcome::Rejected,
-        ),
-        ("VALUES (1), (2)", Outcome::Rejected),
-        (
-            "INSERT INTO item VALUES (1), (2) RETURNING n",
-            Outcome::Unknown,
-        ),
-        ("SELECT nextval('ids') FROM item", Outcome::Unknown),
+    for sql in [
+        "SELECT n FROM generate_series(1, 2) AS n",
+        "INSERT INTO item VALUES (1), (2) RETURNING n",
+        "SELECT nextval('ids') FROM item",
     ] {
         for error in [
             client.query_one(sql, &[]).map(drop).unwrap_err(),
             client.query_opt(sql, &[]).map(drop).unwrap_err(),
         ] {
             assert_eq!(error.kind(), ErrorKind::Conversion, "{sql}");
-            assert_eq!(error.outcome(), outcome, "{sql}");
+            assert_eq!(error.outcome(), Outcome::Unknown, "{sql}");
         }
     }
 }

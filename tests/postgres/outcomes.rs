@@ -1,5 +1,7 @@
 //! What is reported of statements that write although their text does not say so, and of those that commit in the middle.
 
+use std::time::Duration;
+
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
 use quorate::{Batch, ErrorKind, Outcome, Pool, TransactionMode};
 
@@ -38,12 +40,14 @@ fn a_query_that_writes_is_read_to_its_end() {
         (ErrorKind::NoRows, Outcome::Unknown)
     );
     assert_eq!(count(&pool), 20002);
-    let nothing = pool
-        .query_row::<(i32,)>("DELETE FROM note WHERE n < 0 RETURNING n", ())
-        .unwrap_err();
+    // Neither the text nor the number of rows shows that nothing was written.
+    let hidden = "CREATE VIEW hidden AS SELECT put(8) AS n OFFSET 0";
+    pool.exec(hidden, ()).unwrap();
+    let error = pool.query_row::<(i32,)>("SELECT n FROM hidden WHERE n < 0", ());
+    let error = error.unwrap_err();
     assert_eq!(
-        (nothing.kind(), nothing.outcome()),
-        (ErrorKind::NoRows, Outcome::Rejected)
+        (error.kind(), error.outcome(), count(&pool)),
+        (ErrorKind::NoRows, Outcome::Unknown, 20003)
     );
     // A constraint that is checked at the end undoes it.
     pool.exec(
@@ -229,4 +233,113 @@ fn a_transaction_is_retried_after_another_session_has_changed_its_table() {
         Ok(connection.query(read, ())?.columns().len())
     });
     assert_eq!((columns.unwrap(), runs), (2, 2));
+}
+
+/// The server holds a cancellation back while it commits, and raises it at the next line of its log.
+#[test]
+fn a_commit_that_a_cancellation_meets_is_not_rejected() {
+    let options = PostgresOptions::new()
+        .user("app", "", Auth::Trust)
+        .setting("fsync", "on")
+        .setting("synchronous_commit", "on")
+        .setting("commit_delay", "100000")
+        .setting("commit_siblings", "0")
+        .setting("log_min_duration_statement", "20");
+    let cluster = PostgresCluster::start(&options);
+    let pool = Pool::open(&format!("postgres://app@{}/postgres", cluster.address())).unwrap();
+    pool.exec("CREATE TABLE note (n int)", ()).unwrap();
+    for text in ["COMMIT", "COMMIT AND CHAIN", "SELECT 1; COMMIT; SELECT 2"] {
+        let mut connection = pool.acquire().unwrap();
+        connection
+            .exec("BEGIN; INSERT INTO note VALUES (1)", ())
+            .unwrap();
+        let before = count(&pool);
+        connection.set_timeout(Some(Duration::from_millis(40)));
+        let done = connection.exec(text, ());
+        // Waits for the end of that transaction.
+        drop(connection);
+        pool.exec("BEGIN; LOCK note; COMMIT", ()).unwrap();
+        let is_denied = done.is_err_and(|error| error.outcome() != Outcome::Unknown);
+        assert!(!is_denied || count(&pool) == before, "{text}");
+    }
+}
+
+#[test]
+fn an_error_is_rejected_only_with_a_proof() {
+    let options = PostgresOptions::new()
+        .user("app", "", Auth::Trust)
+        .setting("max_prepared_transactions", "1");
+    let cluster = PostgresCluster::start(&options);
+    let pool = Pool::open(&format!("postgres://app@{}/postgres", cluster.address())).unwrap();
+    let schema =
+        "CREATE TABLE note (n int); CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);
+        CREATE PROCEDURE job(INOUT r int) LANGUAGE plpgsql AS
+        $$ BEGIN INSERT INTO note VALUES (1); COMMIT; INSERT INTO once VALUES (1), (1); END $$";
+    pool.exec(schema, ()).unwrap();
+    let (rejected, unknown) = (Outcome::Rejected, Outcome::Unknown);
+    for (text, outcome) in [
+        ("INSERT INTO once VALUES (1), (1)", rejected),
+        (
+            "INSERT INTO note VALUES (1); INSERT INTO once VALUES (1), (1)",
+            rejected,
+        ),
+        (
+            "BEGIN; INSERT INTO note VALUES (1); SELECT 1 / 0; COMMIT",
+            rejected,
+        ),
+        ("BEGIN; INSERT INTO once VALUES (1), (1); COMMIT", rejected),
+        (
+            "BEGIN; INSERT INTO note VALUES (1); COMMIT; SELEKT",
+            rejected,
+        ),
+        ("CALL missing()", rejected),
+        ("DO $$ BEGIN COMMIT; SELEKT; END $$", rejected),
+        ("CREATE INDEX CONCURRENTLY ON missing (n)", rejected),
+        ("DROP DATABASE missing", rejected),
+        ("DO $$ BEGIN RAISE SQLSTATE '40003'; END $$", unknown),
+        (
+            "INSERT INTO note VALUES (1); COMMIT AND CHAIN; SELECT 1 / 0",
+            rejected,
+        ),
+        (
+            "BEGIN; INSERT INTO note VALUES (1); COMMIT AND CHAIN; SELECT 1 / 0",
+            unknown,
+        ),
+        (
+            "INSERT INTO note VALUES (1); PREPARE TRANSACTION 'a'; SELECT 1 / 0",
+            unknown,
+        ),
+    ] {
+        let before = count(&pool);
+        let error = pool.exec(text, ()).unwrap_err();
+        assert_eq!(
+            (error.outcome(), error.is_retryable()),
+            (outcome, false),
+            "{text}: {error}"
+        );
+        assert!(outcome == unknown || count(&pool) == before, "{text}");
+    }
+    let error = pool.query_row::<(i32,)>("CALL job(0)", ()).unwrap_err();
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Constraint, unknown)
+    );
+}
+
+/// The server analyses such a statement only when it runs it, and then reports what an outdated statement would.
+#[test]
+fn a_mistake_in_a_definition_is_not_retried() {
+    let (_cluster, pool) = start();
+    let mut runs = 0;
+    let done = pool.transaction(TransactionMode::Deferred, |transaction| {
+        runs += 1;
+        transaction
+            .query("CREATE VIEW a AS SELECT missing(1)", ())?
+            .close()
+    });
+    let error = done.unwrap_err();
+    assert_eq!(
+        (error.kind(), error.is_retryable(), runs),
+        (ErrorKind::Database, false, 1)
+    );
 }

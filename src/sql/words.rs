@@ -1,0 +1,66 @@
+//! The tokens of one statement, for questions about its words.
+
+use crate::sql::Dialect;
+use crate::sql::split::next_statement;
+use crate::sql::token::{Token, TokenKind, Tokens};
+
+/// Returns the statements of a text.
+pub(super) fn each_statement(sql: &str, dialect: Dialect) -> impl Iterator<Item = Statement<'_>> {
+    let mut rest = Tokens::new(sql, dialect);
+    std::iter::from_fn(move || {
+        let mut tokens = Vec::new();
+        next_statement(&mut rest, |token| tokens.push(token))?;
+        Some(Statement { sql, tokens })
+    })
+}
+
+pub(super) fn any_statement(
+    sql: &str,
+    dialect: Dialect,
+    is_one: impl Fn(&Statement<'_>) -> bool,
+) -> bool {
+    each_statement(sql, dialect).any(|statement| is_one(&statement))
+}
+
+/// The tokens of one statement.
+pub(super) struct Statement<'a> {
+    pub(super) sql: &'a str,
+    pub(super) tokens: Vec<Token>,
+}
+
+impl Statement<'_> {
+    pub(super) fn is_word(&self, index: usize, words: &[&str]) -> bool {
+        let token = self.tokens.get(index);
+        token.is_some_and(|token| words.iter().any(|word| token.is_word(self.sql, word)))
+    }
+
+    /// Reports whether one of these words is anywhere in the text, also within a literal.
+    pub(super) fn mentions(&self, words: &[&str]) -> bool {
+        let (Some(first), Some(last)) = (self.tokens.first(), self.tokens.last()) else {
+            return false;
+        };
+        let text = self.sql.get(first.start..last.end).unwrap_or_default();
+        let text = text.to_ascii_lowercase();
+        words.iter().any(|word| text.contains(word))
+    }
+
+    /// Reports whether these words follow each other anywhere in the statement.
+    pub(super) fn has(&self, words: &[&str]) -> bool {
+        let mut parts = self.tokens.windows(words.len());
+        parts.any(|part| {
+            let mut pairs = part.iter().zip(words);
+            pairs.all(|(token, word)| token.is_word(self.sql, word))
+        })
+    }
+
+    /// Reports whether the name of a table begins with the schema called `schema`.
+    pub(super) fn has_schema(&self, schema: &str) -> bool {
+        self.tokens.windows(2).any(|pair| match pair {
+            [name, dot] if dot.kind == TokenKind::Dot => {
+                let name = name.text(self.sql).trim_matches(['"', '`', '[', ']']);
+                name.eq_ignore_ascii_case(schema)
+            }
+            _ => false,
+        })
+    }
+}
