@@ -14,9 +14,11 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use crate::config::Config;
-use crate::dqlite::app::files::{recorded_address, store_path};
+use crate::dqlite::app::files::{has_node, recorded_address, store_path};
 use crate::dqlite::app::{App, AppBuilder};
-use crate::dqlite::node::{Directory, dial_shared, may_pass_leadership, start_thread};
+use crate::dqlite::node::{
+    Directory, dial_shared, is_sqlite_file, may_pass_leadership, start_thread,
+};
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
@@ -242,6 +244,29 @@ impl Home {
         }
         app.close()
     }
+}
+
+/// Fails if the connection string of a pool is the path of an SQLite file, whose tables the pool would not show. If the
+/// directory has a node already, the database may be in use beside that file, and only a warning is logged.
+pub(super) fn check_not_sqlite_file(config: &Config) -> Result<()> {
+    let Some(directory) = config.dqlite.directory.as_deref().map(Path::new) else {
+        return Ok(());
+    };
+    let file = directory.join(&config.name);
+    if !is_sqlite_file(&file) {
+        return Ok(());
+    }
+    let message = format!(
+        "{0} is an SQLite file, which dqlite does not read: it keeps its databases in a log in the directory. To copy \
+         the file into a database, run `quorate restore {0} dqlite:///new/directory/{1}`",
+        file.display(),
+        config.name
+    );
+    if has_node(directory)? {
+        config.logger.warn(format_args!("{message}"));
+        return Ok(());
+    }
+    Err(Error::new(ErrorKind::Config, message))
 }
 
 /// Returns a builder for the node of a directory, as the connection string describes it.

@@ -30,5 +30,6 @@ use crate::pool::driver::Backend;
 pub use crate::dqlite::cluster::{ClusterClient, DatabaseFile, NodeMetadata, NodeView};
 
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<Box<dyn Backend>> {
+    home::check_not_sqlite_file(config)?;
     Ok(Box::new(backend::DqliteBackend::new(config, cluster)?))
 }

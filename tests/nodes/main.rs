@@ -5,6 +5,7 @@ mod common;
 
 mod apps;
 mod clients;
+mod foreign_files;
 mod home;
 mod identity;
 mod interop_apps;

@@ -6,13 +6,15 @@
 //! | `info.yaml` | the id and address of the node |
 //! | `cluster.yaml` | the nodes of the cluster, as a node store |
 //! | `join` | none; the file exists until the node was added to its cluster |
+//!
+//! A directory in which a file of the user has one of these names is refused.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::dqlite::node::{
-    Address, BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, generate_id, members,
-    reconfigure_in, recorded,
+    Address, BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, SOCKET, generate_id, has_log,
+    is_empty_file, is_socket, members, reconfigure_in, recorded, refuse,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
@@ -59,26 +61,76 @@ pub(crate) fn recorded_address(directory: &Path) -> Result<Option<String>> {
 /// Records whether the node still has to be added to its cluster.
 pub(super) fn record_joining(directory: &Path, joins: bool) -> Result<()> {
     let path = directory.join(JOIN);
-    let recorded = if joins {
-        fs::write(&path, "")
-    } else {
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-            removed => removed,
-        }
+    match joins {
+        true => fs::write(&path, "").map_err(|error| unwritable(&path, error)),
+        false => remove(&path),
+    }
+}
+
+/// Removes a file, if it exists.
+fn remove(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(unwritable(path, error)),
+        _ => Ok(()),
+    }
+}
+
+fn unwritable(path: &Path, error: io::Error) -> Error {
+    let message = format!("cannot write {}: {error}", path.display());
+    Error::new(ErrorKind::Node, message).with_source(error)
+}
+
+/// Reports whether a node has been set up in the directory, or has run there.
+pub(crate) fn has_node(directory: &Path) -> Result<bool> {
+    Ok(is_only_a_node(&directory.join(INFO))
+        || recorded(directory)?.is_some()
+        || has_log(directory)?)
+}
+
+/// Reports whether a file describes a node, with an id and with no other keys than those of a node.
+fn is_only_a_node(path: &Path) -> bool {
+    let is_of_node = |line: &str| {
+        let key = line.split(':').next().unwrap_or_default().trim();
+        matches!(&*key.to_ascii_lowercase(), "" | "id" | "address" | "role")
     };
-    recorded.map_err(|error| {
-        Error::new(
-            ErrorKind::Node,
-            format!("cannot write {}: {error}", path.display()),
-        )
-        .with_source(error)
-    })
+    one_node(path).is_ok_and(|node| node.is_some_and(|node| node.id != 0))
+        && fs::read_to_string(path).is_ok_and(|text| text.lines().all(is_of_node))
+}
+
+/// Fails if a file that an app would overwrite, delete or misread is not that of an app.
+fn check_files(path: &Path, wanted: &Wanted<'_>) -> Result<()> {
+    let (info, cluster) = (path.join(INFO), store_path(path));
+    let has_node = has_node(path)?;
+    // In the directory of a node, a file that cannot be read is damaged, and its own error says where.
+    let (known, has_list) = match has_node {
+        true => (
+            one_node(&info)?,
+            !YamlNodeStore::open(&cluster)?.get()?.is_empty(),
+        ),
+        false => (None, false),
+    };
+    let may_join = match &known {
+        Some(known) => !is_first(known),
+        // A start that was interrupted may have left this file alone.
+        None => has_node || !wanted.cluster.is_empty(),
+    };
+    let has_info = known.is_some_and(|known| known.id != 0);
+    let own = [
+        (INFO, has_info || has_node && is_empty_file(&info)),
+        (CLUSTER, has_list || has_node && is_empty_file(&cluster)),
+        (JOIN, may_join && is_empty_file(&path.join(JOIN))),
+        (SOCKET, is_socket(&path.join(SOCKET))),
+    ];
+    let foreign = own
+        .into_iter()
+        .filter(|(name, is_own)| !is_own && fs::symlink_metadata(path.join(name)).is_ok());
+    refuse(path, foreign.map(|(name, _)| name.into()).collect())
 }
 
 /// Determines which node the directory is for, and writes its files if they are missing.
 pub(super) fn identify(directory: &Directory, wanted: &Wanted<'_>) -> Result<Identity> {
     let path = directory.path();
+    check_files(path, wanted)?;
     let log = members(path);
     let ran_as = recorded(path)?;
     // A node that started a cluster has a log, and a node that has joined one has no file `join`. A spare has
@@ -146,10 +198,13 @@ fn set_up(path: &Path, wanted: &Wanted<'_>) -> Result<Identity> {
     } else {
         vec![NodeInfo::voter(id, &address)]
     };
+    // In this order, a start that is interrupted anywhere leaves files that the next one takes for those of an app. It
+    // writes the list if that is missing.
+    remove(&store_path(path))?;
+    remove(&path.join(INFO))?;
     record_joining(path, joins)?;
-    YamlNodeStore::open(store_path(path))?.set(&known)?;
-    // This file is written last. Without it, everything is set up again.
     set_one_node(&path.join(INFO), &NodeInfo::voter(id, &address))?;
+    YamlNodeStore::open(store_path(path))?.set(&known)?;
     Ok(Identity {
         id,
         address,

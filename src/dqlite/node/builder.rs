@@ -13,7 +13,7 @@ use crate::dqlite::node::directory::Directory;
 use crate::dqlite::node::library::{Library, Optional, Setter};
 use crate::dqlite::node::raw::{RawNode, text};
 use crate::dqlite::node::transport::Transport;
-use crate::dqlite::node::{Node, identity, start_thread};
+use crate::dqlite::node::{Node, files, identity, start_thread};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
@@ -257,9 +257,9 @@ impl NodeBuilder {
     ///
     /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, or the data
     /// directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
-    /// libdqlite does not have an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used
-    /// or another node uses it, the address cannot be bound, or libdqlite could not start the node; the message then
-    /// has its reason.
+    /// libdqlite does not have an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
+    /// another node uses it or libdqlite would take a file of the user there for its own, the address cannot be bound,
+    /// or libdqlite could not start the node; the message then has its reason.
     pub fn start(self) -> Result<Node> {
         // This is checked before the directory is created, so that a missing library or function leaves no trace.
         self.check()?;
@@ -339,6 +339,8 @@ impl NodeBuilder {
                 "this libdqlite has no disk_mode: the node at {} keeps its databases in memory",
                 self.address
             );
+        } else if self.disk_mode {
+            files::check_disk_mode(directory.path())?;
         }
         identity::check(&directory, self.id, &self.address, self.moved)?;
         let outer =
@@ -358,7 +360,7 @@ impl NodeBuilder {
                 library,
                 self.id,
                 &text(&self.address)?,
-                &directory.c_path()?,
+                &directory.c_path(library)?,
                 transport.dial(),
                 self.stop_timeout,
             )?;

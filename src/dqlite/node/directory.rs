@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, FlockOperation, flock};
 use rustix::process::{Pid, test_kill_process};
 
+use crate::dqlite::node::files;
+use crate::dqlite::node::library::Library;
 use crate::error::{Error, ErrorKind, Result};
 use crate::process::Own;
 
@@ -25,7 +27,7 @@ use crate::process::Own;
 const PATH_LIMIT: usize = 880;
 
 /// The socket in a data directory through which other processes of the machine reach the node.
-const SOCKET: &str = "quorate.sock";
+pub(crate) const SOCKET: &str = "quorate.sock";
 
 /// A data directory that only this node uses. Dropping it releases the directory, if this process has locked it.
 #[derive(Debug)]
@@ -83,7 +85,8 @@ impl Directory {
         Ok(absolute)
     }
 
-    /// Locks a directory that exists. Returns `None` if another node uses it.
+    /// Locks a directory that exists. Returns `None` if another node uses it. Fails if libdqlite would take a file
+    /// of the user for its own.
     pub(crate) fn take(path: &Path) -> Result<Option<Directory>> {
         let handle = File::open(path).map_err(|error| failed("cannot open", path, error))?;
         // libdqlite locks a file there itself, but only since 1.16.5. The kernel releases this lock when the process
@@ -94,10 +97,14 @@ impl Directory {
             locked => locked,
         };
         match locked {
-            Ok(()) => Ok(Some(Directory {
-                path: path.to_owned(),
-                handle: Some(Own::new(handle)),
-            })),
+            Ok(()) => {
+                let directory = Directory {
+                    path: path.to_owned(),
+                    handle: Some(Own::new(handle)),
+                };
+                files::check(path)?;
+                Ok(Some(directory))
+            }
             Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
             Err(error) => Err(failed("cannot lock", path, error.into())),
         }
@@ -126,8 +133,12 @@ impl Directory {
         &self.path
     }
 
-    /// Returns the path as a C string for libdqlite.
-    pub(super) fn c_path(&self) -> Result<CString> {
+    /// Returns the path as a C string for `library`. Fails if the directory would make it abort.
+    pub(super) fn c_path(&self, library: &Library) -> Result<CString> {
+        // Only from 1.16 on, which has this function, can raft be a part of libdqlite, built with its assertions.
+        if library.functions.set_auto_recovery.function.is_some() {
+            files::check_lengths(&self.path)?;
+        }
         CString::new(self.path.as_os_str().as_bytes()).map_err(|error| {
             Error::new(ErrorKind::Config, "the data directory contains a NUL").with_source(error)
         })
@@ -264,8 +275,11 @@ pub(super) fn listen_in(path: &Path) -> io::Result<UnixListener> {
 
 /// Removes the socket, which is of no use while no node runs in the directory.
 pub(super) fn remove_socket(directory: &Directory) {
-    // Usually there is none.
-    let _ = fs::remove_file(directory.path().join(SOCKET));
+    let path = directory.path().join(SOCKET);
+    if files::is_socket(&path) {
+        // If it stays, the next node that shares the directory reports that it cannot listen.
+        let _ = fs::remove_file(path);
+    }
 }
 
 /// Connects to the node that another process runs in the directory.

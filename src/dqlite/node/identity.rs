@@ -13,6 +13,7 @@ use std::path::Path;
 
 use crate::dqlite::node::address::Address;
 use crate::dqlite::node::directory::Directory;
+use crate::dqlite::node::files::{is_empty_file, refuse};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
 use crate::node_store::{NodeInfo, NodeStore};
@@ -65,8 +66,10 @@ pub(super) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
         note(directory, own.id, &own.address)?;
     }
     let cluster = path.join(CLUSTER);
-    if cluster.exists() {
-        YamlNodeStore::open(cluster)?.set(nodes)?;
+    // A file that has text but no nodes is not a list of an app.
+    let store = YamlNodeStore::open(&cluster)?;
+    if is_empty_file(&cluster) || !store.get()?.is_empty() {
+        store.set(nodes)?;
     }
     let theirs = path.join(GO_DQLITE);
     match one_node(&theirs)?.and_then(own) {
@@ -77,7 +80,11 @@ pub(super) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
 
 /// Returns the node that this library has recorded in the directory.
 pub(crate) fn recorded(directory: &Path) -> Result<Option<NodeInfo>> {
-    let recorded = YamlNodeStore::open(directory.join(OWN))?.get()?;
+    let path = directory.join(OWN);
+    let recorded = YamlNodeStore::open(&path)?.get()?;
+    if recorded.is_empty() && path.exists() && !is_empty_file(&path) {
+        refuse(directory, vec![OWN.into()])?;
+    }
     Ok(recorded.into_iter().next())
 }
 

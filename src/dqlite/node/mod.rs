@@ -53,6 +53,7 @@ mod address;
 mod builder;
 mod directory;
 mod exit;
+mod files;
 mod identity;
 mod library;
 mod options;
@@ -71,7 +72,10 @@ pub use crate::dqlite::node::recovery::{LastEntry, last_entry, reconfigure};
 
 pub(crate) use crate::dqlite::node::address::{Address, dial_local, interface_address};
 pub(crate) use crate::dqlite::node::builder::start_within;
-pub(crate) use crate::dqlite::node::directory::{Directory, dial_shared};
+pub(crate) use crate::dqlite::node::directory::{Directory, SOCKET, dial_shared};
+pub(crate) use crate::dqlite::node::files::{
+    has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
+};
 pub(crate) use crate::dqlite::node::identity::{CLUSTER, members, recorded};
 pub(crate) use crate::dqlite::node::options::OptionValue;
 pub(crate) use crate::dqlite::node::recovery::reconfigure_in;

@@ -93,7 +93,7 @@ fn existing(directory: &Path) -> Result<Directory> {
 fn idle_node(directory: &Directory) -> Result<RawNode> {
     let library = Library::open(None)?;
     let address = CString::from(c"1");
-    let path = directory.c_path()?;
+    let path = directory.c_path(library)?;
     let mut node = RawNode::create(library, BOOTSTRAP_ID, &address, &path, None, Duration::ZERO)?;
     if let Some(set) = library.functions.set_auto_recovery.function {
         // Reading the log must not remove any of it.
