@@ -182,6 +182,17 @@ impl Backend for DqliteBackend {
             return Ok(());
         }
         let logger = self.prober.logger();
+        let count = nodes.len();
+        let announce = || {
+            logger.info(format_args!("the cluster has {count} nodes"));
+            logger.event(Event::Nodes(count));
+        };
+        if !self.store.is_refreshed() {
+            if self.lookup.keep_unsaved(nodes) {
+                announce();
+            }
+            return Ok(());
+        }
         if let Err(error) = self.store.set_within(&nodes, call.deadline) {
             // The file may be on a disk that is full or read-only.
             if self.lookup.keep_unsaved(nodes) {
@@ -192,8 +203,7 @@ impl Backend for DqliteBackend {
             return Ok(());
         }
         self.lookup.keep_unsaved(Vec::new());
-        logger.info(format_args!("the cluster has {} nodes", nodes.len()));
-        logger.event(Event::Nodes(nodes.len()));
+        announce();
         Ok(())
     }
 

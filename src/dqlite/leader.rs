@@ -32,7 +32,7 @@ pub(crate) struct Lookup {
     store: Arc<dyn NodeStore>,
     /// Addresses that are asked even if the store does not list them.
     hosts: Vec<String>,
-    /// The nodes of the cluster, if the store could not be written.
+    /// The nodes of the cluster, if the store could not be written or is only read.
     unsaved: Mutex<Vec<NodeInfo>>,
     config: LookupConfig,
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.

@@ -1,6 +1,7 @@
 //! Node stores: where a client keeps the addresses of a dqlite cluster between runs.
 //!
-//! A client that looks for the leader asks its store for candidates, and writes back the leader's list of nodes.
+//! A client that looks for the leader asks its store for candidates, and writes back the leader's list of nodes,
+//! unless the store is a table with other data of the program ([`NodeStore::is_refreshed`]).
 //! [`MemoryNodeStore`] keeps it in memory. [`YamlNodeStore`] and, with the feature `sqlite-store`, `SqliteNodeStore`
 //! read and write the files of go-dqlite, so programs in both languages can share one.
 
@@ -146,6 +147,12 @@ pub trait NodeStore: Send + Sync {
     /// Those of [`set`](NodeStore::set), and an error if the deadline passes.
     fn set_within(&self, nodes: &[NodeInfo], _deadline: Deadline) -> Result<()> {
         self.set(nodes)
+    }
+
+    /// Reports whether a pool may replace the stored list by the leader's. If not, the pool only reads the store, and
+    /// keeps the leader's list in memory. Never blocks. The default is true.
+    fn is_refreshed(&self) -> bool {
+        true
     }
 }
 

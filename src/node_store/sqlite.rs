@@ -39,6 +39,10 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
 /// defaults. With a filter, only the rows that it selects are deleted (go-dqlite deletes all rows), and a list is
 /// refused if the filter would not select it afterwards.
 ///
+/// **Pools** write the leader's list only to a table that has nothing else to lose: one that has no filter, and either
+/// addresses alone or exactly the columns that [`open`](SqliteNodeStore::open) creates. They only read any other table,
+/// unless [`refresh`](SqliteNodeStoreBuilder::refresh) allows more.
+///
 /// **Blocking**: a call waits for other threads' calls and for other programs' locks, each for at most the busy
 /// timeout. One connection stays open while the store exists. A forked child opens a connection for each call.
 pub struct SqliteNodeStore {
@@ -47,6 +51,7 @@ pub struct SqliteNodeStore {
     given_back: Condvar,
     table: Table,
     busy_timeout: Duration,
+    is_refreshed: bool,
 }
 
 /// Selects the database and the table of a [`SqliteNodeStore`].
@@ -54,6 +59,7 @@ pub struct SqliteNodeStore {
 pub struct SqliteNodeStoreBuilder {
     table: Table,
     create: bool,
+    refresh: Option<bool>,
     busy_timeout: Duration,
 }
 
@@ -82,6 +88,7 @@ impl SqliteNodeStore {
                 address_only: false,
             },
             create: false,
+            refresh: None,
             busy_timeout: DEFAULT_BUSY_TIMEOUT,
         }
     }
@@ -165,6 +172,10 @@ impl NodeStore for SqliteNodeStore {
         let nodes = checked(nodes)?;
         self.with_connection(deadline, |connection| self.table.set(connection, nodes))
     }
+
+    fn is_refreshed(&self) -> bool {
+        self.is_refreshed
+    }
 }
 
 impl SqliteNodeStoreBuilder {
@@ -207,6 +218,13 @@ impl SqliteNodeStoreBuilder {
         self
     }
 
+    /// Sets whether pools replace the rows by the leader's list of nodes, which resets all other columns. By default,
+    /// they do so only if the table is nothing but a list of nodes; see [`SqliteNodeStore`].
+    pub fn refresh(mut self, refresh: bool) -> Self {
+        self.refresh = Some(refresh);
+        self
+    }
+
     /// Sets how long a call waits for another thread or for another program's lock. The default is 5 s, and the
     /// maximum 24 days. With zero, a call does not wait.
     pub fn busy_timeout(mut self, timeout: Duration) -> Self {
@@ -230,7 +248,13 @@ impl SqliteNodeStoreBuilder {
                 .map_err(|error| self.table.failed("create", error))?;
         }
         self.table.get(&mut connection)?;
+        let is_refreshed = match self.refresh {
+            Some(refresh) => refresh,
+            None => (self.table.is_only_a_list(&connection))
+                .map_err(|error| self.table.failed("read", error))?,
+        };
         Ok(SqliteNodeStore {
+            is_refreshed,
             connection: Own::new(Mutex::new(Some(connection))),
             given_back: Condvar::new(),
             table: self.table,
@@ -435,6 +459,20 @@ impl Table {
             has_id_and_role: !self.address_only && is_integer("id") && is_integer("role"),
             has_rowid,
         })
+    }
+
+    /// Reports whether replacing all rows loses nothing but a list of nodes.
+    fn is_only_a_list(&self, connection: &Connection) -> rusqlite::Result<bool> {
+        let columns = self.columns(connection)?;
+        let columns: Vec<_> = (columns.iter())
+            .map(|(name, declared)| (name.as_str(), declared.as_str()))
+            .collect();
+        let has_own_shape = match columns[..] {
+            [_] => true,
+            [_, ("id", "INTEGER"), ("role", "INTEGER")] => !self.address_only,
+            _ => false,
+        };
+        Ok(has_own_shape && self.filter.is_none())
     }
 
     /// Reports whether the table has rowids. Returns `None` if there is no such table.

@@ -54,6 +54,44 @@ fn open(path: &Path) -> Box<dyn NodeStore> {
     <dyn NodeStore>::open(path).unwrap()
 }
 
+#[test]
+fn a_pool_only_reads_a_table_with_other_data() {
+    use quorate::dqlite::store::SqliteNodeStore;
+
+    let leader = crate::common::fake::FakeLeader::start();
+    let directory = crate::common::TempDir::new();
+    let members = "id INTEGER PRIMARY KEY, address TEXT, role INTEGER";
+    let cases = [
+        ("address TEXT, name TEXT", None, false),
+        (members, None, false),
+        (members, Some(true), true),
+        ("address TEXT", None, true),
+        ("address TEXT, id INTEGER, role INTEGER", None, true),
+    ];
+    for (number, (columns, refresh, is_written)) in cases.into_iter().enumerate() {
+        let path = directory.path().join(format!("{number}.db"));
+        let file = rusqlite::Connection::open(&path).unwrap();
+        let (table, address) = (
+            format!("CREATE TABLE servers ({columns})"),
+            leader.address(),
+        );
+        let rows = format!("INSERT INTO servers (address) VALUES ('{address}'), ('@gone')");
+        file.execute_batch(&format!("{table}; {rows}")).unwrap();
+        let store = match refresh {
+            Some(refresh) => SqliteNodeStore::builder(&path).refresh(refresh).open(),
+            None => SqliteNodeStore::open(&path),
+        };
+        let mut config = quorate::Config::dqlite("app", store.unwrap()).unwrap();
+        let (sender, messages) = std::sync::mpsc::channel();
+        config.set_log(move |_, message| drop(sender.send(message.to_owned())));
+        let pool = quorate::Pool::with_config(config).unwrap();
+        pool.exec("SELECT 1", ()).unwrap();
+        while !(messages.recv_timeout(DEADLINE).unwrap()).contains("the cluster has 1 nodes") {}
+        let left = open(&path).get().unwrap().len();
+        assert_eq!(left, if is_written { 1 } else { 2 }, "{columns}");
+    }
+}
+
 fn start_writer(path: &Path, number: u64) -> Child {
     Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "stores::writer_process"])

@@ -123,7 +123,7 @@ func WithTracing(level LogLevel) DriverOption {
 const closeTimeout = 5 * time.Second
 
 // NewDriver returns a driver for database/sql. The driver looks for the leader among the servers in store, and keeps
-// store up to date with the servers of the cluster.
+// store up to date with the servers of the cluster. It only reads a table that has other columns than the address.
 func NewDriver(store ServerStore, options ...DriverOption) (*Driver, error) {
 	native, err := cluster.Native(store)
 	if err != nil {

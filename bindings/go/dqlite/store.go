@@ -35,7 +35,7 @@ func NewYamlServerStore(filename string) (*DatabaseServerStore, error) {
 }
 
 // NewServerStore returns a store in a column of a table in the program's own database. The column holds addresses;
-// ids and roles are not stored.
+// ids and roles are not stored. A driver updates the table only if it has no other column.
 func NewServerStore(db *sql.DB, schema, table, column string) *DatabaseServerStore {
 	return cluster.NewTableStore(db, schema, table, column, "")
 }

@@ -95,7 +95,7 @@ func WithMaxMessage(size uint32) Option {
 // FindLeader looks for the leader among the nodes in store until it is found or ctx ends. The client that it returns
 // contacts the current leader; Describe and Weight contact the node that was the leader when it was found.
 func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Client, error) {
-	native, err := cluster.Native(store)
+	native, err := cluster.Native(cluster.ReadOnly(store))
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func WithNodeStoreWhereClause(where string) NodeStoreOption {
 }
 
 // NewNodeStore returns a store in a column of a table in the program's own database. The column holds addresses; ids
-// and roles are not stored.
+// and roles are not stored. Clients and driver.New only read the table; the program writes it, with Set or otherwise.
 func NewNodeStore(db *sql.DB, schema, table, column string, options ...NodeStoreOption) *DatabaseNodeStore {
 	var o nodeStoreOptions
 	for _, option := range options {

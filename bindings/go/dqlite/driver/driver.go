@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
+	"github.com/quorate/quorate/bindings/go/internal/cluster"
 )
 
 // Driver runs queries against a dqlite cluster. It is safe for concurrent use.
@@ -50,7 +51,7 @@ const (
 // ErrNoAvailableLeader matches, with errors.Is, the error of a call for which no leader was found in time.
 var ErrNoAvailableLeader = dqlite.ErrNoAvailableLeader
 
-// NodeStore holds the nodes among which the driver looks for the leader. The driver keeps it up to date.
+// NodeStore holds the nodes among which the driver looks for the leader.
 type NodeStore = client.NodeStore
 
 // NodeInfo is a node of a cluster, as the leader lists it.
@@ -109,8 +110,10 @@ func WithContextTimeout(timeout time.Duration) Option { return dqlite.WithContex
 // none.
 func WithTracing(level client.LogLevel) Option { return dqlite.WithTracing(level) }
 
-// New returns a driver for database/sql. The driver looks for the leader among the nodes in store, and keeps store up
-// to date with the nodes of the cluster.
+// New returns a driver for database/sql. The driver looks for the leader among the nodes in store.
+//
+// It only reads a table of the program (client.NewNodeStore) and a NodeStore that the program implements, as go-dqlite
+// does, and keeps the nodes that the leader lists in memory. It writes them to a store in memory or in a file.
 func New(store NodeStore, options ...Option) (*Driver, error) {
-	return dqlite.NewDriver(store, options...)
+	return dqlite.NewDriver(cluster.ReadOnly(store), options...)
 }

@@ -41,7 +41,7 @@ func (i *MemoryStore) Set(_ context.Context, servers []capi.Node) error {
 // one has the id 1, as in go-dqlite.
 type DatabaseStore struct {
 	native *capi.Store
-	custom capi.NodeStore
+	custom *tableStore
 	isYAML bool
 }
 
@@ -155,10 +155,70 @@ func (t *tableStore) Set(ctx context.Context, servers []capi.Node) error {
 	return tx.Commit()
 }
 
-// Native returns the library's own store if store wraps one, and otherwise a store of the library that calls store.
+// hasOnlyAddresses reports whether replacing all rows loses nothing but addresses.
+func (t *tableStore) hasOnlyAddresses(ctx context.Context) (bool, error) {
+	if t.where != "" {
+		return false, nil
+	}
+	rows, err := t.db.QueryContext(ctx, "SELECT * FROM "+t.place()+" LIMIT 0")
+	if err != nil {
+		return false, fmt.Errorf("reading the columns of the servers: %w", err)
+	}
+	defer rows.Close()
+	columns, err := rows.Columns()
+	return len(columns) == 1, err
+}
+
+// guardedStore keeps the leader's list in memory if it must not be written to the program's store.
+type guardedStore struct {
+	store    capi.NodeStore
+	mayWrite func(context.Context) (bool, error)
+	learned  MemoryStore
+}
+
+func (g *guardedStore) Get(ctx context.Context) ([]capi.Node, error) {
+	// A MemoryStore never fails. Of several nodes with one address, the library keeps the first.
+	learned, _ := g.learned.Get(ctx)
+	stored, err := g.store.Get(ctx)
+	if err != nil && len(learned) == 0 {
+		return nil, err
+	}
+	return append(learned, stored...), nil
+}
+
+func (g *guardedStore) Set(ctx context.Context, nodes []capi.Node) error {
+	mayWrite, err := g.mayWrite(ctx)
+	if err != nil {
+		return err
+	}
+	if mayWrite {
+		return g.store.Set(ctx, nodes)
+	}
+	return g.learned.Set(ctx, nodes)
+}
+
+// ReadOnly returns a store that never writes to store, if that is a table or an implementation of the program. A store
+// in memory or in a file of its own is returned as it is.
+func ReadOnly(store capi.NodeStore) capi.NodeStore {
+	switch own := store.(type) {
+	case nil, *MemoryStore:
+		return store
+	case *DatabaseStore:
+		if own.native != nil {
+			return store
+		}
+	}
+	return &guardedStore{store: store, mayWrite: func(context.Context) (bool, error) { return false, nil }}
+}
+
+// Native returns the library's own store if store wraps one, and otherwise a store of the library that calls store. The
+// library writes to a table only if that has nothing but addresses.
 func Native(store capi.NodeStore) (*capi.Store, error) {
-	if own, ok := store.(*DatabaseStore); ok && own.native != nil {
-		return own.native, nil
+	if own, ok := store.(*DatabaseStore); ok {
+		if own.native != nil {
+			return own.native, nil
+		}
+		store = &guardedStore{store: own, mayWrite: own.custom.hasOnlyAddresses}
 	}
 	if store == nil {
 		return nil, capi.Errorf(capi.KindMisuse, "the store of servers is nil")
