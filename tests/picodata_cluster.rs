@@ -1,5 +1,5 @@
 //! The behaviour of a real Picodata cluster, if there is one: `QUORATE_TEST_PICODATA` is the connection string of a
-//! user who may create tables. Without it, these tests pass without doing anything.
+//! user who may create tables. They are ignored unless `cargo test` is given `-- --ignored`.
 //!
 //! Everything here was observed on 25.5.7 and on 26.1.5; docs/picodata.md describes the consequences.
 
@@ -26,11 +26,9 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn open(table: &'static str, columns: &str) -> Option<Cluster> {
-        let Ok(url) = std::env::var("QUORATE_TEST_PICODATA") else {
-            eprintln!("skipped: QUORATE_TEST_PICODATA names no cluster");
-            return None;
-        };
+    fn open(table: &'static str, columns: &str) -> Cluster {
+        let url = std::env::var("QUORATE_TEST_PICODATA");
+        let url = url.expect("QUORATE_TEST_PICODATA is the connection string of a cluster");
         let pool = Pool::open(&url).unwrap();
         // Once for all tests: each pool would have to watch the buckets for `sharding_delay`.
         static BALANCED: Once = Once::new();
@@ -39,11 +37,11 @@ impl Cluster {
             .unwrap();
         pool.exec(format!("CREATE TABLE {table} ({columns})"), ())
             .unwrap();
-        Some(Cluster { pool, table })
+        Cluster { pool, table }
     }
 
     /// Opens a table with `id` and a number that is not NULL.
-    fn with_numbers(table: &'static str) -> Option<Cluster> {
+    fn with_numbers(table: &'static str) -> Cluster {
         Cluster::open(
             table,
             "id INTEGER NOT NULL, n INTEGER NOT NULL, PRIMARY KEY (id)",
@@ -85,10 +83,9 @@ fn is(error: &Error, kind: ErrorKind, outcome: Outcome) {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn the_instances_are_found_and_each_responds() {
-    let Some(cluster) = Cluster::with_numbers("quorate_found") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_found");
     cluster.pool.ping().unwrap();
     let endpoints = cluster.pool.endpoint_stats();
     assert_eq!(endpoints.len(), cluster.pool.stats().instances as usize);
@@ -98,12 +95,11 @@ fn the_instances_are_found_and_each_responds() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn values_of_each_type_come_back() {
     let columns = "id INTEGER NOT NULL, u UNSIGNED, d DOUBLE, n DECIMAL, t TEXT, b BOOL, w DATETIME, g UUID, \
                    v VARCHAR(20), PRIMARY KEY (id)";
-    let Some(cluster) = Cluster::open("quorate_values", columns) else {
-        return;
-    };
+    let cluster = Cluster::open("quorate_values", columns);
     let insert = "INSERT INTO {t} VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)";
     let when = Utc.timestamp_micros(1_700_000_000_123_456).unwrap();
     let uuid = Uuid::from_u128(0x1234_5678_9abc_4def_8123_4567_89ab_cdef);
@@ -188,6 +184,7 @@ fn values_of_each_type_come_back() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_key_gives_the_bucket_of_the_server() {
     let types = [
         ("quorate_key_integer", "INTEGER"),
@@ -200,9 +197,7 @@ fn a_key_gives_the_bucket_of_the_server() {
     ];
     for (table, kind) in types {
         let columns = format!("k {kind} NOT NULL, n INTEGER NOT NULL, PRIMARY KEY (k, n)");
-        let Some(cluster) = Cluster::open(table, &columns) else {
-            return;
-        };
+        let cluster = Cluster::open(table, &columns);
         let key = cluster.pool.sharding_key(table).unwrap();
         for n in -3..10_i64 {
             let value = match kind {
@@ -226,10 +221,9 @@ fn a_key_gives_the_bucket_of_the_server() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_failed_write_is_rejected_for_one_row_and_unknown_for_more() {
-    let Some(cluster) = Cluster::with_numbers("quorate_failed") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_failed");
     let one = "INSERT INTO {t} VALUES ($1, 1)";
     cluster.exec(one, [15]).unwrap();
     let error = cluster.exec(one, [15]).unwrap_err();
@@ -262,10 +256,9 @@ fn a_failed_write_is_rejected_for_one_row_and_unknown_for_more() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_statement_is_prepared_again_when_the_table_has_changed() {
-    let Some(cluster) = Cluster::with_numbers("quorate_changed") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_changed");
     let mut connection = cluster.pool.acquire().unwrap();
     let read = format!("SELECT n FROM {} WHERE id = $1", cluster.table);
     let write = format!("INSERT INTO {} (id, n) VALUES ($1, $2)", cluster.table);
@@ -281,10 +274,9 @@ fn a_statement_is_prepared_again_when_the_table_has_changed() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_statement_for_a_dropped_table_is_rejected() {
-    let Some(cluster) = Cluster::with_numbers("quorate_gone") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_gone");
     let mut connection = cluster.pool.acquire().unwrap();
     let texts = [
         "UPDATE {t} SET n = 2",
@@ -310,10 +302,9 @@ fn a_statement_for_a_dropped_table_is_rejected() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_block_is_rolled_back_as_a_whole_and_its_outcome_is_rejected() {
-    let Some(cluster) = Cluster::with_numbers("quorate_block") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_block");
     if !cluster.has_blocks() {
         return;
     }
@@ -358,10 +349,9 @@ fn a_block_is_rolled_back_as_a_whole_and_its_outcome_is_rejected() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn the_statements_of_a_batch_fail_separately() {
-    let Some(cluster) = Cluster::with_numbers("quorate_batch") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_batch");
     let insert = format!("INSERT INTO {} VALUES ($1, $2)", cluster.table);
     let mut batch = Batch::new();
     for id in [1, 2, 1, 3] {
@@ -384,10 +374,9 @@ fn the_statements_of_a_batch_fail_separately() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn unsupported_commands_are_refused() {
-    let Some(cluster) = Cluster::with_numbers("quorate_refused") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_refused");
     let begun = cluster.pool.begin(TransactionMode::Deferred);
     let error = begun.expect_err("a transaction was begun");
     is(&error, ErrorKind::Unsupported, Outcome::NotSent);
@@ -398,10 +387,9 @@ fn unsupported_commands_are_refused() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn more_than_5000_rows_need_an_option() {
-    let Some(cluster) = Cluster::with_numbers("quorate_many") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_many");
     for start in (0..6_000).step_by(500) {
         let values: Vec<_> = (start..start + 500)
             .map(|id| format!("({id}, 1)"))
@@ -424,10 +412,9 @@ fn more_than_5000_rows_need_an_option() {
 }
 
 #[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
 fn a_call_ends_by_its_deadline_and_the_pool_still_works() {
-    let Some(cluster) = Cluster::with_numbers("quorate_ended") else {
-        return;
-    };
+    let cluster = Cluster::with_numbers("quorate_ended");
     for id in 0..60 {
         let insert = "INSERT INTO {t} VALUES ($1, 1)";
         cluster.exec(insert, [id]).unwrap();
