@@ -278,7 +278,13 @@ impl Case {
         } else {
             0.3
         };
-        let is_long = self.size == Size::Large || self.call == Call::Many(MANY);
+        // A large result is there for the calls that end the reading early.
+        let ends_early = matches!(
+            self.call,
+            Call::FirstRow | Call::ClosedUnread | Call::ClosedEarly
+        );
+        let is_long = self.size == Size::Large && !(ends_early && self.failure == Failure::None)
+            || self.call == Call::Many(MANY);
         // These have few combinations, because only one call takes them.
         let write = if self.write.has_several_statements() && self.call == Call::Exec {
             8.0
