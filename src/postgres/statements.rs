@@ -12,7 +12,7 @@ use crate::pool::driver::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::options::Server;
-use crate::postgres::outcome::picodata::Reach;
+use crate::postgres::outcome::picodata::{self, Reach};
 use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::value::check::Checks;
@@ -84,6 +84,9 @@ impl Kind {
                 "COPY from STDIN and to STDOUT is not supported: insert rows with a batch, or with INSERT … SELECT unnest($1), \
                  and read them with SELECT; COPY from and to files of the server works",
             ));
+        }
+        if server == Server::Picodata {
+            picodata::check_call(text)?;
         }
         let shape = sql::shape(text, dialect);
         let statements = shape.statements;

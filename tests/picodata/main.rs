@@ -5,6 +5,7 @@ mod common;
 
 mod faults;
 mod on_postgres;
+mod outcomes;
 mod pool;
 mod servers;
 mod sharding;

@@ -111,7 +111,7 @@ impl Evidence {
             Atomicity::Postgres(commits) => self.proof(answer, commits).is_some(),
             Atomicity::Picodata(Reach::Nowhere) => true,
             Atomicity::Picodata(reach) => {
-                self.completed == 0 && picodata::proves_unapplied(answer, reach)
+                self.completed == 0 && picodata::proves_unapplied(answer, reach, self.has_begun)
             }
         };
         match is_proven {

@@ -35,6 +35,10 @@ pub enum Fault {
     Close,
     /// Runs, but its connection is closed before the response.
     RunAndClose,
+    /// Runs, but fails with this code and message.
+    RunAndRefuse(&'static str, String),
+    /// Ends the instance when it is prepared, as a panic of the server does.
+    EndInstance,
 }
 
 /// The statistics of an instance.
@@ -107,6 +111,19 @@ impl World {
             .find(|(text, _, left)| *left > 0 && sql.contains(&**text))?;
         found.2 -= 1;
         Some(found.1.clone())
+    }
+
+    /// Ends an instance if it has the fault [`Fault::EndInstance`] for a text that it prepares, and reports whether it had.
+    pub fn ends_instance(&mut self, node: usize, sql: &str) -> bool {
+        let node = &mut self.nodes[node];
+        let mut faults = node.faults.iter();
+        let ends =
+            faults.any(|(text, fault, _)| *fault == Fault::EndInstance && sql.contains(text));
+        if ends {
+            node.listener = None;
+            node.generation += 1;
+        }
+        ends
     }
 
     pub fn quorum_lost(&self) -> bool {

@@ -83,6 +83,10 @@ impl Session {
 
     fn parse(&mut self, world: &mut World, parse: Parse) -> Result<(), PgError> {
         world.counters(self.node).parses += 1;
+        if world.ends_instance(self.node, &parse.query) {
+            self.ended = Some(End::Close);
+            return Ok(());
+        }
         let name = parse.name.unwrap_or_default();
         let plan = self.plan(world, &parse.query, &parse.type_oids)?;
         if !name.is_empty() && self.statements.contains_key(&name) {
@@ -214,7 +218,7 @@ impl Session {
             Some(Fault::Refuse(code, text)) => return Err(PgError::new(code, text)),
             Some(Fault::Stall) => self.ended = Some(End::Stall),
             Some(Fault::Close | Fault::RunAndClose) => self.ended = Some(End::Close),
-            None => {}
+            Some(Fault::RunAndRefuse(..) | Fault::EndInstance) | None => {}
         }
         if matches!(fault, Some(Fault::Stall | Fault::Close)) {
             return Ok(None);
@@ -230,6 +234,9 @@ impl Session {
                 Failure::Duplicate(table) => world.duplicate_key(self.node, &table),
                 Failure::Other(error) => error,
             })?;
+        if let Some(Fault::RunAndRefuse(code, text)) = fault {
+            return Err(PgError::new(code, text));
+        }
         match (&plan.action, outcome) {
             (_, Outcome::Rows(rows)) => {
                 let limit = plan.row_max.unwrap_or(self.row_max);
