@@ -10,6 +10,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::pool::driver::OwnParams;
 use crate::postgres::options::Server;
 use crate::postgres::value::array;
+use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{
     BINARY, TEXT, base, encode, format_of, is_text_for, may_take_text,
@@ -169,6 +170,7 @@ pub(crate) fn write_text(
     let is_binary =
         |value: &ValueRef<'_>| server == Server::Postgres && matches!(value, ValueRef::Blob(_));
     let format = |value| if is_binary(value) { BINARY } else { TEXT };
+    Checks::run_untyped(text, values)?;
     let types = std::iter::repeat_n(&Type::UNKNOWN, values.len());
     parse("", text, types, out)?;
     let start = out.len();

@@ -222,6 +222,17 @@ fn a_value_that_would_become_another_is_refused() {
             assert!(error.message().contains(part), "{sql}: {error}");
         }
     }
+    // Until the table exists, the type of the parameter is not known.
+    let mut batch = Batch::new();
+    batch.queue("CREATE TABLE new (name text)", ()).unwrap();
+    batch
+        .queue("DELETE FROM new WHERE name NOT IN ($1)", (list,))
+        .unwrap();
+    let error = pool
+        .send_batch(&batch)
+        .and_then(|results| results.close())
+        .unwrap_err();
+    assert!(error.message().contains("<> ALL"), "{error}");
     let midnights = ValueRef::Json(r#"["2024-01-02T00:00:00.000-11:00",null]"#);
     for (sql, value) in [
         (

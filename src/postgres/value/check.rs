@@ -52,6 +52,14 @@ impl Checks {
         Checks(checks.into())
     }
 
+    /// Checks the values for a text whose parameters have no known types.
+    pub(crate) fn run_untyped(text: &str, values: &[ValueRef<'_>]) -> Result<()> {
+        match values.iter().any(is_list) {
+            true => Checks::of(text, &vec![Type::UNKNOWN; values.len()]).run(values),
+            false => Ok(()),
+        }
+    }
+
     /// Checks the values of the parameters.
     ///
     /// # Errors
