@@ -255,7 +255,7 @@ fn a_column_may_have_any_name() {
         format!("dqlite://{}/app", cluster.address(0)),
         format!("postgres://postgres@{}/postgres", postgres.address()),
     ] {
-        let names = ["current_user", "localtime", "only", "escape", "isnull"];
+        let names = ["current_user", "localtime", "only", "escape", " a "];
         let columns = names.map(|name| format!("\"{name}\" text")).join(", ");
         let rows = format!("{}\na,b,c,d,e\n", names.join(","));
         for table in ["values", "isnull"] {
@@ -276,6 +276,7 @@ fn a_damaged_file_is_not_imported_in_silence() {
         ("1,x,y\r\n2,\"12\"", 1, "cut off: line 3"),
         ("1,\"say \\\"hi\\\" now\",y\n", 1, "line 2 goes on after"),
         ("1,\"x,y\n2,\"x\",y\n", 1, "line 2 goes on after"),
+        ("1, \"x,y\"\n", 0, "line 2 has blanks before"),
         ("1,x,y\n2,first\nsecond,y\n", 0, ": 2, the first in line 3"),
     ] {
         let ended = pipe(&[&url, ".import - t"], &format!("a,b,c\n{rows}"));
@@ -284,7 +285,7 @@ fn a_damaged_file_is_not_imported_in_silence() {
     }
     let steps = ["--no-header", &url, ".import - t", "select count(*) from t"];
     let ended = pipe(&steps, "a,b,c\n3\" x,\"\"\"\",\"y\"");
-    assert_eq!(ended.good(), "4\n");
+    assert_eq!(ended.good(), "5\n");
 }
 
 #[test]

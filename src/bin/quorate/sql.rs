@@ -66,7 +66,8 @@ Formats:
   list      one row per line, with | between the values
 
 Except in json, a blob is written as x'0aff', and so is a text that is not
-UTF-8. NULL is written as NULL in table, expanded and list.
+UTF-8. NULL is written as NULL in table, expanded and list. On a terminal,
+control characters are escaped in every format.
 
 Environment:
   QUORATE_URL      URL to use if none is given

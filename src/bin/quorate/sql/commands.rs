@@ -44,7 +44,7 @@ const COMMANDS: &[Command] = &[
     command!("format" "[FORMAT]" "show or set the format: table, expanded, csv, json, list" format),
     command!("header" "on|off" "turn column names on or off" header),
     command!("help" "" "show this list" help),
-    command!("import" "FILE TABLE" "insert the rows of a CSV file into a table" import::run),
+    command!("import" "FILE TABLE" "insert the rows of a CSV file, of up to 64 MiB each, into a table" import::run),
     command!("leader" "" "show the leader's address" administration::leader),
     command!("pager" "[on|off]" "show long results in $PAGER (default less)" pager),
     command!("read" "FILE" "run the statements and commands in a file" script::read),

@@ -1,7 +1,7 @@
 //! Reads the records of a CSV file, and converts their fields to values for a column. Refuses fields that could be read
 //! in two ways, because a column would accept them silently.
 
-use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Offset, Utc};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Offset, Utc};
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use quorate::Value;
 
@@ -28,6 +28,8 @@ pub(super) struct Record {
     pub(super) quoted: Vec<bool>,
     /// The line of the first field in quotes that contains a quote which is not written twice.
     pub(super) stray_quote: Option<usize>,
+    /// Whether a field has blanks before its first quote, which is then an ordinary character.
+    pub(super) has_late_quote: bool,
     /// Whether the file ends with the record, without a line end.
     pub(super) ends_file: bool,
 }
@@ -109,6 +111,7 @@ impl Records {
         // The line of the field's first quote.
         let mut quoted = None;
         let (mut quotes, mut stray_quote) = (Quotes::Start, None);
+        let mut has_late_quote = false;
         let (first_line, mut size) = (self.line, 0);
         let mut out = [0; 4096];
         loop {
@@ -154,6 +157,8 @@ impl Records {
                 (ReadFieldResult::Field { record_end }, _) => {
                     let text = String::from_utf8(std::mem::take(&mut field));
                     let text = text.map_err(|error| error.to_string())?;
+                    has_late_quote |=
+                        quotes == Quotes::Without && text.trim_start().starts_with('"');
                     fields.push((quoted.is_some() || !text.is_empty()).then_some(text));
                     marks.push(quoted.is_some());
                     stray_quote = stray_quote.or(quoted.filter(|_| quotes == Quotes::Stray));
@@ -166,6 +171,7 @@ impl Records {
                             fields,
                             quoted: marks,
                             stray_quote,
+                            has_late_quote,
                             ends_file: self.at_end,
                         }));
                     }
@@ -233,6 +239,8 @@ pub(super) enum Kind {
     SqliteTime,
     /// A time that the server parses according to its own settings.
     Time,
+    /// The same for a column that would drop a time of day.
+    Date,
     /// A time that must be sent as a timestamp.
     Timestamp,
 }
@@ -259,9 +267,8 @@ impl Kind {
                 _ => Kind::Any,
             },
             Server::Postgres if declared == "bytea" => Kind::Blob,
-            Server::Postgres if declared == "date" || declared.starts_with("timestamp") => {
-                Kind::Time
-            }
+            Server::Postgres if declared == "date" => Kind::Date,
+            Server::Postgres if declared.starts_with("timestamp") => Kind::Time,
             Server::Postgres => Kind::Text,
             Server::Picodata => match declared.as_str() {
                 "integer" | "unsigned" | "double" | "decimal" => Kind::Number,
@@ -318,8 +325,13 @@ impl Kind {
                 _ => sqlite_time(plain).map(Value::Text),
             },
             Kind::Timestamp => time(plain).map(Value::Timestamp),
-            Kind::Time if is_ambiguous(plain) => Err(no_time(plain)),
-            Kind::Time => Ok(Value::Text(plain.to_owned())),
+            Kind::Date if time(plain).is_ok_and(|time| time.time() != NaiveTime::MIN) => {
+                Err(format!(
+                    "{plain:?} has a time of day, which a date would lose: remove it, or declare the column timestamp"
+                ))
+            }
+            Kind::Time | Kind::Date if is_ambiguous(plain) => Err(no_time(plain)),
+            Kind::Time | Kind::Date => Ok(Value::Text(plain.to_owned())),
         }
     }
 }
@@ -655,6 +667,7 @@ mod tests {
                 "1.2.2024 12:00",
             ),
             (Server::Postgres, "date", "01/02/2024"),
+            (Server::Postgres, "date", "2024-01-02 10:30:00+00"),
             (Server::Picodata, "datetime", "yesterday"),
         ] {
             let read = Kind::of(server, declared).read(Some(field), false);

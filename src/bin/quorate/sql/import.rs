@@ -76,6 +76,12 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
             layout.header
         ));
     }
+    if let Some(line) = checked.late_quote {
+        shell.note(&format!(
+            "line {line} has blanks before a double quote, so the blanks and the quotes are part of the value; remove \
+             the blanks if they are not"
+        ));
+    }
     if ignored > 0 {
         shell.note(&format!(
             "ignored the rows without values at the end of the file: {ignored}"
@@ -211,6 +217,8 @@ struct Checked {
     ignored: usize,
     /// The line of the first row that has too few fields, and the number of such rows.
     short: Option<(usize, u64)>,
+    /// The first line with blanks before the quote of a field.
+    late_quote: Option<usize>,
 }
 
 /// The layout of a file, and how its rows are inserted.
@@ -356,6 +364,9 @@ impl Layout {
             }
             self.values(&record)?;
             checked.count += 1;
+            if record.has_late_quote {
+                checked.late_quote.get_or_insert(record.line);
+            }
             if self.is_short(&record) {
                 checked.short.get_or_insert((record.line, 0)).1 += 1;
             }
@@ -485,7 +496,7 @@ fn header<'c>(record: &Record, columns: &'c [Column]) -> Option<Vec<Option<&'c C
     for field in &record.fields {
         let name = field
             .as_deref()
-            .map(str::trim)
+            .map(|name| column(name, columns).map_or(name.trim(), |_| name))
             .filter(|name| !name.is_empty());
         let Some(name) = name else {
             found.push(None);
