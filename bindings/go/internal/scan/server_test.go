@@ -186,3 +186,11 @@ func TestArraysInTheServersText(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIntervalThatIsTooLongIsRefused(t *testing.T) {
+	for _, text := range []string{"300 years", "-600 years", "296 years 9000:00:00"} {
+		if length, ok := parseInterval(text); ok {
+			t.Errorf("%s became %v", text, length)
+		}
+	}
+}
