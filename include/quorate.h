@@ -3077,7 +3077,7 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
  * `decimal.Decimal`, and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so
  * that no digits are lost. The time zone of a timestamp is its offset, or None in a column without time zone. A text
  * that is not UTF-8 becomes bytes. A value that these types cannot hold, such as a year after 9999, makes
- * `pickle.loads` fail.
+ * `pickle.loads` fail. A time that dqlite stores in an unusual form is made by the package `quorate`, with that form.
  */
 
 /**
