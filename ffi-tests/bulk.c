@@ -162,7 +162,9 @@ static void one_row(void)
     EXPECT(BUFFER_TOO_SMALL,
            quorate_connection_query_row(connection, TEXT("SELECT 'too long for it'"), NULL, 0, DEFAULT, &buffer, 2, &columns, &error));
     CHECK(columns == 0 && buffer.bytes_needed == 15);
-    one_row_that_does_not_fit(connection, "SELECT 'too long for it'", &buffer, QUORATE_OUTCOME_REJECTED);
+    /* Any query of PostgreSQL may write. */
+    one_row_that_does_not_fit(connection, "SELECT 'too long for it'", &buffer,
+                              EITHER(QUORATE_OUTCOME_REJECTED, QUORATE_OUTCOME_UNKNOWN));
     exec_sql(pool, "CREATE TABLE IF NOT EXISTS one_row (name TEXT)");
     one_row_that_does_not_fit(connection, "INSERT INTO one_row VALUES ('too long for it') RETURNING name", &buffer,
                               QUORATE_OUTCOME_UNKNOWN);

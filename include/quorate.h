@@ -378,6 +378,35 @@ typedef int32_t quorate_type;
 #endif // __cplusplus
 
 /**
+ * What follows an attempt at a transaction that has failed.
+ */
+enum quorate_retry
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    /**
+     * Return its error.
+     */
+    QUORATE_RETRY_STOP = 0,
+    /**
+     * Wait for `quorate_retry_pause`, and run the whole transaction again, unless your deadline comes first.
+     */
+    QUORATE_RETRY_AGAIN = 1,
+    /**
+     * The time is up. Return the error of the attempt before, which says why.
+     */
+    QUORATE_RETRY_REPORT_PREVIOUS = 2,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_retry quorate_retry;
+#else
+typedef int32_t quorate_retry;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * The role of a node in its cluster.
  */
 enum quorate_node_role
@@ -1346,6 +1375,43 @@ typedef struct quorate_pickled_query {
     uint8_t *buffer;
     size_t buffer_len;
 } quorate_pickled_query;
+
+/**
+ * What has become of many rows, which are sent in several batches. Set all members to zero before the first one,
+ * and then `rolls_back` if that applies.
+ */
+typedef struct quorate_many {
+    /**
+     * The number of statements in the batches that have succeeded.
+     */
+    uint64_t statements;
+    /**
+     * After an error, the number of the statement that caused it among all, counted from 1; 0 if it was no single one.
+     */
+    uint64_t failed;
+    /**
+     * The number of rows that were inserted, changed or deleted, and the row id of the last one.
+     */
+    struct quorate_result result;
+    /**
+     * The number of rows that the statements have returned, other than changed ones.
+     */
+    uint64_t returned;
+    /**
+     * Whether something was applied that no rollback undoes, or may have been. If so, the outcome of an error of your
+     * own that ends the loop is unknown too.
+     */
+    bool applied;
+    /**
+     * Whether something was written in the open transaction.
+     */
+    bool pending;
+    /**
+     * Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
+     * other rows are in the transaction and it can still be committed.
+     */
+    bool rolls_back;
+} quorate_many;
 
 /**
  * Returns true to cancel the call that waits on this thread.
@@ -2749,13 +2815,16 @@ void quorate_params_free(struct quorate_params *params);
  * `QUORATE_STATUS_CONVERSION`, and the row stays current.
  *
  * Rows use their connection, so one thread at a time uses them. When the connection is used for something else they
- * end, and return `QUORATE_STATUS_MISUSE`. Freeing rows early tells the server to stop. dqlite sends all rows
+ * end, and return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+ *
+ * Freeing rows early tells the server to stop. dqlite sends all rows
  * anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
  * transaction on it is lost. In a transaction, therefore, do not query more rows than you read.
  *
  * The rows of a statement that writes (`INSERT … RETURNING`) may arrive before the write is replicated. The write is
  * acknowledged when `quorate_rows_next` has reported that there are no more rows, or when `quorate_rows_close` has
- * succeeded.
+ * succeeded. This is so for any query, because a function, a view or a policy may write. An error that arises after the
+ * statement has run, such as that of a conversion, has the outcome `quorate_rows_outcome`.
  */
 
 /**
@@ -2957,9 +3026,72 @@ quorate_status quorate_rows_close(const struct quorate_rows *rows,
                                   struct quorate_error **out_error);
 
 /**
- * Frees rows, and ends reading. Blocks for up to a second. NULL is allowed.
+ * Frees rows, and ends reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement has
+ * written may be undone, and no error says so: call `quorate_rows_close` first.
  */
 void quorate_rows_free(struct quorate_rows *rows);
+
+/* ==============
+ * Rows in memory
+ * ==============
+ *
+ * Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
+ * serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
+ * known early, or so that the connection is free for another statement. All functions since 0.1.1.
+ */
+
+/**
+ * Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
+ * fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
+ * `QUORATE_OUTCOME_UNKNOWN`.
+ */
+quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
+
+/**
+ * As `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+ */
+quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection *connection);
+
+/**
+ * Receives rows into memory, until they end or take another `max_bytes` bytes. They are then read as usual, and the
+ * current row stays current. `out_ended` says whether the statement has ended, and so was acknowledged.
+ *
+ * Returns the error that ends the rows, which the call that reads past the last of them returns again. The timeout of
+ * the query applies too. `cancel` may be NULL for that of the query.
+ */
+quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
+                                       size_t max_bytes,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       bool *out_ended,
+                                       struct quorate_error **out_error);
+
+/**
+ * Receives all remaining rows into memory. They can then be read whatever is done with their connection, and no
+ * longer count as a use of it. The current row stays current.
+ *
+ * An error that ends the rows is returned by the call that reads past the last of them, or by `quorate_rows_close`.
+ * The timeout of the query applies too. `cancel` may be NULL for that of the query.
+ */
+quorate_status quorate_rows_keep(const struct quorate_rows *rows,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_error **out_error);
+
+/**
+ * As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
+ * statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
+ * be NULL.
+ */
+quorate_status quorate_pool_query_first(const struct quorate_pool *pool,
+                                        const char *sql,
+                                        size_t sql_len,
+                                        const struct quorate_value *params,
+                                        size_t params_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_rows **out_rows,
+                                        struct quorate_error **out_error);
 
 /* ============
  * Rows in bulk
@@ -3286,16 +3418,80 @@ quorate_status quorate_results_query(const struct quorate_results *results,
 /**
  * Reads the remaining results and returns the first error among them, with the outcome of the whole batch:
  * `QUORATE_OUTCOME_UNKNOWN` if another statement was applied, because sending the batch again would apply that
- * statement twice. To get the result of each statement, call `quorate_results_exec` instead. The handle must
+ * statement twice, or if it is in a transaction that can still be committed.
+ *
+ * To get the result of each statement, call `quorate_results_exec` instead. The handle must
  * still be freed.
  */
 quorate_status quorate_results_close(const struct quorate_results *results,
                                      struct quorate_error **out_error);
 
 /**
+ * Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
+ * read, after they have ended, and for NULL. Since 0.1.1.
+ */
+bool quorate_results_applied(const struct quorate_results *results);
+
+/**
  * Frees results, and skips those that are left. Blocks for up to a second. NULL is allowed.
  */
 void quorate_results_free(struct quorate_results *results);
+
+/* ===========================
+ * Steps for loops of your own
+ * ===========================
+ *
+ * For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
+ * the decisions of such a loop, and call nothing back. All functions since 0.1.1.
+ */
+
+/**
+ * Decides as `quorate_pool_transaction` does. `status` and `outcome` are the `quorate_status` and the
+ * `quorate_outcome` of a whole attempt; see `quorate_connection_can_roll_back`. `retries` is the number of attempts
+ * before it. A number that is not known means `QUORATE_RETRY_STOP`.
+ */
+quorate_retry quorate_retry_next(int32_t status,
+                                 int32_t outcome,
+                                 uint32_t retries);
+
+/**
+ * Returns the pause, in microseconds, after an attempt that had `retries` others before it. It grows with them, and
+ * has a random part, so that transactions that have conflicted do not meet again.
+ */
+uint64_t quorate_retry_pause(uint32_t retries);
+
+/**
+ * Reports whether an error with this `quorate_status` is retryable if nothing was applied.
+ */
+bool quorate_status_is_transient(int32_t status);
+
+/**
+ * Reports in `out_whole` whether a rollback undoes everything since `quorate_connection_begin`. If so, an attempt that
+ * is rolled back has applied nothing, whatever the outcome of its failed statement. If not, a statement or an error has
+ * ended the transaction early, and the outcome of the attempt is unknown.
+ *
+ * Ends rows and results that are being read on the connection. After an error in a batch it may ask the server.
+ * `cancel` may be NULL.
+ */
+quorate_status quorate_connection_can_roll_back(const struct quorate_connection *connection,
+                                                int64_t timeout_ms,
+                                                const struct quorate_cancel *cancel,
+                                                bool *out_whole,
+                                                struct quorate_error **out_error);
+
+/**
+ * Sends the next batch of many rows, reads all its results, and adds them to `many`. Ends rows and results that are
+ * being read on the connection. `cancel` may be NULL.
+ *
+ * Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
+ * was applied. The statements after it in the batch have run too, and are counted.
+ */
+quorate_status quorate_connection_exec_many(const struct quorate_connection *connection,
+                                            const struct quorate_batch *batch,
+                                            struct quorate_many *many,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            struct quorate_error **out_error);
 
 /* ==============
  * Cancel handles

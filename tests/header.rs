@@ -20,11 +20,13 @@ const SOURCES: &[&str] = &[
     "value",
     "params",
     "rows",
+    "read_ahead",
     "bulk",
     "pickle",
     "arrow",
     "capsule",
     "batch",
+    "steps",
     "cancel",
     "callback",
     "buffer",
@@ -362,6 +364,37 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_arrow_capsule_free",
         "needs Python's interpreter: bindings/python/tests",
+    ),
+    ("quorate_retry_", "has no state: steps.c"),
+    ("quorate_status_is_transient", "has no state: steps.c"),
+    ("quorate_rows_outcome", "depends on the statement: steps.c"),
+    (
+        "quorate_connection_rows_outcome",
+        "depends on the statement: steps.c",
+    ),
+    (
+        "quorate_results_applied",
+        "depends on the statements: steps.c",
+    ),
+    (
+        "quorate_connection_exec_many",
+        "depends on the statements: steps.c",
+    ),
+    (
+        "quorate_connection_can_roll_back",
+        "depends on the statements: steps.c",
+    ),
+    (
+        "quorate_rows_keep",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
+        "quorate_rows_read_ahead",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
+        "quorate_pool_query_first",
+        "the model has no rows in memory: steps.c",
     ),
 ];
 

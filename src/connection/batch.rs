@@ -1,24 +1,17 @@
-//! Batches: many statements in one round trip, or one statement with many sets of parameters.
+//! Batches: many statements in one round trip.
 
 use std::sync::Arc;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
 use crate::connection::rows::Held;
-use crate::connection::transaction::{Attempt, begin, end};
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::net::cancel::CancelHandle;
-use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::sql;
-use crate::sql::{Dialect, TransactionMode};
-use crate::value::ValueRef;
+use crate::sql::Dialect;
 use crate::value::convert::FromRow;
-use crate::value::params::{BatchItem, OwnedParams, Params, ParamsRef};
+use crate::value::params::{BatchItem, OwnedParams, Params};
 use crate::value::row::{Columns, Row};
-
-/// The number of statements that [`Connection::exec_many`] sends to the server at once.
-const AT_ONCE: usize = 256;
 
 /// Statements that are sent together.
 ///
@@ -100,6 +93,10 @@ pub(crate) struct Progress {
     in_rows: bool,
     /// Whether some of the batch was applied for good, or may have been.
     applied: bool,
+    /// Whether some of it may have changed the open transaction.
+    pending: bool,
+    /// Whether the connection returns to its pool after the batch, which rolls back an open transaction.
+    rolls_back: bool,
     /// Whether the current rows are those of a statement that may write.
     rows_write: bool,
     /// The first error in rows that the program has not read. It belongs to none of the later results.
@@ -107,12 +104,14 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(len: usize) -> Self {
+    pub(crate) fn new(len: usize, rolls_back: bool) -> Self {
         Progress {
             len,
             left: len,
             in_rows: false,
             applied: false,
+            pending: false,
+            rolls_back,
             rows_write: false,
             unread_error: None,
         }
@@ -126,6 +125,11 @@ impl Progress {
     /// Reports whether some of the batch was applied for good, or may have been.
     pub(crate) fn has_applied(&self) -> bool {
         self.applied
+    }
+
+    /// Reports whether some of the batch may have changed the open transaction.
+    pub(super) fn has_pending(&self) -> bool {
+        self.pending
     }
 
     pub(crate) fn left(&self) -> usize {
@@ -158,7 +162,9 @@ impl Progress {
         self.rows_write = self.in_rows && connection.outcome_after_run() == Outcome::Unknown;
         // The changes of a transaction are applied by its commit, which is a statement without rows too. Those of a
         // statement with rows are applied when all rows have arrived.
-        self.applied |= !self.in_rows && !connection.in_transaction();
+        if !self.in_rows {
+            self.note_written(connection);
+        }
         Ok(step)
     }
 
@@ -209,7 +215,16 @@ impl Progress {
 
     /// Records that all rows of the current statement have arrived.
     fn rows_ended(&mut self, connection: &Connection) {
-        self.applied |= std::mem::take(&mut self.rows_write) && !connection.in_transaction();
+        if std::mem::take(&mut self.rows_write) {
+            self.note_written(connection);
+        }
+    }
+
+    fn note_written(&mut self, connection: &Connection) {
+        match connection.in_transaction() {
+            true => self.pending = true,
+            false => self.applied = true,
+        }
     }
 
     /// Like [`Connection::advance_while`].
@@ -254,6 +269,9 @@ impl Progress {
                 .with_outcome(Outcome::Unknown)
                 .and("other statements of the batch were applied"));
         }
+        if self.pending && !self.rolls_back && connection.can_commit_after(&error) {
+            return Err(error.with_outcome(Outcome::Unknown));
+        }
         Err(error)
     }
 
@@ -271,9 +289,13 @@ impl Progress {
 impl<'c> BatchResults<'c> {
     pub(super) fn new(connection: Held<'c>, batch: &Batch) -> Self {
         BatchResults {
+            progress: Progress::new(batch.len(), matches!(connection, Held::Owned(_))),
             connection,
-            progress: Progress::new(batch.len()),
         }
+    }
+
+    pub(super) fn parts(&mut self) -> (&mut Progress, &mut Connection) {
+        (&mut self.progress, &mut self.connection)
     }
 
     /// Returns the number of results that have not been read.
@@ -326,16 +348,10 @@ impl<'c> BatchResults<'c> {
     /// # Errors
     ///
     /// The first error among them. Its outcome is that of the whole batch: `Unknown` if another statement was
-    /// applied, since sending the batch again would apply that one twice.
+    /// applied, since sending the batch again would apply that one twice, or if it is in a transaction that can
+    /// still be committed.
     pub fn close(mut self) -> Result<()> {
         self.progress.close(&mut self.connection)
-    }
-
-    /// Reads the remaining results, and reports whether some of the batch was applied for good, or may have been.
-    pub(crate) fn finish(mut self) -> bool {
-        // The error that matters was returned before.
-        let _ = self.progress.close(&mut self.connection);
-        self.progress.has_applied()
     }
 }
 
@@ -367,11 +383,15 @@ impl<'r, 'c> BatchRows<'r, 'c> {
         T: for<'a> FromRow<'a>,
     {
         let mut failed = false;
+        let outcome = self.results.connection.outcome_after_run();
         std::iter::from_fn(move || {
             if failed {
                 return None;
             }
-            let row = self.next().transpose()?.and_then(|row| row.read());
+            let row = self.next().transpose()?.and_then(|row| {
+                let read = row.read();
+                read.map_err(|error| error.with_run_outcome(outcome))
+            });
             failed = row.is_err();
             Some(row)
         })
@@ -423,7 +443,7 @@ impl Connection {
     }
 
     /// Like [`start_batch`](Connection::start_batch). The message does not name the statement: [`Error::item`] does.
-    fn try_start_batch(&mut self, batch: &Batch) -> Result<()> {
+    pub(super) fn try_start_batch(&mut self, batch: &Batch) -> Result<()> {
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;
@@ -451,6 +471,15 @@ impl Connection {
         Ok(())
     }
 
+    /// Reports whether the program may continue the open transaction after an error, and commit what other statements
+    /// have done in it. An error of PostgreSQL ends the transaction, and a retryable one asks for its rollback.
+    pub(super) fn can_commit_after(&self, error: &Error) -> bool {
+        self.is_open_on_server()
+            && self.session.transaction.lost().is_none()
+            && error.sqlstate().is_none()
+            && !error.is_retryable()
+    }
+
     /// Returns the error of a statement of a batch, `left` results of which have not been read.
     ///
     /// A transaction ends when its node loses the leadership. The results of the other statements are then read
@@ -466,138 +495,6 @@ impl Connection {
         }
         self.session.judge("", error)
     }
-
-    /// Runs a statement once with each set of parameters, a few hundred in one round trip: the fast way to write many
-    /// rows. Returns the number of changed rows.
-    ///
-    /// All rows are written, or none: outside of a transaction, it begins one for them. It does not retry that
-    /// transaction, because `rows` returns each row only once. [`Pool::transaction`](crate::Pool::transaction) does:
-    ///
-    /// ```no_run
-    /// # use quorate::{Pool, Result, TransactionMode};
-    /// fn store(pool: &Pool, fruit: &[(String, i64)]) -> Result<u64> {
-    ///     pool.transaction(TransactionMode::Immediate, |tx| {
-    ///         let rows = fruit.iter().map(|(name, n)| (name, n));
-    ///         tx.exec_many("INSERT INTO fruit VALUES (?, ?)", rows)
-    ///     })
-    /// }
-    /// ```
-    ///
-    /// The timeout applies to each round trip of 256 rows; BEGIN is a part of the first, and COMMIT of the last. A
-    /// [deadline](Connection::set_deadline) applies to all of them together.
-    ///
-    /// # Errors
-    ///
-    /// The first error; it names the row, counted from 1. Picodata has no transactions: the rows before that one stay
-    /// written, and so may up to 255 rows after it. If any row was written, the outcome is `Unknown`.
-    pub fn exec_many<P: Params>(
-        &mut self,
-        sql: impl AsRef<str>,
-        rows: impl IntoIterator<Item = P>,
-    ) -> Result<u64> {
-        // One call: a cancellation between two batches ends it as well.
-        let shared = self.cancel.get().filter(|cancel| cancel.is_shared());
-        let cancel = shared.cloned();
-        let _running = cancel.as_ref().and_then(CancelHandle::enter);
-        let own = self.deadline;
-        self.deadline = Some(self.next_deadline());
-        let (sql, rows) = (sql.as_ref(), rows.into_iter());
-        let done = match self.in_transaction() {
-            true => self.write_many(sql, rows, own),
-            false => match begin(self, TransactionMode::Configured) {
-                Ok(()) => {
-                    let done = self.write_many(sql, rows, own);
-                    end(self, done).map_err(Attempt::into_error)
-                }
-                // Picodata.
-                Err(error) if error.kind() == ErrorKind::Unsupported => {
-                    self.write_many(sql, rows, own)
-                }
-                Err(error) => Err(error),
-            },
-        };
-        self.deadline = own;
-        done
-    }
-
-    /// `own` is the deadline that the program has set. Without one, the current deadline is that of the first round
-    /// trip, and is left as that of the last one.
-    fn write_many<P: Params>(
-        &mut self,
-        sql: &str,
-        mut rows: impl Iterator<Item = P>,
-        own: Option<Deadline>,
-    ) -> Result<u64> {
-        let (mut changed, mut before) = (0, 0);
-        // In a transaction, nothing is written for good.
-        let (in_transaction, mut has_written) = (self.in_transaction(), false);
-        loop {
-            // The time that the program takes for its rows does not count.
-            let left = std::mem::replace(&mut self.deadline, own).and_then(Deadline::remaining);
-            let mut batch = Batch::new();
-            let mut part = rows.by_ref().take(AT_ONCE);
-            let queued = part.try_for_each(|params| batch.push(sql, params));
-            self.deadline = Some(match left {
-                Some(left) if own.is_none() && (before == 0 || batch.is_empty()) => {
-                    Deadline::after(left)
-                }
-                _ => self.next_deadline(),
-            });
-            queued.map_err(|error| {
-                let row = before + batch.len() + 1;
-                with_written(error.context(format_args!("row {row}")), has_written)
-            })?;
-            if batch.is_empty() {
-                return Ok(changed);
-            }
-            self.try_start_batch(&batch).map_err(|error| {
-                let error = match error.item() {
-                    Some(index) => error.context(format_args!("row {}", before + index + 1)),
-                    None => error,
-                };
-                with_written(error, has_written)
-            })?;
-            let mut results = BatchResults::new(Held::Borrowed(self), &batch);
-            for index in 0..batch.len() {
-                match results.exec() {
-                    Ok(result) => changed += result.rows_affected,
-                    Err(error) => {
-                        has_written |= results.finish();
-                        let error = error.context(format_args!("row {}", before + index + 1));
-                        return Err(with_written(error, has_written));
-                    }
-                }
-            }
-            has_written |= !in_transaction;
-            results.close()?;
-            before += batch.len();
-        }
-    }
-
-    /// Runs a statement once with each of the sets, in one round trip, and returns their combined result. Rows are
-    /// discarded. Stops at the first error. Only the caller's transaction is certain to undo the sets before it.
-    pub(crate) fn exec_each(&mut self, sql: &str, sets: &[&[ValueRef<'_>]]) -> Result<ExecResult> {
-        let done = self.run(sql, |session, call| session.exec_each(sql, sets, call))?;
-        if let Some(result) = done {
-            return Ok(result);
-        }
-        let mut batch = Batch::new();
-        for set in sets {
-            batch.push(sql, ParamsRef::Positional(set))?;
-        }
-        let mut results = self.send_batch(&batch)?;
-        let mut all = ExecResult::default();
-        while results.left() > 0 {
-            match results.exec() {
-                Ok(result) => {
-                    all.rows_affected += result.rows_affected;
-                    all.last_insert_id = result.last_insert_id;
-                }
-                Err(error) => return Err(with_written(error, results.finish())),
-            }
-        }
-        Ok(all)
-    }
 }
 
 /// Reports whether a text contains ROLLBACK anywhere. INSERT OR ROLLBACK ends the transaction if it fails, and the
@@ -606,14 +503,4 @@ fn names_rollback(sql: &str) -> bool {
     const WORD: &[u8] = b"rollback";
     let mut parts = sql.as_bytes().windows(WORD.len());
     parts.any(|part| part.eq_ignore_ascii_case(WORD))
-}
-
-/// Corrects the outcome of an error after which some of the rows are written.
-fn with_written(error: Error, has_written: bool) -> Error {
-    match has_written {
-        true => error
-            .with_outcome(Outcome::Unknown)
-            .and("other rows were written"),
-        false => error,
-    }
 }

@@ -5,15 +5,21 @@
 //! | `on_pool` | the calls of a pool, each on a connection that is checked out for it |
 //! | `recovery` | the session of a connection, and what is retried after a failure |
 //! | `transaction_state` | what is known of the open transaction, and what that means for an error |
-//! | `transaction` | transactions, savepoints, and the retries of a whole transaction |
+//! | `transaction` | transactions and savepoints |
+//! | `retry` | whether a whole transaction is retried, and when |
+//! | `many` | one statement with many sets of parameters |
+//! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
 //! | `drain` | what is cleaned up before the next use |
 //! | `sharding_key` | where the rows of a Picodata table are |
 
 pub(crate) mod batch;
+mod bounds;
 mod drain;
+pub(crate) mod many;
 mod on_pool;
 mod recovery;
+pub(crate) mod retry;
 pub(crate) mod rows;
 pub(crate) mod sharding_key;
 pub(crate) mod transaction;

@@ -373,7 +373,7 @@ impl Connection {
     }
 
     /// Returns the outcome to report if a query has run and its caller cannot use the row.
-    pub(super) fn outcome_after_run(&self) -> Outcome {
+    pub(crate) fn outcome_after_run(&self) -> Outcome {
         match self.session.peek().is_none_or(Session::rows_write) {
             true => Outcome::Unknown,
             false => Outcome::Rejected,
@@ -415,6 +415,10 @@ fn no_columns() -> &'static Columns {
 pub(crate) struct First<'c>(&'c mut Connection);
 
 impl First<'_> {
+    pub(crate) fn outcome(&self) -> Outcome {
+        self.0.outcome_after_run()
+    }
+
     #[inline(always)]
     pub(crate) fn row(&self) -> Row<'_> {
         self.0.row()

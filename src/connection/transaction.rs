@@ -7,12 +7,11 @@
 use std::ops::{Deref, DerefMut};
 
 use crate::connection::Connection;
-use crate::connection::recovery::BUSY_PAUSE;
+use crate::connection::bounds::KeepsDeadline;
+use crate::connection::retry::Attempts;
 use crate::connection::rows::Held;
 use crate::connection::transaction_state::{AUTOCOMMIT_ERROR, Begun};
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::net::backoff::Backoff;
-use crate::net::deadline::Deadline;
 use crate::sql::{Dialect, TransactionMode};
 
 /// A transaction. It can do everything that a [`Connection`] can, and is rolled back if it is dropped without
@@ -74,6 +73,12 @@ impl Connection {
     pub fn begin(&mut self, mode: TransactionMode) -> Result<Transaction<'_>> {
         begin(self, mode)?;
         Ok(Transaction::new(Held::Borrowed(self)))
+    }
+
+    /// Reports whether a rollback undoes everything since the transaction was begun. A statement of the program may
+    /// have ended it, and what was done after that stays.
+    pub(crate) fn rollback_undoes_all(&mut self) -> bool {
+        self.can_be_undone()
     }
 
     pub(crate) fn into_transaction(
@@ -411,17 +416,14 @@ fn repeat<T, E: From<Error>>(
     mut body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
     judge: impl Fn(&mut Connection, E) -> (Error, Option<E>),
 ) -> Result<T, E> {
-    let outer = connection.deadline;
+    let guard = KeepsDeadline::new(connection);
+    let connection = &mut *guard.connection;
     let mut attempts = Attempts::start(connection);
     let mut own;
     let result = loop {
         own = None;
-        let done = attempts.begin(connection, mode).and_then(|()| {
-            let mut transaction = Transaction::new(Held::Borrowed(connection));
-            let done = body(&mut transaction);
-            transaction.open = false;
-            drop(transaction);
-            let done = done.map_err(|error| {
+        let done = begin(connection, mode).and_then(|()| {
+            let done = run_body(connection, &mut body).map_err(|error| {
                 let (error, kept) = judge(connection, error);
                 own = kept;
                 error
@@ -430,14 +432,13 @@ fn repeat<T, E: From<Error>>(
         });
         match done {
             Ok(value) => break Ok(value),
-            Err(attempt) => {
-                if let Err(error) = attempts.again(connection, attempt) {
+            Err(error) => {
+                if let Err(error) = attempts.again(connection, error) {
                     break Err(error);
                 }
             }
         }
     };
-    connection.set_deadline(outer);
     result.map_err(|error| match own {
         // The program cannot know that something may have been applied.
         Some(own) if error.outcome() != Outcome::Unknown => own,
@@ -445,126 +446,31 @@ fn repeat<T, E: From<Error>>(
     })
 }
 
-/// The attempts at one transaction that is retried as a whole, all within one deadline.
-pub(crate) struct Attempts {
-    deadline: Deadline,
-    backoff: Backoff,
-    /// The error of the previous attempt.
-    before: Option<Error>,
+/// Runs code of the program in the transaction that has begun, which is rolled back if that code panics.
+pub(super) fn run_body<R>(
+    connection: &mut Connection,
+    body: impl FnOnce(&mut Transaction<'_>) -> R,
+) -> R {
+    let mut transaction = Transaction::new(Held::Borrowed(connection));
+    let done = body(&mut transaction);
+    transaction.open = false;
+    done
 }
 
-/// An attempt that has not committed.
-pub(crate) enum Attempt {
-    /// Nothing was applied, and the next attempt may succeed.
-    Again(Error),
-    /// Nothing was applied, and the deadline has passed.
-    Late(Error),
-    Final(Error),
-}
-
-impl Attempt {
-    /// Returns the error of a transaction that is not run again.
-    pub(super) fn into_error(self) -> Error {
-        match self {
-            Attempt::Again(error) | Attempt::Late(error) | Attempt::Final(error) => error,
-        }
-    }
-}
-
-impl Attempts {
-    /// Starts the attempts. From now on, all calls on the connection share their deadline.
-    pub(crate) fn start(connection: &mut Connection) -> Self {
-        let begun = connection.begun;
-        let deadline = begun.unwrap_or_else(|| connection.next_deadline());
-        connection.set_deadline(Some(deadline));
-        Attempts {
-            deadline,
-            backoff: Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1),
-            before: None,
-        }
-    }
-
-    pub(crate) fn deadline(&self) -> Deadline {
-        self.deadline
-    }
-
-    pub(crate) fn begin(
-        &self,
-        connection: &mut Connection,
-        mode: TransactionMode,
-    ) -> Result<(), Attempt> {
-        begin(connection, mode).map_err(|error| match error.kind() {
-            _ if passes(&error) => Attempt::Again(error),
-            ErrorKind::Timeout | ErrorKind::PoolTimeout => Attempt::Late(error),
-            _ => Attempt::Final(error),
-        })
-    }
-
-    /// Pauses before the next attempt.
-    ///
-    /// # Errors
-    ///
-    /// There is no next attempt. The error is that of the whole transaction.
-    pub(crate) fn again(&mut self, connection: &Connection, attempt: Attempt) -> Result<()> {
-        let error = match attempt {
-            // The server that ended the previous attempt may be about to return, or another one to replace it.
-            Attempt::Final(error) if self.before.is_some() && is_unreachable(&error) => error,
-            Attempt::Final(error) => return Err(error),
-            // The reason is the error of the previous attempt, if there was one.
-            Attempt::Late(error) => return Err(self.before.take().unwrap_or(error)),
-            Attempt::Again(error) => error,
-        };
-        let end = connection.next_deadline().min(self.deadline);
-        let (_running, call) = connection.cancel.enter(end);
-        if self.backoff.pause(&call).is_err() {
-            return Err(error);
-        }
-        let logger = &connection.session.pool.config.logger;
-        logger.debug(format_args!("repeating the transaction: {error}"));
-        self.before = Some(error);
-        Ok(())
-    }
-}
-
-/// Ends an attempt whose body has returned `done`: commits, or rolls back.
-pub(crate) fn end<T>(connection: &mut Connection, done: Result<T>) -> Result<T, Attempt> {
+/// Ends an attempt whose body has returned `done`: commits, or rolls back. An error has the outcome of the whole
+/// transaction.
+pub(crate) fn end<T>(connection: &mut Connection, done: Result<T>) -> Result<T> {
     let error = match done {
-        Ok(value) => {
-            return match commit(connection) {
-                Ok(()) => Ok(value),
-                Err(error) if error.outcome() != Outcome::Unknown && passes(&error) => {
-                    Err(Attempt::Again(error))
-                }
-                Err(error) => Err(Attempt::Final(error)),
-            };
-        }
+        Ok(value) => return commit(connection).map(|()| value),
         Err(error) => error,
     };
-    // The body may have ended the transaction itself. What it did after that is not undone.
-    let undone = connection.can_be_undone();
+    let undone = connection.rollback_undoes_all();
     connection.roll_back();
-    if !undone {
-        return Err(Attempt::Final(error.with_outcome(Outcome::Unknown)));
-    }
-    let error = error.into_rolled_back();
-    Err(match error.kind() {
-        _ if passes(&error) => Attempt::Again(error),
-        ErrorKind::Timeout => Attempt::Late(error),
-        _ => Attempt::Final(error),
+    Err(match undone {
+        true if error.kind() == ErrorKind::Constraint && error.outcome() == Outcome::Unknown => {
+            error.with_outcome(Outcome::Rejected)
+        }
+        true => error.into_rolled_back(),
+        false => error.with_outcome(Outcome::Unknown),
     })
-}
-
-/// Reports whether no server could be reached, so that nothing was sent.
-fn is_unreachable(error: &Error) -> bool {
-    error.outcome() == Outcome::NotSent
-        && matches!(error.kind(), ErrorKind::Connect | ErrorKind::NoLeader)
-}
-
-/// Reports whether an error is transient. In a transaction that was not committed, it does not matter that the
-/// outcome of one statement is unknown.
-fn passes(error: &Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::Busy | ErrorKind::NotLeader | ErrorKind::Disconnected
-    )
 }

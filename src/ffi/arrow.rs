@@ -294,6 +294,7 @@ impl Stream {
             let mut builder = Builder::new(kind);
             for (index, value) in values.iter().enumerate() {
                 builder.append(value.as_ref()).map_err(|error| {
+                    let error = error.with_run_outcome(self.rows.outcome());
                     in_column(error, column, columns).context(format_args!("row {}", index + 1))
                 })?;
             }

@@ -97,10 +97,10 @@ pub struct quorate_results {
 
 impl quorate_results {
     /// Returns the results of the batch of `len` statements that was sent on the connection.
-    pub(super) fn of(inside: &mut Inside<'_>, len: usize) -> *mut Self {
+    pub(super) fn of(inside: &mut Inside<'_>, len: usize, of_pool: bool) -> *mut Self {
         give(quorate_results {
             shared: Arc::clone(inside.shared()),
-            handle_id: inside.start_batch(len),
+            handle_id: inside.start_batch(len, of_pool),
         })
     }
 }
@@ -156,7 +156,9 @@ pub unsafe extern "C" fn quorate_results_query(
 
 /// Reads the remaining results and returns the first error among them, with the outcome of the whole batch:
 /// `QUORATE_OUTCOME_UNKNOWN` if another statement was applied, because sending the batch again would apply that
-/// statement twice. To get the result of each statement, call `quorate_results_exec` instead. The handle must
+/// statement twice, or if it is in a transaction that can still be committed.
+///
+/// To get the result of each statement, call `quorate_results_exec` instead. The handle must
 /// still be freed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_results_close(
@@ -168,6 +170,17 @@ pub unsafe extern "C" fn quorate_results_close(
         let mut inside = results.shared.enter()?;
         let (progress, connection) = inside.batch(results.handle_id)?;
         Ok(progress.close(connection)?)
+    })
+}
+
+/// Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
+/// read, after they have ended, and for NULL. Since 0.1.1.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_results_applied(results: *const quorate_results) -> bool {
+    answer(true, || {
+        let results = results.as_ref()?;
+        let inside = results.shared.enter().ok()?;
+        Some(inside.results_applied(results.handle_id))
     })
 }
 

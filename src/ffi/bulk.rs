@@ -109,7 +109,7 @@ pub unsafe extern "C" fn quorate_rows_fetch_columns(
             Ok(fits)
         })?;
         if count == 0 && !fits {
-            return Err(too_small());
+            return Err(too_small().after_run(rows.outcome()));
         }
         for sink in sinks {
             *sink.null_count = sink.nulls(count);
@@ -174,7 +174,7 @@ pub unsafe extern "C" fn quorate_rows_fetch_values(
         })?;
         (buffer.bytes_used, buffer.bytes_needed) = (used, needed);
         if count == 0 && needed > 0 {
-            return Err(too_small());
+            return Err(too_small().after_run(rows.outcome()));
         }
         Ok((count, inside.is_done()))
     })

@@ -142,7 +142,7 @@ pub unsafe extern "C" fn quorate_connection_send_batch(
         let batch = borrow(batch, "batch")?.lock();
         let bounds = bounds(timeout_ms, cancel)?;
         inside.begin(&bounds)?.start_batch(&batch)?;
-        Ok(quorate_results::of(&mut inside, batch.len()))
+        Ok(quorate_results::of(&mut inside, batch.len(), false))
     })
 }
 

@@ -176,7 +176,7 @@ pub unsafe extern "C" fn quorate_pool_send_batch(
         let mut connection = pool.acquire(hint, &bounds)?;
         connection.start_batch(&batch)?;
         let shared = SharedConnection::new(&pool.pool, connection);
-        Ok(quorate_results::of(&mut shared.enter()?, batch.len()))
+        Ok(quorate_results::of(&mut shared.enter()?, batch.len(), true))
     })
 }
 

@@ -10,13 +10,16 @@
 //! `QUORATE_STATUS_CONVERSION`, and the row stays current.
 //!
 //! Rows use their connection, so one thread at a time uses them. When the connection is used for something else they
-//! end, and return `QUORATE_STATUS_MISUSE`. Freeing rows early tells the server to stop. dqlite sends all rows
+//! end, and return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+//!
+//! Freeing rows early tells the server to stop. dqlite sends all rows
 //! anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
 //! transaction on it is lost. In a transaction, therefore, do not query more rows than you read.
 //!
 //! The rows of a statement that writes (`INSERT … RETURNING`) may arrive before the write is replicated. The write is
 //! acknowledged when `quorate_rows_next` has reported that there are no more rows, or when `quorate_rows_close` has
-//! succeeded.
+//! succeeded. This is so for any query, because a function, a view or a policy may write. An error that arises after the
+//! statement has run, such as that of a conversion, has the outcome `quorate_rows_outcome`.
 
 use std::ffi::c_char;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,22 +28,26 @@ use std::sync::{Arc, OnceLock};
 use chrono::{DateTime, FixedOffset};
 use uuid::Uuid;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
+use crate::ffi::cancel::Bounds;
 use crate::ffi::connection::quorate_result;
 use crate::ffi::error::quorate_error;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::value::{days, quorate_timestamp, quorate_type, quorate_value};
 use crate::ffi::view::{Text, text};
+use crate::pool::Pool;
 use crate::pool::driver::ExecResult;
 use crate::value::ValueRef;
 use crate::value::convert::FromValue;
-use crate::value::row::{ColumnIndex, Columns};
+use crate::value::row::{ColumnIndex, Columns, Row};
 
 /// The rows of a query, read as they arrive.
 pub struct quorate_rows {
     shared: Arc<SharedConnection>,
+    /// Takes the place of `shared` once the rows are all in memory and have left their connection.
+    detached: OnceLock<Arc<SharedConnection>>,
     /// 0 after the rows were given to an Arrow stream.
     handle_id: AtomicU64,
     columns: Columns,
@@ -49,6 +56,8 @@ pub struct quorate_rows {
     /// The names of the column types for C; `None` if the server has no name.
     type_names: OnceLock<Box<[Option<Text>]>>,
     result: ExecResult,
+    /// The outcome of an error that arises after the statement has run.
+    outcome: Outcome,
 }
 
 impl quorate_rows {
@@ -68,7 +77,21 @@ impl quorate_rows {
         columns: Columns,
         result: ExecResult,
     ) -> *mut Self {
-        give(Self::new(inside.shared(), handle_id, columns, result))
+        let outcome = inside.rows_outcome();
+        give(Self::new(
+            inside.shared(),
+            handle_id,
+            columns,
+            result,
+            outcome,
+        ))
+    }
+
+    /// Returns rows that consist of a copy of one row.
+    pub(super) fn of_row(pool: &Pool, row: &Row<'_>, outcome: Outcome) -> Self {
+        let (shared, handle_id) = SharedConnection::of_row(pool, row, outcome);
+        let columns = row.columns().clone();
+        Self::new(&shared, handle_id, columns, ExecResult::default(), outcome)
     }
 
     fn new(
@@ -76,15 +99,43 @@ impl quorate_rows {
         handle_id: HandleId,
         columns: Columns,
         result: ExecResult,
+        outcome: Outcome,
     ) -> Self {
         quorate_rows {
             shared: Arc::clone(shared),
+            detached: OnceLock::new(),
             handle_id: AtomicU64::new(handle_id),
             columns,
             names: OnceLock::new(),
             type_names: OnceLock::new(),
             result,
+            outcome,
         }
+    }
+
+    #[inline(always)]
+    fn shared(&self) -> &Arc<SharedConnection> {
+        self.detached.get().unwrap_or(&self.shared)
+    }
+
+    pub(super) fn outcome(&self) -> Outcome {
+        self.outcome
+    }
+
+    /// Receives all remaining rows, and takes them away from the connection.
+    pub(super) fn detach(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
+        let mut inside = self.enter()?;
+        inside.read_ahead(&self.columns, usize::MAX, bounds)?;
+        self.detached.get_or_init(|| inside.detach_rows());
+        Ok(())
+    }
+
+    /// Reads from the current row. Inlined, because it is called for each value.
+    #[inline(always)]
+    fn with_row<T>(&self, read: impl FnOnce(Row<'_>) -> Result<T>) -> FfiResult<T> {
+        let inside = self.enter()?;
+        let value = inside.row().and_then(|row| Ok(read(row)?));
+        value.map_err(|failure| failure.after_run(self.outcome))
     }
 
     /// The result of a statement that returns no rows.
@@ -95,11 +146,13 @@ impl quorate_rows {
     /// Inlined, because it is called for each value: a guard that is returned through memory costs more than the lock.
     #[inline(always)]
     pub(super) fn enter(&self) -> FfiResult<Inside<'_>> {
-        let inside = self.shared.enter()?;
-        match self.handle_id.load(Ordering::Relaxed) {
+        let after_run = |failure: Failure| failure.after_run(self.outcome);
+        let inside = self.shared().enter().map_err(after_run)?;
+        let checked = match self.handle_id.load(Ordering::Relaxed) {
             0 => Err(Failure::misuse("the rows were given to an Arrow stream")),
-            handle_id => inside.check_rows(handle_id).map(|()| inside),
-        }
+            handle_id => inside.check_rows(handle_id),
+        };
+        checked.map(|()| inside).map_err(after_run)
     }
 
     pub(super) fn columns(&self) -> &Columns {
@@ -111,7 +164,13 @@ impl quorate_rows {
         let _inside = self.enter()?;
         let handle_id = self.handle_id.swap(0, Ordering::Relaxed);
         let columns = self.columns.clone();
-        Ok(Self::new(&self.shared, handle_id, columns, self.result))
+        Ok(Self::new(
+            self.shared(),
+            handle_id,
+            columns,
+            self.result,
+            self.outcome,
+        ))
     }
 }
 
@@ -119,7 +178,7 @@ impl Drop for quorate_rows {
     fn drop(&mut self) {
         let handle_id = self.handle_id.load(Ordering::Relaxed);
         if handle_id != 0 {
-            self.shared.abandon(handle_id);
+            self.shared().abandon(handle_id);
         }
     }
 }
@@ -168,8 +227,9 @@ pub unsafe extern "C" fn quorate_rows_column_index(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_column, "out_column"), || {
-        let columns = &borrow(rows, "rows")?.columns;
-        Ok(text(name, name_len, "name")?.index(columns)?)
+        let rows = borrow(rows, "rows")?;
+        let found = text(name, name_len, "name")?.index(&rows.columns);
+        Ok(found.map_err(|error| error.with_run_outcome(rows.outcome))?)
     })
 }
 
@@ -276,14 +336,12 @@ pub unsafe extern "C" fn quorate_rows_get_type(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_type, "out_type"), || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let row = inside.row()?;
         // A text that is not UTF-8 has a type, but no value.
-        Ok(match row.value(column) {
-            Ok(value) => quorate_type::of_value(&value),
+        borrow(rows, "rows")?.with_row(|row| match row.value(column) {
+            Ok(value) => Ok(quorate_type::of_value(&value)),
             Err(error) => match row.type_name(column)? {
-                "TEXT" | "TIME" => quorate_type::Text,
-                _ => return Err(error.into()),
+                "TEXT" | "TIME" => Ok(quorate_type::Text),
+                _ => Err(error),
             },
         })
     })
@@ -302,9 +360,10 @@ pub unsafe extern "C" fn quorate_rows_get_type_name(
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
     boundary(out_error, outputs, || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let name = inside.row()?.type_text(column)?;
-        Ok((name.as_ptr().cast(), name.len() - 1))
+        borrow(rows, "rows")?.with_row(|row| {
+            let name = row.type_text(column)?;
+            Ok((name.as_ptr().cast(), name.len() - 1))
+        })
     })
 }
 
@@ -317,8 +376,7 @@ pub unsafe extern "C" fn quorate_rows_get_value(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_value, "out_value"), || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        Ok(quorate_value::of(inside.row()?.value(column)?))
+        borrow(rows, "rows")?.with_row(|row| Ok(quorate_value::of(row.value(column)?)))
     })
 }
 
@@ -331,8 +389,7 @@ pub unsafe extern "C" fn quorate_rows_is_null(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_null, "out_null"), || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        Ok(inside.row()?.type_name(column)? == "NULL")
+        borrow(rows, "rows")?.with_row(|row| Ok(row.type_name(column)? == "NULL"))
     })
 }
 
@@ -344,8 +401,7 @@ pub unsafe extern "C" fn quorate_rows_is_null(
 #[inline(always)]
 unsafe fn get<T: for<'a> FromValue<'a>>(rows: *const quorate_rows, column: usize) -> FfiResult<T> {
     // SAFETY: guaranteed by the caller.
-    let inside = unsafe { borrow(rows, "rows") }?.enter()?;
-    Ok(inside.row()?.get(column)?)
+    unsafe { borrow(rows, "rows") }?.with_row(|row| row.get(column))
 }
 
 /// Gets a truth value, or an integer that is 0 or 1.
@@ -392,9 +448,10 @@ pub unsafe extern "C" fn quorate_rows_get_text(
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
     boundary(out_error, outputs, || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let text: &str = inside.row()?.get(column)?;
-        Ok((text.as_ptr().cast(), text.len()))
+        borrow(rows, "rows")?.with_row(|row| {
+            let text: &str = row.get(column)?;
+            Ok((text.as_ptr().cast(), text.len()))
+        })
     })
 }
 
@@ -409,9 +466,10 @@ pub unsafe extern "C" fn quorate_rows_get_blob(
 ) -> quorate_status {
     let outputs = (Out(out_bytes, "out_bytes"), Out(out_len, "out_len"));
     boundary(out_error, outputs, || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let bytes: &[u8] = inside.row()?.get(column)?;
-        Ok((bytes.as_ptr().cast(), bytes.len()))
+        borrow(rows, "rows")?.with_row(|row| {
+            let bytes: &[u8] = row.get(column)?;
+            Ok((bytes.as_ptr().cast(), bytes.len()))
+        })
     })
 }
 
@@ -467,9 +525,10 @@ pub unsafe extern "C" fn quorate_rows_get_decimal(
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
     boundary(out_error, outputs, || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let Decimal(text) = inside.row()?.get(column)?;
-        Ok((text.as_ptr().cast(), text.len()))
+        borrow(rows, "rows")?.with_row(|row| {
+            let Decimal(text) = row.get(column)?;
+            Ok((text.as_ptr().cast(), text.len()))
+        })
     })
 }
 
@@ -484,9 +543,10 @@ pub unsafe extern "C" fn quorate_rows_get_json(
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
     boundary(out_error, outputs, || {
-        let inside = borrow(rows, "rows")?.enter()?;
-        let Json(text) = inside.row()?.get(column)?;
-        Ok((text.as_ptr().cast(), text.len()))
+        borrow(rows, "rows")?.with_row(|row| {
+            let Json(text) = row.get(column)?;
+            Ok((text.as_ptr().cast(), text.len()))
+        })
     })
 }
 
@@ -502,7 +562,8 @@ pub unsafe extern "C" fn quorate_rows_close(
     })
 }
 
-/// Frees rows, and ends reading. Blocks for up to a second. NULL is allowed.
+/// Frees rows, and ends reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement has
+/// written may be undone, and no error says so: call `quorate_rows_close` first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_free(rows: *mut quorate_rows) {
     free(rows)

@@ -8,6 +8,7 @@
 //! A handle that is freed while another thread is inside is recorded, and that thread cleans up. The shared
 //! connection keeps the pool alive, so handles may be freed in any order.
 
+mod kept;
 mod rows;
 
 use std::cell::UnsafeCell;
@@ -19,9 +20,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::connection::Connection;
 use crate::connection::batch::Progress;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Outcome};
 use crate::ffi::cancel::Bounds;
-use crate::ffi::shared_connection::rows::{Cursor, KeptRows, Place};
+use crate::ffi::shared_connection::kept::KeptRows;
+use crate::ffi::shared_connection::rows::{Cursor, Place};
 use crate::ffi::status::{Failure, FfiResult};
 use crate::lock::Mutex;
 use crate::net::cancel::CancelHandle;
@@ -40,8 +42,9 @@ pub(super) struct SharedConnection {
     pool: Pool,
 }
 
+#[derive(Default)]
 pub(super) struct State {
-    /// `None` once it is closed.
+    /// `None` once it is closed, and for rows that are all in memory and need no connection.
     connection: Option<Connection>,
     last_handle_id: HandleId,
     rows: HandleId,
@@ -64,18 +67,16 @@ pub(super) struct Inside<'a> {
 
 impl SharedConnection {
     pub(super) fn new(pool: &Pool, connection: Connection) -> Arc<Self> {
+        let state = State {
+            connection: Some(connection),
+            ..State::default()
+        };
+        Self::with_state(pool, state)
+    }
+
+    fn with_state(pool: &Pool, state: State) -> Arc<Self> {
         Arc::new(SharedConnection {
-            state: Exclusive::new(State {
-                connection: Some(connection),
-                last_handle_id: 0,
-                rows: 0,
-                cursor: Cursor::default(),
-                kept: KeptRows::default(),
-                batch: None,
-                transaction: 0,
-                savepoints: 0,
-                overall_bounds: None,
-            }),
+            state: Exclusive::new(state),
             abandoned: Mutex::default(),
             has_abandoned: AtomicBool::new(false),
             pool: pool.clone(),
@@ -324,12 +325,13 @@ impl State {
         Failure::misuse(message)
     }
 
-    /// Starts reading the results of a batch of `len` statements.
-    pub(super) fn start_batch(&mut self, len: usize) -> HandleId {
+    /// Starts reading the results of a batch of `len` statements. `of_pool` says that the connection was checked out
+    /// for it alone.
+    pub(super) fn start_batch(&mut self, len: usize, of_pool: bool) -> HandleId {
         let handle_id = self.next_handle_id();
         // The error that ended earlier rows is not that of the batch.
         self.cursor = Cursor::default();
-        self.batch = Some((handle_id, Progress::new(len)));
+        self.batch = Some((handle_id, Progress::new(len, of_pool)));
         handle_id
     }
 
@@ -344,9 +346,8 @@ impl State {
             .as_ref()
             .is_none_or(|(batch, _)| *batch != handle_id)
         {
-            return Err(
-                self.stale("the results have ended: their connection was used for something else")
-            );
+            let ended = "the results have ended: their connection was used for something else";
+            return Err(self.stale(ended).with_outcome(Outcome::Unknown));
         }
         self.rows = 0;
         match (&mut self.batch, &mut self.connection) {
@@ -357,6 +358,16 @@ impl State {
                 Ok((progress, connection))
             }
             _ => Err(closed()),
+        }
+    }
+
+    /// Reports whether some of the batch `handle_id` was applied for good, or may have been.
+    pub(super) fn results_applied(&self, handle_id: HandleId) -> bool {
+        match &self.batch {
+            Some((batch, progress)) if *batch == handle_id => {
+                progress.has_applied() || progress.left() > 0
+            }
+            _ => true,
         }
     }
 

@@ -202,6 +202,21 @@ impl Failure {
         self
     }
 
+    /// Gives the outcome of a statement that has run to a failure that arose afterwards in this process: in a conversion,
+    /// or in the use of its rows. An error of the server or of the connection has its own.
+    #[cold]
+    pub(super) fn after_run(self, outcome: Outcome) -> Self {
+        let error = &self.0.error;
+        let is_local = matches!(
+            error.kind(),
+            ErrorKind::Conversion | ErrorKind::Misuse | ErrorKind::Closed
+        );
+        match is_local && error.outcome() == Outcome::NotSent {
+            true => self.with_outcome(outcome),
+            false => self,
+        }
+    }
+
     #[cold]
     pub(super) fn misuse(message: impl Into<String>) -> Self {
         Error::new(ErrorKind::Misuse, message).into()

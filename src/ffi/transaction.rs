@@ -14,8 +14,8 @@ use std::ffi::{c_char, c_void};
 use std::ptr::null_mut;
 use std::sync::Arc;
 
+use crate::connection::retry::Attempts;
 use crate::connection::transaction;
-use crate::connection::transaction::Attempts;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::ffi::batch::{quorate_batch, quorate_results};
 use crate::ffi::boundary::{OptionalOut, Out, borrow, boundary, free, give, take_back};
@@ -157,7 +157,7 @@ pub unsafe extern "C" fn quorate_transaction_send_batch(
         let batch = borrow(batch, "batch")?.lock();
         let bounds = bounds(timeout_ms, cancel)?;
         inside.begin(&bounds)?.start_batch(&batch)?;
-        Ok(quorate_results::of(&mut inside, batch.len()))
+        Ok(quorate_results::of(&mut inside, batch.len(), false))
     })
 }
 
@@ -366,8 +366,8 @@ fn run(
     loop {
         let mut inside = shared.enter()?;
         let connection = inside.begin(whole)?;
-        if let Err(attempt) = attempts.begin(connection, mode) {
-            attempts.again(connection, attempt)?;
+        if let Err(error) = transaction::begin(connection, mode) {
+            attempts.again(connection, error)?;
             continue;
         }
         let transaction = quorate_transaction::of(&mut inside);
@@ -378,7 +378,7 @@ fn run(
         let connection = inside.begin(whole)?;
         match transaction::end(connection, done) {
             Ok(()) => return Ok(()),
-            Err(attempt) => attempts.again(connection, attempt)?,
+            Err(error) => attempts.again(connection, error)?,
         }
     }
 }

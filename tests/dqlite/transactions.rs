@@ -226,6 +226,39 @@ fn savepoints_are_rolled_back_separately() {
 }
 
 #[test]
+fn a_panic_of_the_program_leaves_no_deadline_and_no_transaction() {
+    let db = database();
+    let mut connection = db.acquire().unwrap();
+    let short = Duration::from_millis(500);
+    connection.set_timeout(Some(short));
+    let mut began = None;
+    while began.is_none() {
+        // On a busy machine, the time may be up before the body runs.
+        let _ = catch_unwind(AssertUnwindSafe(|| {
+            connection.transaction(TransactionMode::Immediate, |_| -> Result<()> {
+                began = Some(std::time::Instant::now());
+                panic!("in the body")
+            })
+        }));
+    }
+    thread::sleep(short.saturating_sub(began.unwrap().elapsed()));
+    connection.set_timeout(None);
+    connection.ping().unwrap();
+
+    let rows = (0..).map(|id| {
+        if id < 300 {
+            [id]
+        } else {
+            panic!("in the rows")
+        }
+    });
+    let many = AssertUnwindSafe(|| connection.exec_many("INSERT INTO t VALUES (?)", rows));
+    assert!(catch_unwind(many).is_err());
+    assert!(!connection.in_transaction());
+    assert_eq!(ids(&db), [0; 0]);
+}
+
+#[test]
 fn a_transaction_begun_as_text_is_rolled_back_when_the_connection_is_returned() {
     let db = database();
     let pool = db.pool_with("pool_max_conns=1");

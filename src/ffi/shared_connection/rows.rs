@@ -1,11 +1,15 @@
-//! The rows that are being read on a shared connection: the position in them, the rows that are read in bulk, and the
-//! copies of the first rows, which the caller has received and may read again in another form.
+//! The rows that are being read on a shared connection: the position in them, and reading them in bulk or ahead.
 
-use crate::error::{Error, Result};
-use crate::ffi::shared_connection::{HandleId, State, closed};
+use std::sync::Arc;
+
+use crate::connection::Connection;
+use crate::error::{Error, Outcome, Result};
+use crate::ffi::cancel::Bounds;
+use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::{Failure, FfiResult};
+use crate::pool::Pool;
 use crate::pool::driver::NextRow;
-use crate::value::row::{Cell, Columns, Row, Span};
+use crate::value::row::{Columns, Row};
 
 /// The position in the rows that are being read.
 #[derive(Default)]
@@ -15,6 +19,8 @@ pub(in crate::ffi) struct Cursor {
     pub(in crate::ffi) failure: Option<Error>,
     /// The number of rows reached.
     pub(in crate::ffi) row: u64,
+    /// Whether the statement is known to have changed nothing.
+    only_reads: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -50,9 +56,72 @@ impl State {
     /// Starts reading the rows of a query.
     pub(in crate::ffi) fn start_rows(&mut self) -> HandleId {
         self.rows = self.next_handle_id();
-        self.cursor = Cursor::default();
+        let outcome = self.connection.as_ref().map(Connection::outcome_after_run);
+        self.cursor = Cursor {
+            only_reads: outcome == Some(Outcome::Rejected),
+            ..Cursor::default()
+        };
         self.kept.clear();
         self.rows
+    }
+
+    /// Returns the outcome of the last query, for an error that arises after it has run.
+    pub(in crate::ffi) fn rows_outcome(&self) -> Outcome {
+        match self.cursor.only_reads {
+            true => Outcome::Rejected,
+            false => Outcome::Unknown,
+        }
+    }
+
+    /// Receives rows into memory until they end or take another `max_bytes`. An error that ends them is kept for the
+    /// call that reaches it.
+    pub(in crate::ffi) fn read_ahead(
+        &mut self,
+        columns: &Columns,
+        max_bytes: usize,
+        bounds: &Bounds<'_>,
+    ) -> FfiResult<()> {
+        let (cursor, kept) = (&mut self.cursor, &mut self.kept);
+        if cursor.place == Place::End {
+            return Ok(());
+        }
+        let connection = self.connection.as_mut().ok_or_else(closed)?;
+        let is_on_row = cursor.place != Place::Between;
+        kept.continue_after(columns, cursor.row - u64::from(is_on_row));
+        let limit = kept.size().saturating_add(max_bytes);
+        if is_on_row {
+            kept.push(&connection.row());
+        }
+        if cursor.place == Place::Row {
+            kept.step();
+        }
+        let mut step = |row: &Row<'_>| {
+            cursor.row += 1;
+            kept.push(row);
+            kept.size() < limit
+        };
+        let batch = &mut self.batch;
+        let read =
+            connection.read_within(bounds.deadline, bounds.cancel, |connection| match batch {
+                Some((_, progress)) => progress.advance_while(connection, &mut step),
+                None => connection.advance_while(&mut step),
+            });
+        cursor.place = match read {
+            Ok(true) => Place::Between,
+            _ => Place::End,
+        };
+        cursor.failure = read.err();
+        Ok(())
+    }
+
+    /// Reports whether the server has sent everything.
+    pub(in crate::ffi) fn has_received_all(&self) -> bool {
+        self.cursor.place == Place::End
+    }
+
+    /// Returns a copy of the error that comes after the rows in memory.
+    pub(in crate::ffi) fn later_failure(&self) -> Option<Error> {
+        self.cursor.failure.as_ref().map(Error::copy)
     }
 
     /// Starts reading the current rows again from the first one, under a new handle. Returns `None` if no
@@ -139,7 +208,7 @@ impl State {
         max_rows: usize,
         mut put: impl FnMut(&Row<'_>, usize) -> Result<bool>,
     ) -> FfiResult<(usize, Option<Error>)> {
-        let (mut count, mut failure) = (0, None);
+        let (mut count, mut failure, outcome) = (0, None, self.rows_outcome());
         if max_rows > 0 {
             self.take_rows(|row, number| match put(row, count) {
                 Ok(true) => {
@@ -151,6 +220,7 @@ impl State {
                 }
                 Ok(false) => Taken::No,
                 Err(error) => {
+                    let error = error.with_run_outcome(outcome);
                     failure = Some(error.context(format_args!("row {number}")));
                     Taken::No
                 }
@@ -181,11 +251,11 @@ impl State {
         if let Some(failure) = self.cursor.failure.take() {
             return Err(failure.into());
         }
-        let connection = self.connection.as_mut().ok_or_else(closed)?;
         let cursor = &mut self.cursor;
         if cursor.place == Place::End {
             return Ok(());
         }
+        let connection = self.connection.as_mut().ok_or_else(closed)?;
         if cursor.place == Place::Kept {
             let offered = take(&connection.row(), cursor.row);
             if offered != Taken::No {
@@ -250,6 +320,7 @@ impl State {
             }
             self.kept.push(&row);
         };
+        self.kept.finish();
         Ok(())
     }
 
@@ -281,10 +352,10 @@ impl State {
         if let Some(failure) = failure {
             return Err(failure.into());
         }
-        let connection = self.connection.as_mut().ok_or_else(closed)?;
         if ended {
             return Ok(());
         }
+        let connection = self.connection.as_mut().ok_or_else(closed)?;
         match &mut self.batch {
             Some((_, progress)) => progress.end_rows(connection)?,
             None => connection.close_rows()?,
@@ -293,128 +364,36 @@ impl State {
     }
 }
 
-/// The capacity that is kept for the next result set, in bytes and in cells.
-const KEEP_SIZE: usize = 64 * 1024;
-
-/// Copies of rows, and the position up to which they were read again.
-#[derive(Default)]
-pub(super) struct KeptRows {
-    columns: Columns,
-    cells: Vec<Cell>,
-    data: Vec<u8>,
-    /// The start of each row in `data`.
-    starts: Vec<usize>,
-    /// The index of the next row to read again; the number of rows if none is left.
-    next: usize,
-    /// Whether the row before `next` is the current row.
-    is_current: bool,
+impl Inside<'_> {
+    /// Takes the rows, which have all been received, away from the connection. They keep the id of their handle.
+    pub(in crate::ffi) fn detach_rows(&mut self) -> Arc<SharedConnection> {
+        let state = State {
+            rows: std::mem::take(&mut self.rows),
+            cursor: std::mem::take(&mut self.cursor),
+            kept: std::mem::take(&mut self.kept),
+            ..State::default()
+        };
+        SharedConnection::with_state(&self.shared.pool, state)
+    }
 }
 
-impl KeptRows {
-    /// Removes all rows, and starts a result set with these columns.
-    pub(super) fn begin(&mut self, columns: &Columns) {
-        self.clear();
-        self.columns = columns.clone();
-    }
-
-    /// Removes all rows.
-    #[inline]
-    pub(super) fn clear(&mut self) {
-        self.cells.clear();
-        self.data.clear();
-        self.starts.clear();
-        (self.next, self.is_current) = (0, false);
-        if self.data.capacity() > KEEP_SIZE {
-            self.data.shrink_to(KEEP_SIZE);
-            self.cells.shrink_to(KEEP_SIZE);
-        }
-    }
-
-    pub(super) fn columns(&self) -> &Columns {
-        &self.columns
-    }
-
-    /// Copies a row to the end.
-    pub(super) fn push(&mut self, row: &Row<'_>) {
-        let start = self.data.len();
-        self.starts.push(start);
-        self.next = self.starts.len();
-        for index in 0..row.len() {
-            let mut cell = row.cell(index).unwrap_or(Cell::Null);
-            if let Cell::Text(span)
-            | Cell::Blob(span)
-            | Cell::TimeText(span)
-            | Cell::Uuid(span)
-            | Cell::Decimal(span)
-            | Cell::Json(span) = &mut cell
-            {
-                // No row is longer than a span, with its 32 bits, can address.
-                let at = (self.data.len() - start) as u32;
-                self.data.extend_from_slice(row.span(*span));
-                *span = Span {
-                    start: at,
-                    len: span.len,
-                };
-            }
-            self.cells.push(cell);
-        }
-    }
-
-    /// Starts reading again at the first row. Returns false if these are not all of the first `passed` rows.
-    pub(super) fn rewind(&mut self, passed: u64) -> bool {
-        let has_all = passed == self.starts.len() as u64;
-        if has_all {
-            (self.next, self.is_current) = (0, false);
-        }
-        has_all
-    }
-
-    /// Returns the next row to read again, and its number, counted from 1. There is no current row
-    /// afterwards.
-    pub(super) fn peek(&mut self) -> Option<(Row<'_>, u64)> {
-        self.is_current = false;
-        Some((self.row(self.next)?, self.next as u64 + 1))
-    }
-
-    /// Moves to the next row and makes it the current one. Returns false if there is none.
-    #[inline]
-    pub(super) fn step(&mut self) -> bool {
-        self.is_current = self.next < self.starts.len();
-        self.next += usize::from(self.is_current);
-        self.is_current
-    }
-
-    /// Reports whether no row is left to read again.
-    pub(super) fn is_finished(&self) -> bool {
-        self.next == self.starts.len()
-    }
-
-    /// Moves past the last row.
-    pub(super) fn finish(&mut self) {
-        (self.next, self.is_current) = (self.starts.len(), false);
-    }
-
-    /// Moves past the next row, which was taken in bulk, so that there is no current row. Returns false if
-    /// there is none.
-    pub(super) fn skip(&mut self) -> bool {
-        let passed = self.step();
-        self.is_current = false;
-        passed
-    }
-
-    /// Returns the current row, if it is one of these.
-    #[inline]
-    pub(super) fn current(&self) -> Option<Row<'_>> {
-        if !self.is_current {
-            return None;
-        }
-        self.row(self.next.checked_sub(1)?)
-    }
-
-    fn row(&self, index: usize) -> Option<Row<'_>> {
-        let data = self.data.get(*self.starts.get(index)?..)?;
-        let width = self.columns.len();
-        let cells = self.cells.get(index * width..(index + 1) * width)?;
-        Some(Row::new(&self.columns, cells, data))
+impl SharedConnection {
+    /// Returns rows that consist of one copied row and need no connection, and the id of their handle.
+    pub(in crate::ffi) fn of_row(
+        pool: &Pool,
+        row: &Row<'_>,
+        outcome: Outcome,
+    ) -> (Arc<Self>, HandleId) {
+        let mut state = State::default();
+        let handle_id = state.start_rows();
+        state.kept.begin(row.columns());
+        state.kept.push(row);
+        state.cursor = Cursor {
+            place: Place::End,
+            failure: None,
+            row: 1,
+            only_reads: outcome == Outcome::Rejected,
+        };
+        (Self::with_state(pool, state), handle_id)
     }
 }

@@ -57,6 +57,10 @@ OUTCOME_NOT_SENT = 0
 OUTCOME_REJECTED = 1
 OUTCOME_UNKNOWN = 2
 
+RETRY_STOP = 0
+RETRY_AGAIN = 1
+RETRY_REPORT_PREVIOUS = 2
+
 STAT_MAX_CONNS = 0
 STAT_CONNECTIONS = 1
 STAT_IDLE = 2
@@ -273,6 +277,18 @@ class PickledQuery(ctypes.Structure):
     ]
 
 
+class Many(ctypes.Structure):
+    _fields_ = [
+        ("statements", c_uint64),
+        ("failed", c_uint64),
+        ("result", Result),
+        ("returned", c_uint64),
+        ("applied", c_bool),
+        ("pending", c_bool),
+        ("rolls_back", c_bool),
+    ]
+
+
 LogFn = CFUNCTYPE(None, c_void_p, c_int32, c_void_p, c_size_t)
 
 
@@ -435,6 +451,11 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_rows_get_json": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_rows_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_rows_free": (None, [c_void_p]),
+    "quorate_rows_outcome": (c_int32, [c_void_p]),
+    "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
+    "quorate_rows_read_ahead": (c_int32, [c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_rows_keep": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_pool_query_first": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_columns": (c_int32, [c_void_p, c_size_t, POINTER(Column), c_size_t, POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_fetch_values": (c_int32, [c_void_p, c_size_t, POINTER(ValueBuffer), POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_pool_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
@@ -458,7 +479,13 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_results_exec": (c_int32, [c_void_p, POINTER(Result), POINTER(c_void_p)]),
     "quorate_results_query": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_results_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
+    "quorate_results_applied": (c_bool, [c_void_p]),
     "quorate_results_free": (None, [c_void_p]),
+    "quorate_retry_next": (c_int32, [c_int32, c_int32, c_uint32]),
+    "quorate_retry_pause": (c_uint64, [c_uint32]),
+    "quorate_status_is_transient": (c_bool, [c_int32]),
+    "quorate_connection_can_roll_back": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_connection_exec_many": (c_int32, [c_void_p, c_void_p, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),

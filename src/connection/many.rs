@@ -1,0 +1,225 @@
+//! One statement with many sets of parameters, which are sent in several batches.
+
+use crate::connection::Connection;
+use crate::connection::batch::{Batch, BatchResults, Progress};
+use crate::connection::bounds::KeepsDeadline;
+use crate::connection::rows::Held;
+use crate::connection::transaction::{begin, end, run_body};
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::pool::driver::{BatchStep, ExecResult, Session};
+use crate::sql::TransactionMode;
+use crate::value::ValueRef;
+use crate::value::params::{Params, ParamsRef};
+
+/// The number of statements that [`Connection::exec_many`] sends to the server at once.
+const AT_ONCE: usize = 256;
+
+/// What has become of the batches so far. The bindings send theirs through it too.
+#[derive(Debug, Default)]
+pub(crate) struct Many {
+    /// The number of statements in the batches that have succeeded.
+    pub(crate) statements: u64,
+    /// The number of the statement that has failed first, counted from 1.
+    pub(crate) failed: Option<u64>,
+    pub(crate) result: ExecResult,
+    /// The number of rows that were returned, other than changed ones.
+    pub(crate) returned: u64,
+    /// Whether something was applied that no rollback undoes, or may have been.
+    pub(crate) applied: bool,
+    /// Whether something was written in the open transaction.
+    pub(crate) pending: bool,
+    /// Whether the caller rolls back after any error.
+    pub(crate) rolls_back: bool,
+}
+
+impl Many {
+    /// Sends a batch and reads all its results. Returns the first error, with the outcome of all batches together.
+    pub(crate) fn send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
+        let sent = self.try_send(connection, batch);
+        sent.map_err(|error| self.with_outcome(connection, error))
+    }
+
+    fn try_send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
+        let before = self.statements;
+        let number = |index: usize| before.saturating_add(index as u64 + 1);
+        let started = connection.try_start_batch(batch);
+        started.inspect_err(|error| self.failed = error.item().map(number))?;
+        let mut results = BatchResults::new(Held::Borrowed(connection), batch);
+        let (progress, connection) = results.parts();
+        let mut first = None;
+        for index in 0..batch.len() {
+            if let Err(error) = self.add_result(progress, connection) {
+                self.failed.get_or_insert(number(index));
+                first.get_or_insert(error);
+            }
+        }
+        self.applied |= progress.has_applied();
+        self.pending |= progress.has_pending();
+        if let Some(error) = first {
+            return Err(error);
+        }
+        self.statements = before.saturating_add(batch.len() as u64);
+        Ok(())
+    }
+
+    fn add_result(&mut self, progress: &mut Progress, connection: &mut Connection) -> Result<()> {
+        let (total, rows) = match progress.step(connection)? {
+            BatchStep::Done(result) => {
+                self.result.last_insert_id = result.last_insert_id;
+                (&mut self.result.rows_affected, result.rows_affected)
+            }
+            BatchStep::Rows => {
+                let session = connection.session.peek();
+                let total = match session.is_some_and(Session::rows_are_changed_rows) {
+                    true => &mut self.result.rows_affected,
+                    false => &mut self.returned,
+                };
+                let mut rows = 0;
+                while progress.advance(connection)? {
+                    rows += 1;
+                }
+                (total, rows)
+            }
+        };
+        *total = total.saturating_add(rows);
+        Ok(())
+    }
+
+    /// Returns an error that ends the rows, with the outcome of all of them.
+    fn with_outcome(&self, connection: &Connection, error: Error) -> Error {
+        let may_stay = self.pending && !self.rolls_back && connection.can_commit_after(&error);
+        match self.applied || may_stay {
+            true => error.with_outcome(Outcome::Unknown),
+            false => error,
+        }
+    }
+
+    /// Adds to an error that other rows stay written, if they do.
+    fn with_written(&self, error: Error) -> Error {
+        match self.applied {
+            true => error.and("other rows were written"),
+            false => error,
+        }
+    }
+}
+
+impl Connection {
+    /// Runs a statement once with each set of parameters, a few hundred in one round trip: the fast way to write many
+    /// rows. Returns the number of changed rows.
+    ///
+    /// All rows are written, or none: outside of a transaction, it begins one for them. It does not retry that
+    /// transaction, because `rows` returns each row only once. [`Pool::transaction`](crate::Pool::transaction) does:
+    ///
+    /// ```no_run
+    /// # use quorate::{Pool, Result, TransactionMode};
+    /// fn store(pool: &Pool, fruit: &[(String, i64)]) -> Result<u64> {
+    ///     pool.transaction(TransactionMode::Immediate, |tx| {
+    ///         let rows = fruit.iter().map(|(name, n)| (name, n));
+    ///         tx.exec_many("INSERT INTO fruit VALUES (?, ?)", rows)
+    ///     })
+    /// }
+    /// ```
+    ///
+    /// The timeout applies to each round trip of 256 rows; BEGIN is a part of the first, and COMMIT of the last. A
+    /// [deadline](Connection::set_deadline) applies to all of them together.
+    ///
+    /// # Errors
+    ///
+    /// The first error; it names the row, counted from 1. Picodata has no transactions: the rows before that one stay
+    /// written, and so may up to 255 rows after it. If any row was written, the outcome is `Unknown`. So it is in a
+    /// transaction of the program that has other rows and can still be committed, as on dqlite: roll it back.
+    pub fn exec_many<P: Params>(
+        &mut self,
+        sql: impl AsRef<str>,
+        rows: impl IntoIterator<Item = P>,
+    ) -> Result<u64> {
+        // One call: a cancellation between two batches ends it as well.
+        let shared = self.cancel.get().filter(|cancel| cancel.is_shared());
+        let cancel = shared.cloned();
+        let _running = cancel.as_ref().and_then(CancelHandle::enter);
+        let own = self.deadline;
+        let guard = KeepsDeadline::new(self);
+        let connection = &mut *guard.connection;
+        connection.deadline = Some(connection.next_deadline());
+        let (sql, rows) = (sql.as_ref(), rows.into_iter());
+        if connection.in_transaction() {
+            return connection.write_many(sql, rows, own, false);
+        }
+        match begin(connection, TransactionMode::Configured) {
+            Ok(()) => {
+                let done = run_body(connection, |tx| tx.write_many(sql, rows, own, true));
+                end(connection, done)
+            }
+            // Picodata.
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                connection.write_many(sql, rows, own, false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// `own` is the deadline that the program has set. Without one, the current deadline is that of the first round
+    /// trip, and is left as that of the last one.
+    fn write_many<P: Params>(
+        &mut self,
+        sql: &str,
+        mut rows: impl Iterator<Item = P>,
+        own: Option<Deadline>,
+        rolls_back: bool,
+    ) -> Result<u64> {
+        let mut many = Many {
+            rolls_back,
+            ..Many::default()
+        };
+        loop {
+            // The time that the program takes for its rows does not count.
+            let left = std::mem::replace(&mut self.deadline, own).and_then(Deadline::remaining);
+            let mut batch = Batch::new();
+            let mut part = rows.by_ref().take(AT_ONCE);
+            let queued = part.try_for_each(|params| batch.push(sql, params));
+            self.deadline = Some(match left {
+                Some(left) if own.is_none() && (many.statements == 0 || batch.is_empty()) => {
+                    Deadline::after(left)
+                }
+                _ => self.next_deadline(),
+            });
+            queued.map_err(|error| {
+                let row = many.statements + batch.len() as u64 + 1;
+                let error = many.with_outcome(self, error);
+                many.with_written(error.context(format_args!("row {row}")))
+            })?;
+            if batch.is_empty() {
+                return Ok(many.result.rows_affected);
+            }
+            many.send(self, &batch).map_err(|error| {
+                many.with_written(match many.failed {
+                    Some(row) => error.context(format_args!("row {row}")),
+                    None => error,
+                })
+            })?;
+        }
+    }
+
+    /// Runs a statement once with each of the sets, in one round trip, and returns their combined result. Rows are
+    /// discarded. Returns the first error. Only the caller's transaction is certain to undo the other sets.
+    pub(crate) fn exec_each(&mut self, sql: &str, sets: &[&[ValueRef<'_>]]) -> Result<ExecResult> {
+        let done = self.run(sql, |session, call| session.exec_each(sql, sets, call))?;
+        if let Some(result) = done {
+            return Ok(result);
+        }
+        let mut batch = Batch::new();
+        for set in sets {
+            batch.push(sql, ParamsRef::Positional(set))?;
+        }
+        let mut many = Many::default();
+        many.send(self, &batch).map_err(|error| {
+            many.with_written(match error.item() {
+                Some(index) => error.context(format_args!("statement {} of the batch", index + 1)),
+                None => error,
+            })
+        })?;
+        Ok(many.result)
+    }
+}

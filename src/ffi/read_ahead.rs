@@ -1,0 +1,114 @@
+//! Rows in memory
+//!
+//! Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
+//! serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
+//! known early, or so that the connection is free for another statement. All functions since 0.1.1.
+
+use std::ffi::c_char;
+use std::ptr::null_mut;
+
+use crate::error::ErrorKind;
+use crate::ffi::boundary::{Out, answer, borrow, boundary, give};
+use crate::ffi::cancel::{bounds, quorate_cancel};
+use crate::ffi::connection::quorate_connection;
+use crate::ffi::error::quorate_error;
+use crate::ffi::pool::quorate_pool;
+use crate::ffi::rows::quorate_rows;
+use crate::ffi::status::{FfiResult, quorate_outcome, quorate_status};
+use crate::ffi::value::{quorate_value, with_params};
+use crate::ffi::view::text;
+use crate::pool::driver::RoutingHint;
+
+/// Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
+/// fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
+/// `QUORATE_OUTCOME_UNKNOWN`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_outcome(rows: *const quorate_rows) -> quorate_outcome {
+    answer(quorate_outcome::Unknown, || {
+        Some(rows.as_ref()?.outcome().into())
+    })
+}
+
+/// As `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_rows_outcome(
+    connection: *const quorate_connection,
+) -> quorate_outcome {
+    answer(quorate_outcome::Unknown, || {
+        Some(connection.as_ref()?.enter().ok()?.rows_outcome().into())
+    })
+}
+
+/// Receives rows into memory, until they end or take another `max_bytes` bytes. They are then read as usual, and the
+/// current row stays current. `out_ended` says whether the statement has ended, and so was acknowledged.
+///
+/// Returns the error that ends the rows, which the call that reads past the last of them returns again. The timeout of
+/// the query applies too. `cancel` may be NULL for that of the query.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_read_ahead(
+    rows: *const quorate_rows,
+    max_bytes: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_ended: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_ended, "out_ended"), || {
+        let rows = borrow(rows, "rows")?;
+        let mut inside = rows.enter()?;
+        inside.read_ahead(rows.columns(), max_bytes, &bounds(timeout_ms, cancel)?)?;
+        match inside.later_failure() {
+            Some(error) => Err(error.into()),
+            None => Ok(inside.has_received_all()),
+        }
+    })
+}
+
+/// Receives all remaining rows into memory. They can then be read whatever is done with their connection, and no
+/// longer count as a use of it. The current row stays current.
+///
+/// An error that ends the rows is returned by the call that reads past the last of them, or by `quorate_rows_close`.
+/// The timeout of the query applies too. `cancel` may be NULL for that of the query.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_keep(
+    rows: *const quorate_rows,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        borrow(rows, "rows")?.detach(&bounds(timeout_ms, cancel)?)
+    })
+}
+
+/// As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
+/// statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
+/// be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pool_query_first(
+    pool: *const quorate_pool,
+    sql: *const c_char,
+    sql_len: usize,
+    params: *const quorate_value,
+    params_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        let pool = borrow(pool, "pool")?;
+        let sql = text(sql, sql_len, "sql")?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        with_params(params, params_len, |params| {
+            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
+            let first = match connection.query_first(sql, params) {
+                Err(error) if error.kind() == ErrorKind::NoRows => return Ok(null_mut()),
+                first => first?,
+            };
+            let rows = quorate_rows::of_row(pool.pool(), &first.row(), first.outcome());
+            let rows: FfiResult<_> = first.end(Ok(rows), |failure, _| failure);
+            rows.map(give)
+        })
+    })
+}

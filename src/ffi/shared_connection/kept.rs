@@ -1,0 +1,143 @@
+//! Copies of rows: the first ones, which the caller may read again in another form, and those that were read ahead.
+
+use crate::value::row::{Cell, Columns, Row, Span};
+
+/// The capacity that is kept for the next result set, in bytes and in cells.
+const KEEP_SIZE: usize = 64 * 1024;
+
+/// Copies of rows, and the position up to which they were read again.
+#[derive(Default)]
+pub(super) struct KeptRows {
+    columns: Columns,
+    cells: Vec<Cell>,
+    data: Vec<u8>,
+    /// The start of each row in `data`.
+    starts: Vec<usize>,
+    /// The number of rows of the result set before these.
+    before: u64,
+    /// The index of the next row to read again; the number of rows if none is left.
+    next: usize,
+    /// Whether the row before `next` is the current row.
+    is_current: bool,
+}
+
+impl KeptRows {
+    /// Removes all rows, and starts a result set with these columns.
+    pub(super) fn begin(&mut self, columns: &Columns) {
+        self.clear();
+        self.columns = columns.clone();
+    }
+
+    /// Removes all rows.
+    #[inline]
+    pub(super) fn clear(&mut self) {
+        self.cells.clear();
+        self.data.clear();
+        self.starts.clear();
+        (self.before, self.next, self.is_current) = (0, 0, false);
+        if self.data.capacity() > KEEP_SIZE {
+            self.data.shrink_to(KEEP_SIZE);
+            self.cells.shrink_to(KEEP_SIZE);
+        }
+    }
+
+    pub(super) fn columns(&self) -> &Columns {
+        &self.columns
+    }
+
+    /// Prepares for the rows after the first `passed` of a result set. Keeps the rows that lead up to them.
+    pub(super) fn continue_after(&mut self, columns: &Columns, passed: u64) {
+        if self.starts.is_empty() || self.before + self.starts.len() as u64 != passed {
+            self.begin(columns);
+            self.before = passed;
+        }
+    }
+
+    /// Returns the memory that the rows take, in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.data.len() + size_of_val(&*self.cells) + size_of_val(&*self.starts)
+    }
+
+    /// Copies a row to the end, where it has yet to be read.
+    pub(super) fn push(&mut self, row: &Row<'_>) {
+        let start = self.data.len();
+        self.starts.push(start);
+        for index in 0..row.len() {
+            let mut cell = row.cell(index).unwrap_or(Cell::Null);
+            if let Cell::Text(span)
+            | Cell::Blob(span)
+            | Cell::TimeText(span)
+            | Cell::Uuid(span)
+            | Cell::Decimal(span)
+            | Cell::Json(span) = &mut cell
+            {
+                // No row is longer than a span, with its 32 bits, can address.
+                let at = (self.data.len() - start) as u32;
+                self.data.extend_from_slice(row.span(*span));
+                *span = Span {
+                    start: at,
+                    len: span.len,
+                };
+            }
+            self.cells.push(cell);
+        }
+    }
+
+    /// Starts reading again at the first row. Returns false if these are not all of the first `passed` rows.
+    pub(super) fn rewind(&mut self, passed: u64) -> bool {
+        let has_all = self.before == 0 && passed == self.starts.len() as u64;
+        if has_all {
+            (self.next, self.is_current) = (0, false);
+        }
+        has_all
+    }
+
+    /// Returns the next row to read again, and its number, counted from 1. There is no current row
+    /// afterwards.
+    pub(super) fn peek(&mut self) -> Option<(Row<'_>, u64)> {
+        self.is_current = false;
+        Some((self.row(self.next)?, self.before + self.next as u64 + 1))
+    }
+
+    /// Moves to the next row and makes it the current one. Returns false if there is none.
+    #[inline]
+    pub(super) fn step(&mut self) -> bool {
+        self.is_current = self.next < self.starts.len();
+        self.next += usize::from(self.is_current);
+        self.is_current
+    }
+
+    /// Reports whether no row is left to read again.
+    pub(super) fn is_finished(&self) -> bool {
+        self.next == self.starts.len()
+    }
+
+    /// Moves past the last row.
+    pub(super) fn finish(&mut self) {
+        (self.next, self.is_current) = (self.starts.len(), false);
+    }
+
+    /// Moves past the next row, which was taken in bulk, so that there is no current row. Returns false if
+    /// there is none.
+    pub(super) fn skip(&mut self) -> bool {
+        let passed = self.step();
+        self.is_current = false;
+        passed
+    }
+
+    /// Returns the current row, if it is one of these.
+    #[inline]
+    pub(super) fn current(&self) -> Option<Row<'_>> {
+        if !self.is_current {
+            return None;
+        }
+        self.row(self.next.checked_sub(1)?)
+    }
+
+    fn row(&self, index: usize) -> Option<Row<'_>> {
+        let data = self.data.get(*self.starts.get(index)?..)?;
+        let width = self.columns.len();
+        let cells = self.cells.get(index * width..(index + 1) * width)?;
+        Some(Row::new(&self.columns, cells, data))
+    }
+}

@@ -1,0 +1,162 @@
+//! Steps for loops of your own
+//!
+//! For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
+//! the decisions of such a loop, and call nothing back. All functions since 0.1.1.
+
+use crate::connection::many::Many;
+use crate::connection::retry::{self, Next};
+use crate::error::{Error, ErrorKind, Outcome};
+use crate::ffi::batch::quorate_batch;
+use crate::ffi::boundary::{Out, answer, borrow, boundary};
+use crate::ffi::cancel::{bounds, quorate_cancel};
+use crate::ffi::connection::{quorate_connection, quorate_result};
+use crate::ffi::error::quorate_error;
+use crate::ffi::status::{Failure, quorate_status};
+use crate::pool::driver::ExecResult;
+
+/// What follows an attempt at a transaction that has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i32)]
+pub enum quorate_retry {
+    /// Return its error.
+    Stop = 0,
+    /// Wait for `quorate_retry_pause`, and run the whole transaction again, unless your deadline comes first.
+    Again = 1,
+    /// The time is up. Return the error of the attempt before, which says why.
+    ReportPrevious = 2,
+}
+
+/// Decides as `quorate_pool_transaction` does. `status` and `outcome` are the `quorate_status` and the
+/// `quorate_outcome` of a whole attempt; see `quorate_connection_can_roll_back`. `retries` is the number of attempts
+/// before it. A number that is not known means `QUORATE_RETRY_STOP`.
+#[unsafe(no_mangle)]
+pub extern "C" fn quorate_retry_next(status: i32, outcome: i32, retries: u32) -> quorate_retry {
+    answer(quorate_retry::Stop, || {
+        let outcome = [Outcome::NotSent, Outcome::Rejected]
+            .into_iter()
+            .find(|known| *known as i32 == outcome)?;
+        let next = retry::next(ErrorKind::of_number(status)?, outcome, retries);
+        Some(match next {
+            Next::Stop => quorate_retry::Stop,
+            Next::Retry => quorate_retry::Again,
+            Next::ReportPrevious => quorate_retry::ReportPrevious,
+        })
+    })
+}
+
+/// Returns the pause, in microseconds, after an attempt that had `retries` others before it. It grows with them, and
+/// has a random part, so that transactions that have conflicted do not meet again.
+#[unsafe(no_mangle)]
+pub extern "C" fn quorate_retry_pause(retries: u32) -> u64 {
+    answer(0, || retry::pause(retries).as_micros().try_into().ok())
+}
+
+/// Reports whether an error with this `quorate_status` is retryable if nothing was applied.
+#[unsafe(no_mangle)]
+pub extern "C" fn quorate_status_is_transient(status: i32) -> bool {
+    answer(false, || {
+        Some(Error::new(ErrorKind::of_number(status)?, "").is_retryable())
+    })
+}
+
+/// Reports in `out_whole` whether a rollback undoes everything since `quorate_connection_begin`. If so, an attempt that
+/// is rolled back has applied nothing, whatever the outcome of its failed statement. If not, a statement or an error has
+/// ended the transaction early, and the outcome of the attempt is unknown.
+///
+/// Ends rows and results that are being read on the connection. After an error in a batch it may ask the server.
+/// `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_can_roll_back(
+    connection: *const quorate_connection,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_whole: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_whole, "out_whole"), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        Ok(inside.begin(&bounds)?.rollback_undoes_all())
+    })
+}
+
+/// What has become of many rows, which are sent in several batches. Set all members to zero before the first one,
+/// and then `rolls_back` if that applies.
+#[derive(Debug)]
+#[repr(C)]
+pub struct quorate_many {
+    /// The number of statements in the batches that have succeeded.
+    pub statements: u64,
+    /// After an error, the number of the statement that caused it among all, counted from 1; 0 if it was no single one.
+    pub failed: u64,
+    /// The number of rows that were inserted, changed or deleted, and the row id of the last one.
+    pub result: quorate_result,
+    /// The number of rows that the statements have returned, other than changed ones.
+    pub returned: u64,
+    /// Whether something was applied that no rollback undoes, or may have been. If so, the outcome of an error of your
+    /// own that ends the loop is unknown too.
+    pub applied: bool,
+    /// Whether something was written in the open transaction.
+    pub pending: bool,
+    /// Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
+    /// other rows are in the transaction and it can still be committed.
+    pub rolls_back: bool,
+}
+
+/// Sends the next batch of many rows, reads all its results, and adds them to `many`. Ends rows and results that are
+/// being read on the connection. `cancel` may be NULL.
+///
+/// Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
+/// was applied. The statements after it in the batch have run too, and are counted.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_exec_many(
+    connection: *const quorate_connection,
+    batch: *const quorate_batch,
+    many: *mut quorate_many,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let batch = borrow(batch, "batch")?.lock();
+        let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        let mut all = Many {
+            statements: many.statements,
+            failed: None,
+            result: ExecResult {
+                last_insert_id: many.result.last_insert_id,
+                rows_affected: many.result.rows_affected,
+            },
+            returned: many.returned,
+            applied: many.applied,
+            pending: many.pending,
+            rolls_back: many.rolls_back,
+        };
+        let sent = all.send(inside.begin(&bounds)?, &batch);
+        *many = quorate_many {
+            statements: all.statements,
+            failed: all.failed.unwrap_or(0),
+            result: all.result.into(),
+            returned: all.returned,
+            applied: all.applied,
+            pending: all.pending,
+            rolls_back: all.rolls_back,
+        };
+        sent.map_err(|error| described(error, many).into())
+    })
+}
+
+/// Adds to an error which statement could not be sent, and what stays written.
+fn described(mut error: Error, many: &quorate_many) -> Error {
+    if error.item().is_some() {
+        error = error.context(format_args!("statement {} of the batch", many.failed));
+    }
+    match many.result.rows_affected {
+        rows @ 1.. if many.applied => error.and(format_args!(
+            "{rows} rows of the others were written and cannot be rolled back"
+        )),
+        _ => error,
+    }
+}
