@@ -58,7 +58,12 @@ check_go() {
 check_python() {
     python3 -m venv "$work/venv"
     "$work/venv/bin/pip" install --quiet --disable-pip-version-check griffe
-    (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src)
+    (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src) 2>"$work/griffe.txt" &&
+        return
+    # The default of a transaction's mode is None, for the option of the pool, whose default is still "immediate".
+    if grep -v "mode): Parameter default was changed: 'immediate' -> None" "$work/griffe.txt" >&2; then
+        exit 1
+    fi
 }
 
 for language in ${*:-c python go rust}; do

@@ -39,6 +39,7 @@ from quorate._errors import (
     Warning,
 )
 from quorate._library import library as _shared
+from quorate._settings import IsolationLevel
 from quorate._values import Json
 from quorate.app import App, RolesFunction
 from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole
@@ -91,6 +92,7 @@ __all__ = [
     "IntegrityError",
     "InterfaceError",
     "InternalError",
+    "IsolationLevel",
     "Json",
     "LogFunction",
     "Node",
@@ -153,7 +155,7 @@ def connect(
     url: str,
     *,
     autocommit: bool = False,
-    transaction_mode: str = "immediate",
+    transaction_mode: str | None = None,
     timeout: float | str | None = None,
     row_factory: RowFactory = tuple_row,
     **options: object,

@@ -14,8 +14,9 @@ from quorate._values import Parameters, encode
 class Batch(Closing):
     """A batch of the library, which this object owns until it is closed."""
 
-    def __init__(self, is_dqlite: bool) -> None:
-        self._is_dqlite = is_dqlite
+    def __init__(self, is_dqlite: bool, before: int = 0) -> None:
+        # `before` is the number of statements in earlier batches of the same call.
+        self._is_dqlite, self._before = is_dqlite, before
         self.handle = BatchHandle()
         invoke(library.quorate_batch_new, byref(self.handle))
 
@@ -24,7 +25,7 @@ class Batch(Closing):
         try:
             values = encode(parameters, operation, self._is_dqlite)
         except Error as error:
-            error.args = (f"statement {len(self) + 1} of the batch: {error}",)
+            error.args = (f"statement {self._before + len(self) + 1} of the batch: {error}",)
             raise
         invoke(library.quorate_batch_queue, self.handle, text, len(text), values, len(values))
 

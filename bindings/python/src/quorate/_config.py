@@ -87,11 +87,17 @@ def _encode(text: str) -> bytes:
 _UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
 
 
-def seconds(config: c_void_p, name: str) -> float | None:
-    """Return a duration of a configuration in seconds, or None if it has none."""
+def option_of(config: c_void_p, name: str) -> str:
+    """Return the value of an option, which is empty if it has none."""
     value, option, length = BufferHandle(), name.encode(), c_size_t()
     invoke(library.quorate_config_get, config, option, len(option), byref(value))
     text = text_at(library.quorate_buffer_data(value, byref(length)), length.value) if value else ""
     value.free()
+    return text
+
+
+def seconds(config: c_void_p, name: str) -> float | None:
+    """Return a duration of a configuration in seconds, or None if it has none."""
+    text = option_of(config, name)
     number = text.rstrip("smun")
     return float(number) * _UNITS[text[len(number) :]] if number.isdigit() else None

@@ -18,7 +18,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple, Union
 
 from quorate import _declarations as c
-from quorate._errors import DataError, Error
+from quorate._errors import DataError, Error, Outcome
 from quorate._server_types import READERS
 
 UNFIT = (OverflowError, ValueError, RecursionError, decimal.InvalidOperation)
@@ -131,14 +131,15 @@ class _TolerantUnpickler(pickle.Unpickler):
         return _guarded(found) if callable(found) else found
 
 
-def runs(buffer: Buffer, before: int) -> tuple[Answer, Iterator[Run]]:
+def runs(buffer: Buffer, before: int, outcome: Outcome) -> tuple[Answer, Iterator[Run]]:
     """Return the contents of a buffer with values that Python cannot represent: the rows between those with such a
-    value, and the error of each of the latter. `before` is the number of earlier rows."""
+    value, and the error of each of the latter. `before` is the number of earlier rows, and `outcome` that of the
+    statement."""
     answer = Answer(*_TolerantUnpickler(io.BytesIO(buffer.memory)).load())
-    return answer, _runs(answer.rows, columns_of(answer.columns), before)
+    return answer, _runs(answer.rows, columns_of(answer.columns), before, outcome)
 
 
-def _runs(rows: list[Row], columns: Columns, before: int) -> Iterator[Run]:
+def _runs(rows: list[Row], columns: Columns, before: int, outcome: Outcome) -> Iterator[Run]:
     run: list[Row] = []
     readers = {index: _guarded(reader) for index, reader in columns.readers.items()}
     for number, row in enumerate(adapt(rows, readers), before + 1):
@@ -149,12 +150,12 @@ def _runs(rows: list[Row], columns: Columns, before: int) -> Iterator[Run]:
         if run:
             yield run
         run = []
-        yield _unfit(f'row {number}: column {index} ("{columns.names[index]}")', error)
+        yield _unfit(f'row {number}: column {index} ("{columns.names[index]}")', error, outcome)
     if run:
         yield run
 
 
-def _unfit(place: str, error: Exception) -> DataError:
+def _unfit(place: str, error: Exception, outcome: Outcome) -> DataError:
     made = DataError(f"{place}: Python cannot hold the value ({error}); have the server convert it, as by CAST(… AS TEXT)")
-    made.kind = "conversion"
+    made.kind, made.outcome = "conversion", outcome
     return made

@@ -93,7 +93,7 @@ class Error(Exception):
     """The base class of all errors of this package.
 
     An error from the library has the following attributes besides its text. An error that this package itself raises
-    has their default values.
+    has their default values, except for the outcome if a statement has run before.
     """
 
     kind: str = "misuse"
@@ -274,21 +274,32 @@ NOT_IN_TRANSACTION = "25001"
 """PostgreSQL's code for statements that it runs only outside of transactions, such as VACUUM or CREATE DATABASE."""
 FAILED_TRANSACTION = "25P02"
 """PostgreSQL's code for statements after an error in their transaction."""
-_PASSES = frozenset(("timeout", "pool_timeout", "connect", "no_leader", "not_leader", "disconnected", "busy"))
 _MAYBE = " (outcome unknown)"
+_STATUSES = {kind: status for status, kind in KINDS.items()}
 
 
-def passes(error: Error) -> bool:
-    """Return whether the cause of an error is transient: a lock, a broken connection, a deadline, no leader."""
-    return error.kind in _PASSES
+def status_of(error: Error) -> int:
+    """Return the library's number for the kind of an error."""
+    return int(_STATUSES.get(error.kind, c.STATUS_MISUSE))
 
 
 def mark_not_applied(error: Error) -> None:
-    """Turn the error of a statement into that of its transaction, whose commit was not sent."""
+    """Turn the error of a statement into that of its transaction, which was rolled back as a whole."""
     if error.outcome == Outcome.UNKNOWN:
-        error.outcome = Outcome.NOT_SENT
+        error.outcome = Outcome.REJECTED if error.kind in ("constraint", "database") else Outcome.NOT_SENT
         error.args = (str(error).replace(_MAYBE, "", 1),)
-    error.is_retryable = passes(error)
+        error.is_retryable = library.quorate_status_is_transient(status_of(error))
+
+
+def mark_unknown(error: Error) -> None:
+    """Turn an error into that of a call of which something was applied."""
+    error.outcome, error.is_retryable = Outcome.UNKNOWN, False
+
+
+def after_run(error: Error, outcome: Outcome) -> Error:
+    """Return an error of this package with the outcome of the statement that has run before it arose."""
+    error.outcome = outcome
+    return error
 
 
 def check(status: int, error: c_void_p) -> None:

@@ -6,17 +6,16 @@ import re
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from ctypes import byref, c_bool
+from ctypes import byref
 from itertools import chain, islice
 from pickle import dumps
 from typing import TYPE_CHECKING, Any, Union
 
 from quorate import _declarations as c
 from quorate._batch import Batch
-from quorate._errors import DataError, Error, Outcome, mark_not_applied
+from quorate._errors import Error, Outcome, mark_unknown
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
-from quorate._owner import ResultsHandle, RowsHandle
 from quorate._statements import read
 from quorate._values import Parameters
 
@@ -42,16 +41,20 @@ class Many:
     def __init__(self, connection: Connection, operation: str) -> None:
         self.connection = connection
         self.operation = operation
-        self.rows = 0
-        """How many rows were inserted, changed or deleted."""
-        self.result = c.Result()
-        """The result of the last statement."""
+        self._all = c.Many()
+        """What the library knows of the round trips so far."""
         self._text = operation.encode()
-        self._sent = 0
-        """How many statements earlier round trips have run."""
-        self._applied = False
-        """Whether a statement has succeeded, even one that counts no rows."""
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
+
+    @property
+    def rows(self) -> int:
+        """How many rows were inserted, changed, deleted or returned."""
+        return int(self._all.result.rows_affected + self._all.returned)
+
+    @property
+    def last_insert_id(self) -> int:
+        """The row id of the last row that was inserted."""
+        return int(self._all.result.last_insert_id)
 
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, several hundred in one round trip."""
@@ -62,34 +65,42 @@ class Many:
         # One statement is a transaction by itself.
         own = len(current[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
         with connection._inside():
-            committing = False
+            self._all.rolls_back = own
+            if own:
+                connection.begin()
             try:
-                if own:
-                    connection.begin()
-                else:
+                if not own:
                     connection._keep_open_rows()
                     connection._prepare(self.operation)
                 connection._may_write = True
                 while current is not None:
                     self._write(*current)
                     current = self._next(parts)
-                connection._written = connection._written or self.rows > 0
-                committing = own
-                if own:
-                    connection.commit()
             except BaseException as error:
                 connection._note_failure(error)
-                if isinstance(error, Error):
-                    self._correct_place(error)
-                if own and not committing:
-                    with suppress(Error):
-                        connection.rollback()
-                    if isinstance(error, Error):
-                        mark_not_applied(error)
-                        error.rows_written = 0
-                elif isinstance(error, Error) and not committing:
-                    self._report_partial_write(error)
+                self._failed(error, own)
                 raise
+            finally:
+                connection._written = connection._written or self.rows > 0
+            if own:
+                connection.commit()
+
+    def _failed(self, error: BaseException, own: bool) -> None:
+        """End the transaction if it is that of this call, and give an error the outcome of the whole call."""
+        if not isinstance(error, Error):
+            if own:
+                with suppress(Error):
+                    self.connection.rollback()
+        elif own:
+            self.connection._roll_back_after(error)
+            error.rows_written = None if error.outcome == Outcome.UNKNOWN else 0
+        else:
+            # The library judges only its own round trip if that was a pickle, and no error of this package.
+            may_stay = self._all.statements > 0 and error.sqlstate is None and not error.is_retryable
+            if self._all.applied or may_stay:
+                mark_unknown(error)
+            if not self.connection.pool.has_transactions:
+                error.rows_written = self.rows
 
     def _next(self, parts: Iterator[_Part]) -> _Part | None:
         """Return what the next round trip sends, which has a timeout of its own. If there is none, the end of the
@@ -107,15 +118,8 @@ class Many:
         self.connection._keep_open_rows()
         if isinstance(part, Batch):
             self._send(part)
-        elif not self._send_pickled(part):
+        elif not self._send_pickled(part, len(sets)):
             self._send(self._queued(sets))
-        self._sent += len(sets)
-
-    def _correct_place(self, error: Error) -> None:
-        """Make an error count the statements from the first one of all, not of its round trip."""
-        if self._sent and error.kind in ("misuse", "conversion", "unsupported"):
-            text = _PLACE.sub(lambda found: f"{found[1]} {int(found[2]) + self._sent}", str(error), count=1)
-            error.args = (text,)
 
     def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
         """Yield what each round trip sends."""
@@ -125,81 +129,38 @@ class Many:
             yield part, (_pickled(part) if is_one else None) or self._queued(part)
 
     def _queued(self, sets: list[Parameters]) -> Batch:
-        batch = Batch(self.connection.pool._is_dqlite)
+        batch = Batch(self.connection.pool._is_dqlite, self._all.statements)
         for parameters in sets:
             batch.queue(self.operation, self._text, parameters)
         return batch
 
-    def _send_pickled(self, pickled: bytes) -> bool:
-        """Send a batch whose results are not read one by one, and wait for them, in one call. Return false if nothing was
-        sent, because the library does not read one of the values from a pickle."""
-        connection, text, result = self.connection, self._text, self.result
+    def _send_pickled(self, pickled: bytes, count: int) -> bool:
+        """Send `count` statements whose results are not read one by one, and wait for them, in one call. Return false if
+        nothing was sent, because the library does not read one of the values from a pickle."""
+        connection, text, result, known = self.connection, self._text, c.Result(), self._all
         run, timeout, carried = library.quorate_connection_exec_pickle, connection._time_left(), connection._turn.handle
         try:
             invoke_interruptible(
                 run, connection._handle, text, len(text), pickled, len(pickled), timeout, carried, byref(result)
             )
-        except DataError as error:
-            if error.kind != "conversion":
-                raise
-            return False
-        self.rows += result.rows_affected
+        except Error as error:
+            if error.kind == "conversion" and error.outcome == Outcome.NOT_SENT:
+                return False
+            if error.kind in ("misuse", "unsupported"):
+                # The library counts from the first statement of this round trip.
+                error.args = (_PLACE.sub(lambda found: f"{found[1]} {int(found[2]) + known.statements}", str(error), count=1),)
+            raise
+        known.statements += count
+        known.result = c.Result(result.last_insert_id, known.result.rows_affected + result.rows_affected)
+        known.applied = known.applied or not connection._has_transaction()
         return True
 
     def _send(self, batch: Batch) -> None:
         """Send a batch, and raise the first error among its results."""
-        connection = self.connection
-        results, failure = ResultsHandle(), None
-        send, carried = library.quorate_connection_send_batch, connection._turn.handle
-        invoke_interruptible(send, connection._handle, batch.handle, connection._time_left(), carried, byref(results))
-        try:
-            for _ in range(len(batch)):
-                try:
-                    self.rows += self._answer(results)
-                    self._applied = True
-                except Error as error:
-                    if connection.pool.has_transactions:
-                        raise
-                    # The later statements were also sent, and have outcomes of their own.
-                    failure = failure or error
-                    if error.outcome == Outcome.UNKNOWN:
-                        failure.outcome, failure.is_retryable = Outcome.UNKNOWN, False
-        finally:
-            results.free()
-        if failure is not None:
-            try:
-                raise failure
-            finally:
-                # See check_call.
-                del failure
-
-    def _answer(self, results: ResultsHandle) -> int:
-        """Return how many rows the next statement has inserted, changed or deleted."""
-        if not self._answers_rows:
-            invoke_interruptible(library.quorate_results_exec, results, byref(self.result))
-            return int(self.result.rows_affected)
-        rows, there, count = RowsHandle(), c_bool(True), 0
-        invoke_interruptible(library.quorate_results_query, results, byref(rows))
-        try:
-            if not library.quorate_rows_columns(rows):
-                invoke_interruptible(library.quorate_rows_result, rows, byref(self.result))
-                return int(self.result.rows_affected)
-            while there:
-                invoke_interruptible(library.quorate_rows_next, rows, byref(there))
-                count += there.value
-            return count
-        finally:
-            rows.free()
-
-    def _report_partial_write(self, error: Error) -> None:
-        """Extend an error to the whole call, if a part of it was written and no rollback undoes that."""
-        if self.connection.pool.has_transactions:
-            return
-        error.rows_written = self.rows
-        if self._applied:
-            self.connection._written = True
-            error.outcome, error.is_retryable = Outcome.UNKNOWN, False
-            error.args = (f"{error}; {self.rows} rows of the others were written and cannot be rolled back",)
+        connection, send = self.connection, library.quorate_connection_exec_many
+        invoke_interruptible(
+            send, connection._handle, batch.handle, byref(self._all), connection._time_left(), connection._turn.handle
+        )
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

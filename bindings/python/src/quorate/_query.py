@@ -74,9 +74,9 @@ class Query:
         if status:
             check_call(status, self._error)
         if not rest:
-            return Reader(None, buffer, True)
+            return Reader(None, buffer, connection)
         self._renew()
-        return Reader(rest, buffer, True)
+        return Reader(rest, buffer, connection)
 
     def forget_values(self) -> None:
         """Release the last values."""

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from ctypes import byref, c_bool, c_void_p
 from pickle import loads
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
-from quorate._errors import Error, take
-from quorate._interrupt import check_call
+from quorate._errors import Error, Outcome, take
+from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
-from quorate._owner import RowsHandle
+from quorate._owner import ConnectionHandle, RowsHandle
+from quorate._statements import read
 
 # The maximum number of rows that one foreign call fetches.
 MAX_ROWS = 4096
+# How many bytes of rows are received at once to learn whether their statement is committed.
+_READ_AHEAD = 1 << 20
 
 
 def is_of_row(error: Error) -> bool:
@@ -39,18 +43,24 @@ class Reader:
     """The number of rows, once the last one has arrived."""
     is_cancelled = False
     """Whether the reading was cancelled while no call was fetching rows. The next one ends it."""
+    outcome = Outcome.UNKNOWN
+    """The outcome of an error that arises now that the statement has run."""
+    is_final = False
+    """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
-    def __init__(self, handle: RowsHandle | None, buffer: Buffer, is_filled: bool = False) -> None:
-        """Create a reader. If `is_filled` is true, the first rows are in the buffer, and `handle` is for the
+    def __init__(self, handle: RowsHandle | None, buffer: Buffer, filled_by: ConnectionHandle | None = None) -> None:
+        """Create a reader. If the connection `filled_by` has put the first rows into the buffer, `handle` is for the
         remaining ones."""
         self._handle = handle
         self._buffer = buffer
         self._columns: Columns
-        if not is_filled:
+        if handle is not None:
+            self.outcome = Outcome(library.quorate_rows_outcome(handle))
+        if filled_by is None:
             check_call(*self._fill(0))
-        self.first = self._take_in()
+        self.first = self._take_in(filled_by)
         """The rows that arrived with the result. `fetch` does not return them."""
-        if is_filled:
+        if filled_by is not None:
             self._first_count = self._count
         self.columns = self._columns.count
         """The number of columns; 0 for a statement that returns no rows."""
@@ -74,6 +84,24 @@ class Reader:
     def untouched(self) -> bool:
         """Whether only the first rows have arrived, so that all can still be read in another way."""
         return self._count == self._first_count
+
+    @property
+    def awaits_commit(self) -> bool:
+        """Whether the statement is committed, or fails, only after rows that have yet to arrive."""
+        return self.is_final and self._handle is not None
+
+    def read_ahead(self, operation: str, is_dqlite: bool, timeout: int) -> None:
+        """Have the library receive the rows of a statement outside of a transaction, unless it is known to write
+        nothing, and raise the error that ends them. The text decides only how many rows are worth the memory."""
+        if self._handle is None or self.outcome != Outcome.UNKNOWN:
+            return
+        ended, limit = c_bool(), sys.maxsize if read(operation, is_dqlite).writes else _READ_AHEAD
+        try:
+            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, limit, timeout, None, byref(ended))
+        except BaseException:
+            self.free()
+            raise
+        self.is_final = not ended.value
 
     def fetch(self, rows: int) -> list[Row]:
         """Return up to `rows` rows. The list is empty only if there are no more.
@@ -171,7 +199,7 @@ class Reader:
         status = library.quorate_rows_fetch_pickle(self._handle, rows, buffer.address, buffer.size, byref(error))
         return status, error
 
-    def _take_in(self) -> list[Row]:
+    def _take_in(self, filled_by: ConnectionHandle | None = None) -> list[Row]:
         """Read what the library has put into the buffer."""
         try:
             pickled, found, done, needed, self.rows_affected, self.last_insert_id = loads(self._buffer.memory)
@@ -185,6 +213,8 @@ class Reader:
                 found = adapt(found, columns.readers)
             self._count += len(found)
         except UNFIT:
+            if filled_by is not None:
+                self.outcome = Outcome(library.quorate_connection_rows_outcome(filled_by))
             columns, found, done, needed = self._take_in_runs()
         if done or not columns.count:
             self.done, self.total = self._held is None, self._count
@@ -198,7 +228,7 @@ class Reader:
         return found  # type: ignore[no-any-return]
 
     def _take_in_runs(self) -> tuple[Columns, list[Row], bool, int]:
-        answer, found = runs(self._buffer, self._count)
+        answer, found = runs(self._buffer, self._count, self.outcome)
         self._columns = columns = columns_of(answer.columns)
         self._count += len(answer.rows)
         for run in found:

@@ -13,7 +13,7 @@ from ctypes import PYFUNCTYPE, byref, c_char_p, c_void_p, py_object
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._errors import ProgrammingError, invoke
+from quorate._errors import Error, ProgrammingError, after_run, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._owner import RowsHandle
@@ -52,6 +52,8 @@ class ArrowRows:
     # it.
     _stream: tuple[Any, c_void_p] | None = None
 
+    _reader: Reader | None
+
     def _take_reader(self) -> Reader:
         raise NotImplementedError
 
@@ -85,9 +87,14 @@ class ArrowRows:
             invoke_interruptible(library.quorate_arrow_schema_new, self._stream[1], byref(schema))
         return _make_capsule(schema, _SCHEMA_NAME, _destructor)
 
+    def _misuse(self, text: str) -> Error:
+        """Return the error for a wrong use of the result, with the outcome of its statement if one has run."""
+        error = ProgrammingError(text)
+        return error if self._reader is None else after_run(error, self._reader.outcome)
+
     def _check_not_exported(self) -> None:
         if self._stream is not None:
-            raise ProgrammingError("the rows are being read as Arrow; run the statement again to fetch them one by one")
+            raise self._misuse("the rows are being read as Arrow; run the statement again to fetch them one by one")
 
     def _open_stream(self) -> tuple[Any, c_void_p]:
         """Return a capsule with the rows, and the address of the stream in it."""
@@ -95,9 +102,9 @@ class ArrowRows:
         types = (ctypes.c_int32 * reader.columns)()
         for name, kind in self.arrow_types.items():
             if name not in reader.names:
-                raise ProgrammingError(f"arrow_types has {name!r}, and the rows have no such column")
+                raise self._misuse(f"arrow_types has {name!r}, and the rows have no such column")
             if kind not in TYPES:
-                raise ProgrammingError(f"the type of {name!r} is {kind!r}; it may be {', '.join(TYPES)}")
+                raise self._misuse(f"the type of {name!r} is {kind!r}; it may be {', '.join(TYPES)}")
             types[reader.names.index(name)] = TYPES[kind]
         stream = c_void_p()
         invoke(library.quorate_arrow_stream_new, byref(stream))

@@ -12,12 +12,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import quorate._errors as errors
 from quorate import _declarations as c
+from quorate._ending import end
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
 from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
 from quorate._library import library, milliseconds, text_at
 from quorate._owner import ConnectionHandle, Owner, RowsHandle, TransactionHandle
 from quorate._query import Query
 from quorate._rows import Reader
+from quorate._settings import MODES as MODES
+from quorate._settings import Settings, number_of
 from quorate._statements import Statement, read
 from quorate._values import Parameters
 from quorate.cursor import Cursor
@@ -28,19 +31,6 @@ if TYPE_CHECKING:
 
 # How long the end of the interpreter waits for a connection, in seconds.
 _END_TIMEOUT = 1.0
-def _number_of(mode: str) -> int:
-    if not isinstance(mode, str) or mode not in MODES:
-        raise ProgrammingError(f"transaction_mode is {mode!r}; it may be {', '.join(MODES)}")
-    return MODES[mode]
-
-
-MODES = {
-    "deferred": c.TRANSACTION_MODE_DEFERRED,
-    "immediate": c.TRANSACTION_MODE_IMMEDIATE,
-    "exclusive": c.TRANSACTION_MODE_EXCLUSIVE,
-}
-
-
 # The PostgreSQL function that refuses a prepared statement whose table has changed its columns since. Outside of a
 # transaction, the library prepares the statement again.
 _OUT_OF_DATE = "RevalidateCachedQuery"
@@ -57,7 +47,7 @@ class _Unread(NamedTuple):
     """Whether the statement is all that the open transaction has done."""
 
 
-class Connection(Owner):
+class Connection(Owner, Settings):
     """A connection that was checked out of a pool, until it is closed.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for
@@ -89,7 +79,7 @@ class Connection(Owner):
         pool: Pool,
         *,
         autocommit: bool = False,
-        transaction_mode: str = "immediate",
+        transaction_mode: str | None = None,
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
         acquire: Callable[[int], ConnectionHandle] | None = None,
@@ -101,7 +91,10 @@ class Connection(Owner):
         # Whether something was applied since the last commit; see `take_written`.
         self._written = False
         self._transaction: TransactionHandle | None = None
-        _number_of(transaction_mode)
+        self._open: _Unread | None = None
+        if transaction_mode is None:
+            transaction_mode = pool._transaction_mode
+        number_of(transaction_mode)
         self.pool = pool
         self.row_factory = row_factory
         self.transaction_mode = transaction_mode
@@ -112,27 +105,15 @@ class Connection(Owner):
         self._autocommit = autocommit or not pool.has_transactions
         self._query = Query()
         self._turn = ConnectionLock(self._limit)
-        self._open: _Unread | None = None
         # Whether a statement of the open transaction may have written something, as far as its text tells.
         self._may_write = False
+        # Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
+        self._has_commands = False
+        self._is_deferred = False
         # The error of unread rows after which the open transaction can only be rolled back, until the program gets it.
         self._rows_error: errors.Error | None = None
         self._handle = (acquire or pool._acquire)(milliseconds(timeout))
         pool._close_at_exit(self)
-
-    @property
-    def autocommit(self) -> bool:
-        """Whether each statement is a transaction of its own. Turning it on commits an open transaction."""
-        return self._autocommit
-
-    @autocommit.setter
-    def autocommit(self, value: bool) -> None:
-        self._check()
-        if not value and not self.pool.has_transactions:
-            raise NotSupportedError("Picodata has no transactions: autocommit is always on")
-        if value:
-            self.commit()
-        self._autocommit = value
 
     @property
     def closed(self) -> bool:
@@ -180,21 +161,30 @@ class Connection(Owner):
 
         With `immediate`, a connection that meets another one's write waits for it, for at most `busy_timeout`.
 
-        An open transaction that has only read ends. ProgrammingError: it may have written something.
+        An open transaction that has written nothing continues as this one, with its settings and locks.
+        ProgrammingError: it may have written something.
         """
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
-        number = _number_of(mode or self.transaction_mode)
-        handle = TransactionHandle()
+        number = number_of(mode or self.transaction_mode)
+        is_deferred, handle = number == c.TRANSACTION_MODE_DEFERRED, TransactionHandle()
         with self._turn:
             self._keep_open_rows()
-            if self._transaction is not None and self._has_written():
-                raise ProgrammingError("a transaction is open already and may have written something; commit or roll it back")
+            if self._transaction is not None and self._continues(is_deferred):
+                return
             self._free_transaction()
             begin = library.quorate_connection_begin
             invoke_interruptible(begin, self._handle, number, self._timeout(), self._turn.handle, byref(handle))
-            self._transaction = handle
+            self._transaction, self._is_deferred = handle, is_deferred
+            if self._characteristics:
+                try:
+                    self._run(f"SET TRANSACTION {self._characteristics}").free()
+                except BaseException as error:
+                    self._free_transaction()
+                    if isinstance(error, errors.Error):
+                        errors.mark_not_applied(error)
+                    raise
 
     def commit(self) -> None:
         """Commit the transaction. Do nothing if none is open.
@@ -218,9 +208,11 @@ class Connection(Owner):
         written, self._written = self._written, False
         return written
 
-    def _end(self, word: str, end: Any) -> None:
+    def _end(self, word: str, function: Any) -> None:
         self._check()
         with self._turn:
+            if self._open is not None and self._open.reader.awaits_commit:
+                self._keep_open_rows()
             if not self._has_transaction():
                 self._free_transaction()
                 return
@@ -230,7 +222,7 @@ class Connection(Owner):
                 return
             try:
                 if self._transaction is not None:
-                    invoke_interruptible(end, self._transaction, self._timeout(), self._turn.handle)
+                    invoke_interruptible(function, self._transaction, self._timeout(), self._turn.handle)
                 else:
                     # The transaction was begun by the text of a statement.
                     self._run(word).free()
@@ -255,11 +247,18 @@ class Connection(Owner):
             opened.reader.is_cancelled = True
 
     def close(self) -> None:
-        """Return the connection to its pool. An open transaction is rolled back.
+        """Return the connection to its pool. An open transaction is rolled back. A statement outside of a transaction
+        whose rows are unread runs to its end first, and its error is raised.
 
         Closing again does nothing. In a forked child, closing does nothing either, because the connection belongs to
         the parent.
         """
+        try:
+            self._finish_statement()
+        finally:
+            self._return_to_pool()
+
+    def _return_to_pool(self) -> None:
         if self._handle is None:
             return
         with nullcontext() if self.inherited else self._inside():
@@ -290,6 +289,7 @@ class Connection(Owner):
             return
         if kind is None:
             try:
+                self._finish_statement()
                 self.commit()
             finally:
                 self.close()
@@ -298,6 +298,11 @@ class Connection(Owner):
         # connection.
         with suppress(errors.Error):
             try:
+                if issubclass(kind, Exception):
+                    self._finish_statement()
+                elif self._transaction is None:
+                    # After Ctrl-C, nothing waits for unread rows.
+                    self._open = None
                 if self.pool.has_transactions:
                     self.rollback()
             finally:
@@ -341,22 +346,49 @@ class Connection(Owner):
             check_call(status, error)
         return open_.value
 
-    def _has_written(self) -> bool:
-        """Return whether the open transaction may have written something that can still be committed."""
-        if self.pool._is_dqlite and not self._may_write:
-            return False
+    def _continues(self, is_deferred: bool) -> bool:
+        """Return whether the open transaction serves as the one that `begin` is asked for. If not, nothing is lost by
+        ending it. ProgrammingError: neither is so."""
+        is_dqlite = self.pool._is_dqlite
         # On PostgreSQL a function may write as well. The server numbers a transaction when it first writes.
-        question = "SELECT 1" if self.pool._is_dqlite else "SELECT 1 WHERE txid_current_if_assigned() IS NOT NULL"
+        question = "SELECT 1" if is_dqlite else "SELECT 1 WHERE txid_current_if_assigned() IS NOT NULL"
         try:
-            return bool(self._run(question).first)
+            answer = self._run(question)
+            has_row = bool(answer.first or answer.fetch(1))
+            answer.close()
         except errors.Error as error:
-            if error.kind == "database":
-                # The transaction has failed, or the server is older than the function.
-                return self._may_write
             if error.kind == "disconnected" and error.node is None:
                 # An earlier error has told the program that the transaction was lost.
                 return False
-            raise
+            if error.kind != "database":
+                raise
+            # The transaction has failed, and the program was told.
+            has_written, is_usable = self._may_write, False
+        else:
+            has_written = self._may_write if is_dqlite else has_row
+            # A deferred transaction of SQLite has no write lock.
+            is_usable = not is_dqlite or is_deferred or not self._is_deferred
+        if has_written or (self._has_commands and not is_usable):
+            raise ProgrammingError("a transaction is open already and may have changed something; commit or roll it back")
+        return is_usable
+
+    def _roll_back_after(self, error: errors.Error) -> None:
+        """Roll back the transaction that `begin` has begun, and give an error the outcome of all of it."""
+        whole = c_bool()
+        with suppress(errors.Error), self._inside():
+            with suppress(errors.Error):
+                self._keep_open_rows()
+            ask = library.quorate_connection_can_roll_back
+            invoke_interruptible(ask, self._handle, self._timeout(), self._turn.handle, byref(whole))
+            self.rollback()
+        (errors.mark_not_applied if whole else errors.mark_unknown)(error)
+
+    def _finish_statement(self) -> None:
+        """Let a statement outside of a transaction reach its commit, and discard its unread rows."""
+        opened = self._open
+        if opened is not None and opened.reader.awaits_commit and not self.inherited:
+            with self._inside():
+                self._discard_rows(opened.reader)
 
     def _keep_open_rows(self) -> None:
         """Let a cursor keep its unread rows, and their error, before the connection does something else. The rows of a
@@ -385,9 +417,9 @@ class Connection(Owner):
         self._open = None
         self._discard(opened, reader.close)
 
-    def _discard(self, opened: _Unread, end: Callable[[], None]) -> None:
+    def _discard(self, opened: _Unread, discard: Callable[[], None]) -> None:
         try:
-            end()
+            discard()
         except errors.Error as error:
             self._ended_by(error, opened)
 
@@ -395,7 +427,11 @@ class Connection(Owner):
         """Handle an error that has ended unread rows before something else is done. It is raised only if the program has
         to know of it now."""
         self._rows_failed(opened, error)
-        if error.kind == "cancelled" or self._read(opened.operation).writes:
+        if opened.reader.is_final:
+            # The call that raises it is another one, and to retry that would not run this statement again.
+            error.is_retryable = False
+            error.args = (f"{error}; this is the error of the last statement, whose rows were not read to their end",)
+        if opened.reader.is_final or error.kind == "cancelled" or self._read(opened.operation).writes:
             try:
                 raise error
             finally:
@@ -422,6 +458,8 @@ class Connection(Owner):
             return False
         statement = self._read(operation)
         wants = statement.wants_transaction if self.pool._is_dqlite else not statement.rules_transaction
+        # A BEGIN of the program must not lose the characteristics.
+        wants = wants or (bool(self._characteristics) and statement.command in ("BEGIN", "START TRANSACTION"))
         return wants and self.pool.has_transactions and not self._has_transaction()
 
     def _prepare(self, operation: str) -> bool:
@@ -441,7 +479,8 @@ class Connection(Owner):
         transaction stays open.
         """
         once_more = isinstance(error, errors.Error) and (
-            error.sqlstate == errors.NOT_IN_TRANSACTION or error.diag.source_function == _OUT_OF_DATE
+            # Outside of a transaction, `read_only` would not apply.
+            (error.sqlstate == errors.NOT_IN_TRANSACTION and not self._read_only) or error.diag.source_function == _OUT_OF_DATE
         )
         if once_more or not self._read(operation).writes:
             with suppress(errors.Error):
@@ -452,7 +491,7 @@ class Connection(Owner):
         """Record what else a statement without rows may have done: ended the transaction, or switched foreign keys
         off."""
         self._written = self._written or affected > 0 or not statement.writes
-        self._may_write = self._may_write or not statement.only_reads
+        self._may_write, self._has_commands = self._may_write or not statement.only_reads, True
         if statement.sets_foreign_keys:
             self._set_foreign_keys = True
         if self._transaction is not None and statement.may_end_transaction and not self._has_transaction():
@@ -475,6 +514,9 @@ class Connection(Owner):
     def __del__(self) -> None:
         if self._handle is not None:
             self._give_back_settings()
+            if not end.has_begun:
+                # Python prints an error that is raised here.
+                self._finish_statement()
 
     def _run(self, operation: str, values: Any = ()) -> Reader:
         turn = self._turn
@@ -489,6 +531,6 @@ class Connection(Owner):
 
     def _free_transaction(self) -> None:
         transaction, self._transaction = self._transaction, None
-        self._may_write, self._rows_error = False, None
+        self._may_write, self._has_commands, self._rows_error = False, False, None
         if transaction is not None:
             transaction.free()

@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 from quorate._closing import Closing
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, ProgrammingError
+from quorate._library import shown
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
 from quorate._query import FIRST_ROWS
 from quorate._rows import MAX_ROWS, Reader, is_of_row
+from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, Slots
 from quorate.arrow import ArrowRows
@@ -41,6 +43,7 @@ class Cursor(Owner, ArrowRows, Closing):
     """
 
     arraysize: int = 1
+    format = Refused("the driver chooses between text and binary for each type")
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
@@ -55,8 +58,19 @@ class Cursor(Owner, ArrowRows, Closing):
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
         self._step = FIRST_ROWS
-        self._make: RowMaker | None = None
         self._description: tuple[Description, ...] | None = None
+
+    @property
+    def row_factory(self) -> RowFactory:
+        """Creates the rows that are fetched from now on. Setting it to None makes them tuples."""
+        return self._row_factory
+
+    @row_factory.setter
+    def row_factory(self, value: RowFactory | None) -> None:
+        if value is not None and not callable(value):
+            raise ProgrammingError(f"row_factory is {shown(value)}; it must be a function, such as quorate.dict_row")
+        self._row_factory = value or tuple_row
+        self._make: RowMaker | None = None
 
     @property
     def rowcount(self) -> int:
@@ -109,6 +123,10 @@ class Cursor(Owner, ArrowRows, Closing):
 
         Block until the server has replied, at most for the connection's timeout. Outside of autocommit, a statement
         may first begin a transaction; see Connection.
+
+        Outside of a transaction, a statement that may write is committed after its last row. So its rows are received
+        at once, up to 1 MiB, or all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here.
+        If there are more, it is raised by the fetch that reaches it, by `close`, or by the next call of the connection.
         """
         connection = self.connection
         if self._closed or connection._handle is None:
@@ -134,10 +152,12 @@ class Cursor(Owner, ArrowRows, Closing):
 
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self.connection
-        self._reader = reader = connection._run(operation, values)
-        self._operation = operation
+        reader = connection._run(operation, values)
         if values is not self._slots.last[0]:
             connection._query.forget_values()
+        if not reader.done and connection._transaction is None and not connection._has_transaction():
+            reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
+        self._reader, self._operation = reader, operation
         if reader.columns:
             self._rows = reader.first
             if not reader.done:
@@ -161,7 +181,8 @@ class Cursor(Owner, ArrowRows, Closing):
 
         All of them are one transaction, even in autocommit: if one fails, nothing is written. Picodata has no
         transactions: there, the other statements of the same round trip are applied nevertheless. The first error is
-        raised, and its `rows_written` tells how many rows stay.
+        raised, and its `rows_written` tells how many rows stay. In a transaction of the program that has other rows
+        and can still be committed, as on dqlite, its outcome is UNKNOWN: roll the transaction back.
 
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
@@ -170,7 +191,7 @@ class Cursor(Owner, ArrowRows, Closing):
         many = Many(self.connection, operation)
         many.run(seq_of_parameters)
         self._rowcount = many.rows
-        self.lastrowid = many.result.last_insert_id or None
+        self.lastrowid = many.last_insert_id or None
         return self
 
     def _fetch_more(self, rows: int) -> bool:
@@ -178,7 +199,7 @@ class Cursor(Owner, ArrowRows, Closing):
         self._check_not_exported()
         reader = self._reader
         if reader is None or not reader.columns:
-            raise ProgrammingError("the last statement returned no rows, or no statement was run")
+            raise self._misuse("the last statement returned no rows, or no statement was run")
         try:
             with self.connection._inside():
                 if reader.done:
@@ -271,9 +292,9 @@ class Cursor(Owner, ArrowRows, Closing):
         self._check()
         reader = self._reader
         if reader is None or not reader.columns:
-            raise ProgrammingError("the last statement returned no rows, or no statement was run")
+            raise self._misuse("the last statement returned no rows, or no statement was run")
         if self._next or not reader.untouched:
-            raise ProgrammingError("the rows were fetched already; run the statement again to read them as Arrow")
+            raise self._misuse("the rows were fetched already; run the statement again to read them as Arrow")
         return reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
@@ -290,7 +311,7 @@ class Cursor(Owner, ArrowRows, Closing):
 
     def _forget(self) -> None:
         self._description, self._step = None, FIRST_ROWS
-        self._make = tuple if self.row_factory is tuple_row else None
+        self._make = tuple if self._row_factory is tuple_row else None
         self._rowcount, self.lastrowid = -1, None
         if self._reader is not None:
             self._drop()
@@ -308,7 +329,10 @@ class Cursor(Owner, ArrowRows, Closing):
         self.connection._check()
 
     def close(self) -> None:
-        """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` stay."""
+        """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` stay.
+
+        Raise the error if a statement outside of a transaction fails after the rows that were fetched.
+        """
         if not self._closed:
             self._closed = True
             reader = self._reader

@@ -20,14 +20,14 @@ from quorate._callbacks import (
     set_event,
 )
 from quorate._closing import Closing
-from quorate._config import check_url, configured, runs_here, seconds
+from quorate._config import check_url, configured, option_of, runs_here, seconds
 from quorate._decode import Buffer
 from quorate._ending import end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._interrupt import cancel_handle, check_call, invoke_interruptible, run_in_thread
 from quorate._library import library, milliseconds, shown
 from quorate._owner import ConnectionHandle, Owner, PoolHandle, ResultsHandle, RowsHandle
-from quorate._repeat import run
+from quorate._retry import run
 from quorate._rows import Reader
 from quorate._values import Parameters, encode
 from quorate.connection import Connection
@@ -106,6 +106,8 @@ class Pool(Owner, Closing):
                 if choose is not None:
                     set_balance(config, choose)
                 self._timeout = seconds(config, "timeout")
+                # Only dqlite has modes.
+                self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))
             return pool
 
@@ -162,7 +164,12 @@ class Pool(Owner, Closing):
         row_factory: RowFactory = tuple_row,
     ) -> Rows:
         """Run a statement and return its rows, which hold a connection until they have all been read or are
-        closed."""
+        closed.
+
+        A statement that may write is committed after its last row. So the rows are received at once, up to 1 MiB, or
+        all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here. If there are more, it is
+        raised in place of their end, or by `close`.
+        """
         values, text, rows, error = encode(parameters, sql, self._is_dqlite), sql.encode(), RowsHandle(), c_void_p()
         status = library.quorate_pool_query(
             self._handle,
@@ -176,7 +183,9 @@ class Pool(Owner, Closing):
             byref(error),
         )
         check_call(status, error)
-        return Rows(Reader(rows, Buffer()), row_factory)
+        reader = Reader(rows, Buffer())
+        reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
+        return Rows(reader, row_factory)
 
     def query_row(
         self,
@@ -186,8 +195,14 @@ class Pool(Owner, Closing):
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
     ) -> Any:
-        """Run a statement and return its first row, or None if it has none."""
-        with self.query(sql, parameters, timeout=timeout, row_factory=row_factory) as rows:
+        """Run a statement and return its first row, or None if it has none. The statement has ended by then, and what
+        it has written is committed."""
+        values, text, first = encode(parameters, sql, self._is_dqlite), sql.encode(), RowsHandle()
+        query, limit = library.quorate_pool_query_first, milliseconds(timeout)
+        invoke_interruptible(query, self._handle, text, len(text), values, len(values), limit, cancel_handle(), byref(first))
+        if not first:
+            return None
+        with Rows(Reader(first, Buffer()), row_factory) as rows:
             return next(rows, None)
 
     def send_batch(
@@ -216,11 +231,12 @@ class Pool(Owner, Closing):
         self,
         *,
         autocommit: bool = False,
-        transaction_mode: str = "immediate",
+        transaction_mode: str | None = None,
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
     ) -> Connection:
         """Check out a connection, until it is closed. As a context manager, the connection also commits.
+        `transaction_mode` is by default the option of that name, which is `immediate` unless set.
 
         OperationalError of kind `pool_timeout`: all connections stayed in use.
         """
@@ -240,7 +256,7 @@ class Pool(Owner, Closing):
         return handle
 
     @contextmanager
-    def transaction(self, mode: str = "immediate", *, timeout: float | None = None) -> Iterator[Connection]:
+    def transaction(self, mode: str | None = None, *, timeout: float | None = None) -> Iterator[Connection]:
         """Begin a transaction. Commit it after the block, or roll back if an exception leaves the block.
 
         A block cannot be run again; `run_transaction` retries a function if the database was busy.
@@ -252,7 +268,7 @@ class Pool(Owner, Closing):
     def run_transaction(
         self,
         body: Callable[[Connection], T],
-        mode: str = "immediate",
+        mode: str | None = None,
         *,
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
@@ -262,9 +278,9 @@ class Pool(Owner, Closing):
             pool.run_transaction(lambda connection: connection.execute("UPDATE account SET …"))
 
         If the database was busy, the connection broke or the leader was lost before the commit, nothing was applied.
-        The whole transaction is then run again, including `body`, until `timeout` has passed. So `body` must do
-        nothing that cannot be repeated. Any other error rolls back and is raised; if its outcome is UNKNOWN,
-        everything may have been applied, or nothing.
+        The whole transaction is then run again, including `body`, until `timeout` has passed, also while the server
+        restarts. So `body` must do nothing that cannot be repeated. Any other error rolls back and is raised; if its
+        outcome is UNKNOWN, everything may have been applied, or nothing.
         """
 
         def connect(left: float | None) -> Connection:

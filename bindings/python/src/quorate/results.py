@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from ctypes import byref
 from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._closing import Closing
 from quorate._decode import Buffer
-from quorate._errors import Error, ProgrammingError
+from quorate._ending import end
+from quorate._errors import Error, InterfaceError
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._owner import Owner, ResultsHandle, RowsHandle
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate.arrow import ArrowRows
-from quorate.rows import RowFactory
+from quorate.rows import RowFactory, tuple_row
 
 
 class Result(NamedTuple):
@@ -40,11 +41,11 @@ class Rows(Owner, ArrowRows, Closing):
     after it.
     """
 
-    def __init__(self, reader: Reader, row_factory: RowFactory) -> None:
-        self._reader = reader
+    def __init__(self, reader: Reader, row_factory: RowFactory | None) -> None:
+        self._reader: Reader = reader
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
-        self._make = row_factory(reader.names)
+        self._make = (row_factory or tuple_row)(reader.names)
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -93,7 +94,7 @@ class Rows(Owner, ArrowRows, Closing):
     def _take_handle(self, reader: Reader) -> RowsHandle:
         handle = reader.take_handle()
         if handle is None:
-            raise ProgrammingError("the rows were fetched already; run the statement again to read them as Arrow")
+            raise self._misuse("the rows were fetched already; run the statement again to read them as Arrow")
         return handle
 
     @contextmanager
@@ -101,9 +102,16 @@ class Rows(Owner, ArrowRows, Closing):
         yield
 
     def close(self) -> None:
-        """End the reading, and return the connection to the pool."""
+        """End the reading, and return the connection to the pool. Raise the error if the statement fails after the rows
+        that were read."""
         self._stream = None
         self._reader.close()
+
+    def __del__(self) -> None:
+        # Freeing the rows could undo their statement in silence. Python prints an error that is raised here.
+        if self._reader.awaits_commit and not end.has_begun:
+            with suppress(InterfaceError):
+                self._reader.close()
 
 
 def answers_of(results: ResultsHandle) -> list[Result | list[tuple[Any, ...]] | Error]:

@@ -67,7 +67,7 @@ class ShardingKey(Owner):
         parameters: Parameters,
         *,
         autocommit: bool = False,
-        transaction_mode: str = "immediate",
+        transaction_mode: str | None = None,
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
     ) -> Connection:

@@ -1,0 +1,205 @@
+"""The attributes that programs set on the connections and cursors of sqlite3 and psycopg. Each does here what it does
+there, or raises."""
+
+from __future__ import annotations
+
+import enum
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from quorate import _declarations as c
+from quorate._errors import NotSupportedError, ProgrammingError
+from quorate._library import shown
+
+if TYPE_CHECKING:
+    from quorate.pool import Pool
+
+MODES = {
+    "deferred": c.TRANSACTION_MODE_DEFERRED,
+    "immediate": c.TRANSACTION_MODE_IMMEDIATE,
+    "exclusive": c.TRANSACTION_MODE_EXCLUSIVE,
+}
+# The value of sqlite3's `autocommit` that leaves the decision to `isolation_level`.
+_LEGACY_TRANSACTION_CONTROL = -1
+
+
+class IsolationLevel(enum.IntEnum):
+    """The isolation levels of PostgreSQL, with psycopg's numbers."""
+
+    READ_UNCOMMITTED = 1
+    READ_COMMITTED = 2
+    REPEATABLE_READ = 3
+    SERIALIZABLE = 4
+
+
+def number_of(mode: str) -> int:
+    """Return the library's number for a transaction mode."""
+    if not isinstance(mode, str) or mode not in MODES:
+        raise ProgrammingError(f"transaction_mode is {mode!r}; it may be {', '.join(MODES)}")
+    return MODES[mode]
+
+
+def not_supported(text: str) -> NotSupportedError:
+    """Return the error for a setting that would have no effect."""
+    error = NotSupportedError(text)
+    error.kind = "unsupported"
+    return error
+
+
+class Refused:
+    """An attribute of another driver that does not exist here, and cannot be set."""
+
+    def __init__(self, instead: str) -> None:
+        self._instead = instead
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, instance: object, owner: type | None = None) -> Refused:
+        if instance is None:
+            return self
+        raise AttributeError(f"quorate has no {self._name}: {self._instead}")
+
+    def __set__(self, instance: object, value: object) -> NoReturn:
+        raise not_supported(f"{self._name} cannot be set: {self._instead}")
+
+
+class Settings:
+    """The settings of a connection."""
+
+    pool: Pool
+    transaction_mode: str
+    _autocommit: bool
+    _isolation_level: IsolationLevel | None = None
+    _read_only: bool | None = None
+    _deferrable: bool | None = None
+    _characteristics = ""
+    """What the three settings above add to each transaction of PostgreSQL, as SQL."""
+
+    cursor_factory = Refused("rows are shaped by row_factory")
+    server_cursor_factory = Refused("every cursor reads its rows as they arrive")
+    prepare_threshold = Refused("statements are prepared unless the connection string has statement_cache=0")
+    prepared_max = Refused("use the option statement_cache of the connection string")
+    readonly = Refused("its name is read_only")
+
+    def _check(self) -> Any:
+        raise NotImplementedError
+
+    def commit(self) -> None:
+        raise NotImplementedError
+
+    @property
+    def in_transaction(self) -> bool:
+        raise NotImplementedError
+
+    @property
+    def autocommit(self) -> bool:
+        """Whether each statement is a transaction of its own. Turning it on commits an open transaction."""
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: bool) -> None:
+        self._check()
+        if value == _LEGACY_TRANSACTION_CONTROL:
+            raise not_supported("autocommit is True or False; False begins transactions as LEGACY_TRANSACTION_CONTROL does")
+        if not value and not self.pool.has_transactions:
+            raise NotSupportedError("Picodata has no transactions: autocommit is always on")
+        if value:
+            self.commit()
+        self._autocommit = value
+
+    @property
+    def isolation_level(self) -> IsolationLevel | str | None:
+        """On dqlite as in sqlite3: None is autocommit, and `DEFERRED`, `IMMEDIATE` or `EXCLUSIVE` is the mode of the
+        transactions that statements begin. On PostgreSQL as in psycopg: the IsolationLevel of later transactions, or
+        None for the server's default. On Picodata it is None."""
+        if self.pool._is_dqlite:
+            return None if self._autocommit else self.transaction_mode.upper()
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, value: int | str | None) -> None:
+        self._check()
+        if not self.pool._is_dqlite:
+            if value is not None and (isinstance(value, bool) or value not in list(IsolationLevel)):
+                raise ProgrammingError(
+                    f"isolation_level is {shown(value)}; it may be a quorate.IsolationLevel, or None for the server's "
+                    "default. For autocommit, set autocommit"
+                )
+            self._characterize("isolation_level", None if value is None else IsolationLevel(int(value)))
+        elif value is None:
+            self.autocommit = True
+        elif isinstance(value, str) and (mode := value.lower() or "deferred") in MODES:
+            self.autocommit, self.transaction_mode = False, mode
+        else:
+            raise ProgrammingError(
+                f"isolation_level is {shown(value)}; on dqlite, whose transactions are all serializable, it may be "
+                "DEFERRED, IMMEDIATE, EXCLUSIVE, or None for autocommit"
+            )
+
+    @property
+    def read_only(self) -> bool | None:
+        """Whether later transactions of PostgreSQL refuse to write; None is the server's default. As in psycopg, it
+        does not apply to the statements that autocommit runs outside of a transaction."""
+        return self._read_only
+
+    @read_only.setter
+    def read_only(self, value: bool | None) -> None:
+        self._characterize("read_only", None if value is None else bool(value))
+
+    @property
+    def deferrable(self) -> bool | None:
+        """Whether later transactions of PostgreSQL that are serializable and read only wait for a snapshot that cannot
+        fail; None is the server's default."""
+        return self._deferrable
+
+    @deferrable.setter
+    def deferrable(self, value: bool | None) -> None:
+        self._characterize("deferrable", None if value is None else bool(value))
+
+    @property
+    def text_factory(self) -> type[str]:
+        """Texts are returned as `str`. Nothing else can be set."""
+        return str
+
+    @text_factory.setter
+    def text_factory(self, value: object) -> None:
+        if value is not str:
+            raise not_supported("text_factory can only be str; convert the values in a row_factory")
+
+    def set_autocommit(self, value: bool) -> None:
+        """Set `autocommit`."""
+        self.autocommit = value
+
+    def set_isolation_level(self, value: int | str | None) -> None:
+        """Set `isolation_level`."""
+        self.isolation_level = value
+
+    def set_read_only(self, value: bool | None) -> None:
+        """Set `read_only`."""
+        self.read_only = value
+
+    def set_deferrable(self, value: bool | None) -> None:
+        """Set `deferrable`."""
+        self.deferrable = value
+
+    def _characterize(self, name: str, value: IsolationLevel | bool | None) -> None:
+        """Set a characteristic of PostgreSQL's transactions ("SET TRANSACTION" in its manual)."""
+        self._check()
+        if self.pool._is_dqlite or not self.pool.has_transactions:
+            if value:
+                instead = "run PRAGMA query_only = 1 to refuse writes" if self.pool._is_dqlite else "Picodata has none"
+                raise not_supported(f"{name} is a setting of PostgreSQL's transactions; {instead}")
+            return
+        if value == getattr(self, name):
+            return
+        if self.in_transaction:
+            raise ProgrammingError(f"{name} cannot be changed while a transaction is open; commit or roll it back")
+        setattr(self, f"_{name}", value)
+        parts = []
+        if self._isolation_level is not None:
+            parts.append(f"ISOLATION LEVEL {self._isolation_level.name.replace('_', ' ')}")
+        if self._read_only is not None:
+            parts.append("READ ONLY" if self._read_only else "READ WRITE")
+        if self._deferrable is not None:
+            parts.append("DEFERRABLE" if self._deferrable else "NOT DEFERRABLE")
+        self._characteristics = ", ".join(parts)
