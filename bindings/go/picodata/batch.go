@@ -74,6 +74,7 @@ type BatchResults interface {
 	QueryRow() Row
 	// Close reads the results that were not requested, calls the functions of their statements until one fails, and
 	// returns the connection to the pool. It returns the first error, and the same error if it is called again.
+	// Its outcome is that of the whole batch: Unknown if another statement was applied.
 	Close() error
 }
 
@@ -82,22 +83,21 @@ type batchResults struct {
 	conn   *Conn
 	native *capi.Results
 	next   int
-	rows   Rows
+	rows   *rows
+	// unread is the first error in rows that the program has left open.
+	unread error
 	err    error
 	closed bool
 }
 
 // take advances to the next statement and returns its text.
 func (b *batchResults) take() (string, error) {
-	if b.rows != nil {
-		b.rows.Close()
-		b.rows = nil
-	}
+	b.closeRows()
 	switch {
 	case b.closed && b.err != nil:
 		return "", b.err
 	case b.closed:
-		return "", capi.Errorf(capi.KindClosed, "the results are closed")
+		return "", b.native.Whole(capi.Errorf(capi.KindClosed, "the results are closed"))
 	case b.next == b.batch.Len():
 		return "", capi.Errorf(capi.KindMisuse, "all %d results of the batch were read", b.batch.Len())
 	}
@@ -157,12 +157,26 @@ func (b *batchResults) Close() error {
 			b.err = errors.New("picodata: the callback of a queued query did not read its result")
 		}
 	}
-	if b.rows != nil {
-		b.rows.Close()
-	}
+	b.closeRows()
 	b.closed = true
-	if err := b.native.Close(); b.err == nil {
-		b.err = err
+	if b.unread != nil {
+		b.err = b.unread
+	}
+	closed := b.native.Close()
+	if b.err == nil {
+		b.err = closed
+	} else if failure := new(Error); errors.As(b.err, &failure) {
+		b.err = b.native.Whole(b.err)
 	}
 	return b.err
+}
+
+// closeRows closes the rows of the last statement. If the program has left them open, Close returns their error.
+func (b *batchResults) closeRows() {
+	if last := b.rows; last != nil && !last.closed {
+		if last.Close(); b.unread == nil {
+			b.unread = last.err
+		}
+	}
+	b.rows = nil
 }

@@ -19,8 +19,9 @@ func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (CommandTag, e
 	return execOn(ctx, c.place(), sql, args)
 }
 
-// Query runs a statement and returns its rows, which end when the connection is used for something else. The context
-// also bounds the reading of the rows. After an error, the rows return the same error.
+// Query runs a statement and returns its rows. If the connection is used for something else, the remaining ones are
+// first received into memory. The context also bounds the reading of the rows. After an error, the rows return the same
+// error.
 func (c *Conn) Query(ctx context.Context, sql string, args ...any) (Rows, error) {
 	return queryOn(ctx, c.place(), sql, args)
 }

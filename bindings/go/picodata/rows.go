@@ -11,6 +11,7 @@ import (
 // Rows is the result set of a query. Only one goroutine at a time may use it.
 type Rows interface {
 	// Close ends the reading and returns the connection to the pool. It may be called more than once.
+	// A statement may fail after its last row, so check Err afterwards.
 	Close()
 	// Err returns the error that ended the rows early. Check it after Next has returned false.
 	Err() error
@@ -141,14 +142,14 @@ func (r *rows) scan(dest []any) error {
 		}
 	}
 	if len(dest) != len(cells) {
-		return capi.Errorf(capi.KindMisuse, "there are %d columns and %d destinations", len(cells), len(dest))
+		return r.native.AfterRun(capi.Errorf(capi.KindMisuse, "there are %d columns and %d destinations", len(cells), len(dest)))
 	}
 	for i := range dest {
 		if scanPlain(dest[i], &cells[i], r.native.Type(i)) {
 			continue
 		}
 		if err := scan.Scan(dest[i], *r.native.Value(i)); err != nil {
-			return ScanArgError{ColumnIndex: i, FieldName: r.native.Columns()[i], Err: err}
+			return ScanArgError{ColumnIndex: i, FieldName: r.native.Columns()[i], Err: r.native.AfterRun(err)}
 		}
 	}
 	return nil
@@ -192,7 +193,7 @@ func (r *rows) Values() ([]any, error) {
 	for i := range values {
 		natural, err := scan.Natural(values[i])
 		if err != nil {
-			err = fmt.Errorf("column %d (%s): %w", i, r.native.Columns()[i], err)
+			err = fmt.Errorf("column %d (%s): %w", i, r.native.Columns()[i], r.native.AfterRun(err))
 			r.fail(err)
 			r.Close()
 			return nil, err
@@ -223,9 +224,9 @@ func (r *rows) check() error {
 	case r.err != nil:
 		return r.err
 	case r.closed:
-		return capi.Errorf(capi.KindMisuse, "the rows are closed")
+		return r.native.AfterRun(capi.Errorf(capi.KindMisuse, "the rows are closed"))
 	}
-	return capi.Errorf(capi.KindMisuse, "there is no current row: call Next first")
+	return r.native.AfterRun(capi.Errorf(capi.KindMisuse, "there is no current row: call Next first"))
 }
 
 // counted reads rows to the end to count them.

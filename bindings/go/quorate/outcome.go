@@ -9,10 +9,6 @@ import (
 
 func init() {
 	capi.WithOutcome = withOutcome
-	capi.MayBeApplied = func(err error) bool {
-		var failure *Error
-		return errors.As(err, &failure) && failure.Outcome == Unknown
-	}
 }
 
 // corrected is an error that arose after a statement had run. errors.As finds an *Error with the outcome of that

@@ -32,7 +32,7 @@ type Beginner interface {
 //
 // Transaction retries until ctx ends, or for 30 seconds if ctx has no deadline.
 func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body func(tx *sql.Tx) error) error {
-	return retry.Run(ctx, mayRepeat, func(ctx context.Context) error {
+	return retry.Run(ctx, isRetryable, func(ctx context.Context) error {
 		tx, err := db.BeginTx(ctx, opts)
 		if err != nil {
 			return err
@@ -62,10 +62,10 @@ func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body fun
 // attempt should therefore write in one transaction or with one statement, and return the error of that, wrapped or
 // not. Retry retries until ctx ends, or for 30 seconds if ctx has no deadline.
 func Retry(ctx context.Context, attempt func(ctx context.Context) error) error {
-	return retry.Run(ctx, mayRepeat, attempt)
+	return retry.Run(ctx, isRetryable, attempt)
 }
 
-func mayRepeat(err error) bool {
+func isRetryable(err error) bool {
 	var failure *Error
 	return errors.As(err, &failure) && failure.Retryable
 }

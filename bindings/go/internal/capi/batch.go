@@ -19,9 +19,14 @@ type Results struct {
 	left   func()
 	warn   func(string)
 	rows   *Rows
+	// unread is the first error in rows that the program has not read.
+	unread error
+	// applied reports, after Close, whether a statement was applied or may have been.
+	applied bool
 }
 
-func sendBatch(at place, statements []Statement, b *bounds) (*Results, error) {
+// newBatch returns a batch of the library, which the caller frees.
+func newBatch(statements []Statement, b *bounds) (*C.quorate_batch, error) {
 	var batch *C.quorate_batch
 	err := call(unbounded, nil, func(native **C.quorate_error) C.quorate_status {
 		return C.quorate_batch_new(&batch, native)
@@ -29,14 +34,23 @@ func sendBatch(at place, statements []Statement, b *bounds) (*Results, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer C.quorate_batch_free(batch)
 	for i := range statements {
 		r := newRequest(place{C.QG_BATCH, unsafe.Pointer(batch)}, statements[i].SQL, statements[i].Args, b)
 		answer := C.qg_queue(r.call, r.sql, r.params)
 		if err := failed(unbounded, answer.status, answer.error); err != nil {
+			C.quorate_batch_free(batch)
 			return nil, err
 		}
 	}
+	return batch, nil
+}
+
+func sendBatch(at place, statements []Statement, b *bounds) (*Results, error) {
+	batch, err := newBatch(statements, b)
+	if err != nil {
+		return nil, err
+	}
+	defer C.quorate_batch_free(batch)
 	answer := C.qg_send_batch(at.where, at.object, batch, b.timeout, b.handle())
 	if err := failed(b.ctx, answer.status, answer.error); err != nil {
 		return nil, err
@@ -55,7 +69,7 @@ func (r *Results) leaked() {
 }
 
 func closedResults() error {
-	return Errorf(KindClosed, "the results were closed")
+	return WithOutcome(Errorf(KindClosed, "the results were closed"), Unknown)
 }
 
 // Left returns the number of results that have not been requested.
@@ -99,7 +113,9 @@ func (r *Results) Query() (*Rows, error) {
 func (r *Results) endRows() {
 	if rows := r.rows; rows != nil {
 		r.rows = nil
-		_ = rows.Close()
+		if err := rows.Close(); r.unread == nil {
+			r.unread = err
+		}
 	}
 }
 
@@ -115,10 +131,22 @@ func (r *Results) Close() error {
 	var native *C.quorate_error
 	status := C.quorate_results_close(r.handle, &native)
 	err := failed(r.bounds.ctx, status, native)
+	r.applied = bool(C.quorate_results_applied(r.handle))
+	if r.unread != nil {
+		err = r.Whole(r.unread)
+	}
 	C.quorate_results_free(r.handle)
 	r.handle = nil
 	r.bounds.release()
 	runtime.SetFinalizer(r, nil)
 	r.left()
+	return err
+}
+
+// Whole returns the error of one statement with the outcome of the whole batch. Call it after Close.
+func (r *Results) Whole(err error) error {
+	if r.applied {
+		return WithOutcome(err, Unknown)
+	}
 	return err
 }

@@ -19,6 +19,8 @@ type Conn struct {
 	handle *C.quorate_connection
 	// socket is the connection's socket when it last waited in Go's poller, or nil.
 	socket *socket
+	// rows are being read on the connection, or nil. Their Rows own the handle, and clear this when they free it.
+	rows *C.quorate_rows
 }
 
 func (c *Conn) leaked() {
@@ -47,10 +49,23 @@ func (c *Conn) lock(ctx context.Context) (bounds, error) {
 		return bounds{}, closedConn()
 	}
 	b, err := bound(ctx)
+	if err == nil && c.rows != nil {
+		err = c.keepRows(&b)
+	}
 	if err != nil {
+		b.release()
 		c.mu.Unlock()
 	}
 	return b, err
+}
+
+// keepRows receives the rest of the rows that are being read, which continue from memory. They keep their own error.
+func (c *Conn) keepRows(b *bounds) error {
+	var native *C.quorate_error
+	status := C.quorate_rows_keep(c.rows, b.timeout, b.handle(), &native)
+	c.rows = nil
+	b.renew()
+	return failed(b.ctx, status, native)
 }
 
 // wait locks mu, which another goroutine holds during its call, unless ctx ends first.
@@ -115,7 +130,8 @@ func (c *Conn) Exec(ctx context.Context, sql string, args []value.Value) (Result
 	return result, err
 }
 
-// Query runs one statement and returns its rows. They end when the connection is used for something else.
+// Query runs one statement and returns its rows. If the connection is used for something else, the
+// remaining ones are first received into memory.
 func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
 	args, err := c.resolveParams(ctx, sql, args)
 	if err != nil {
@@ -126,9 +142,13 @@ func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 		return nil, err
 	}
 	defer c.mu.Unlock()
-	return startRows(b, &c.mu, nil, c.pool.warn, func(memory C.uintptr_t) C.qg_answer {
+	rows, err := startRows(b, &c.mu, nil, c.pool.warn, func(memory C.uintptr_t) C.qg_answer {
 		return query(newRequest(c.place(), sql, args, &b), c, &b, memory)
 	})
+	if err == nil && rows.handle != nil {
+		c.rows, rows.started, rows.open = rows.handle, rows.handle, &c.rows
+	}
+	return rows, err
 }
 
 // SendBatch sends all statements at once. The results end when the connection is used for something else.
@@ -239,7 +259,7 @@ func (c *Conn) end(end func(native **C.quorate_error) C.quorate_status) error {
 	var native *C.quorate_error
 	status := end(&native)
 	C.quorate_connection_free(c.handle)
-	c.handle = nil
+	c.handle, c.rows = nil, nil
 	runtime.SetFinalizer(c, nil)
 	c.pool.queue.leave()
 	return failed(unbounded, status, native)

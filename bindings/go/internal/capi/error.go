@@ -121,9 +121,6 @@ var Publish = func(f *Failure) error { return f }
 // outcome stays. It is set like Publish.
 var WithOutcome = func(err error, _ Outcome) error { return err }
 
-// MayBeApplied reports whether the outcome of an error is unknown. It is set like Publish.
-var MayBeApplied = func(error) bool { return true }
-
 // ErrNoLeader matches errors, with errors.Is, if no node of a cluster is the leader or no leader could be reached.
 var ErrNoLeader = errors.New("no available leader")
 
@@ -142,7 +139,8 @@ func failed(ctx context.Context, status C.quorate_status, native *C.quorate_erro
 		return nil
 	}
 	if native == nil {
-		return Errorf(Kind(status), "status %d, without memory for more", int32(status))
+		// It is not known how far the call came.
+		return WithOutcome(Errorf(Kind(status), "status %d, without memory for more", int32(status)), Unknown)
 	}
 	defer C.quorate_error_free(native)
 	failure := newFailure(native)

@@ -46,7 +46,14 @@ type Rows struct {
 	done   bool
 	result Result
 	err    error
-	bounds bounds
+	// reached reports whether Next has come to the end, so that the caller looks at err.
+	reached bool
+	outcome Outcome
+	// open is where the connection remembers handle while the rows are being read on it. It is nil for other rows.
+	open **C.quorate_rows
+	// started is that handle, also after it was freed.
+	started *C.quorate_rows
+	bounds  bounds
 	// queue is left when the rows release their connection. It is nil if they only borrow one.
 	queue  *queue
 	warn   func(string)
@@ -116,7 +123,7 @@ func startRows(b bounds, mu *sync.Mutex, queue *queue, warn func(string),
 		r.recycleMemory()
 		return nil, err
 	}
-	r.heading = memory.readHeading()
+	r.heading, r.outcome = memory.readHeading(), Outcome(memory.native.outcome)
 	r.result = Result{int64(answer.result.last_insert_id), uint64(answer.result.rows_affected)}
 	r.take(answer)
 	if r.handle != nil {
@@ -152,7 +159,7 @@ func (r *Rows) take(answer C.qg_answer) {
 	for answer.status == C.QUORATE_STATUS_BUFFER_TOO_SMALL {
 		C.quorate_error_free(answer.error)
 		if !C.qg_make_room(r.memory, r.memory.columns, r.memory.buffer.bytes_needed) {
-			r.err = Errorf(KindInternal, "out of memory for a row of %d bytes", int64(r.memory.buffer.bytes_needed))
+			r.err = r.AfterRun(Errorf(KindInternal, "out of memory for a row of %d bytes", int64(r.memory.buffer.bytes_needed)))
 			r.closeHandle()
 			break
 		}
@@ -201,6 +208,7 @@ func (r *Rows) fetch() bool {
 		r.row, r.count = 0, 0
 		r.memory.rows = 0
 		if r.done {
+			r.reached = true
 			return false
 		}
 		// The library checks its bounds only when it has to wait, which may not happen if the rows arrive faster than
@@ -208,7 +216,7 @@ func (r *Rows) fetch() bool {
 		if err := r.bounds.ctx.Err(); err != nil {
 			r.err = endedReading(err)
 			r.closeHandle()
-			r.done = true
+			r.done, r.reached = true, true
 			r.finish()
 			return false
 		}
@@ -317,7 +325,7 @@ func (r *Rows) Err() error {
 }
 
 // Close ends the reading, whether or not all rows were read, and releases the connection. It returns the error that
-// the server reports then, which matters for a statement that writes. It may be called more than once.
+// ends the rows, unless Next has reached it: the statement may fail after its last row. It may be called more than once.
 func (r *Rows) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -326,6 +334,9 @@ func (r *Rows) Close() error {
 	}
 	r.closed = true
 	var err error
+	if !r.reached {
+		err = r.err
+	}
 	if r.handle != nil {
 		var native *C.quorate_error
 		status := C.quorate_rows_close(r.handle, &native)
@@ -347,6 +358,7 @@ func (r *Rows) closeHandle() {
 // finish releases the connection and the context.
 func (r *Rows) finish() {
 	r.bounds.release()
+	r.forget()
 	if r.guarded {
 		r.guarded = false
 		runtime.SetFinalizer(r, nil)
@@ -356,6 +368,19 @@ func (r *Rows) finish() {
 		queue.leave()
 	}
 }
+
+// forget tells the connection that the rows are no longer being read on it.
+func (r *Rows) forget() {
+	if open := r.open; open != nil {
+		r.open = nil
+		if *open == r.started {
+			*open = nil
+		}
+	}
+}
+
+// AfterRun returns an error that arose in the use of the rows, with the outcome of their statement.
+func (r *Rows) AfterRun(err error) error { return WithOutcome(err, r.outcome) }
 
 func (r *Rows) recycleMemory() {
 	if r.memory != nil {

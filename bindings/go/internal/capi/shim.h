@@ -63,6 +63,10 @@ QG_WITHIN(connection_send_batch,
           (const quorate_connection *connection, const quorate_batch *batch, int64_t timeout_ms,
            const quorate_cancel *cancel, quorate_results **out, quorate_error **error),
           (connection, batch, timeout_ms, cancel, out, error))
+QG_WITHIN(connection_exec_many,
+          (const quorate_connection *connection, const quorate_batch *batch, quorate_many *many, int64_t timeout_ms,
+           const quorate_cancel *cancel, quorate_error **error),
+          (connection, batch, many, timeout_ms, cancel, error))
 QG_WITHIN(connection_prepare,
           (const quorate_connection *connection, const char *sql, size_t sql_len, int64_t timeout_ms,
            const quorate_cancel *cancel, quorate_statement **out, quorate_error **error),
@@ -111,6 +115,8 @@ typedef struct {
     size_t columns;
     size_t rows;
     bool done;
+    // The outcome of an error that arises after the statement has run.
+    quorate_outcome outcome;
 } qg_rows_buffer;
 
 #define QG_ON_STACK 16
@@ -271,6 +277,7 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
     memory->columns = quorate_rows_columns(rows);
     memory->rows = 0;
     memory->done = false;
+    memory->outcome = quorate_rows_outcome(rows);
     memory->names_len = 0;
     for (size_t column = 0; column < memory->columns; column++) {
         size_t len = 0;

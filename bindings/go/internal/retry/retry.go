@@ -3,37 +3,28 @@ package retry
 
 import (
 	"context"
-	"math/rand"
 	"time"
-)
 
-// The first and the longest pause between two attempts. Each pause is twice as long as the previous one.
-const (
-	firstPause   = 5 * time.Millisecond
-	longestPause = 250 * time.Millisecond
+	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
 // timeout is the time limit for all attempts if the context has no deadline.
 const timeout = 30 * time.Second
 
-// Run calls attempt until it succeeds, returns an error that must not be retried, or ctx ends. It returns the error
-// of the last attempt.
-func Run(ctx context.Context, mayRepeat func(error) bool, attempt func(ctx context.Context) error) error {
+// Run calls attempt until it succeeds, returns an error that is not retryable, or ctx ends. It returns the error of
+// the last attempt. The library decides what is retryable, and how long the pauses are.
+func Run(ctx context.Context, isRetryable func(error) bool, attempt func(ctx context.Context) error) error {
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	for pause := firstPause; ; pause *= 2 {
+	for retries := uint32(0); ; retries++ {
 		err := attempt(ctx)
-		if err == nil || !mayRepeat(err) {
+		if err == nil || !isRetryable(err) {
 			return err
 		}
-		if pause > longestPause {
-			pause = longestPause
-		}
-		// The random part keeps transactions that conflicted from conflicting again.
-		timer := time.NewTimer(pause/2 + time.Duration(rand.Int63n(int64(pause/2))))
+		timer := time.NewTimer(capi.RetryPause(retries))
 		select {
 		case <-ctx.Done():
 			timer.Stop()

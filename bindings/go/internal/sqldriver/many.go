@@ -18,25 +18,16 @@ const batch = 256
 // ExecMany runs a statement with each row of arguments that next returns before io.EOF. It sends a batch in one round
 // trip, and returns the number of rows changed. An error names the row, counted from 1.
 func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interface{}, error)) (int64, error) {
-	changed, row, ended := int64(0), 0, false
-	// Outside of a transaction, a row that was written stays.
-	final, applied := !c.conn.InTransaction(), false
-	whole := func(err error) error {
-		if final && applied {
-			return capi.WithOutcome(err, capi.Unknown)
-		}
-		return err
-	}
-	for !ended {
+	many := capi.NewMany()
+	for ended := false; !ended; {
 		statements := make([]capi.Statement, 0, batch)
-		for len(statements) < batch && !ended {
+		for len(statements) < batch {
 			args, err := next()
-			if errors.Is(err, io.EOF) {
-				ended = true
+			if ended = errors.Is(err, io.EOF); ended {
 				break
 			}
 			if err != nil {
-				return changed, whole(err)
+				return many.Changed(), many.Ended(err)
 			}
 			params, err := c.toParameters(args)
 			if err == nil {
@@ -44,42 +35,18 @@ func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interf
 				params, err = c.conn.KeepParams(ctx, query, params)
 			}
 			if err != nil {
-				return changed, inRow(row+len(statements), c.fail(whole(err)))
+				return many.Changed(), inRow(many.Sent()+len(statements)+1, c.fail(many.Ended(err)))
 			}
 			statements = append(statements, capi.Statement{SQL: query, Args: params})
 		}
 		if len(statements) == 0 {
 			break
 		}
-		count, at, err := c.sendAll(ctx, statements, &applied)
-		changed += count
-		if err != nil {
-			return changed, inRow(row+at, c.fail(whole(err)))
-		}
-		row += len(statements)
-	}
-	return changed, nil
-}
-
-// sendAll sends statements at once. It returns the first error among the results, with the index of its statement.
-// Later statements may have been applied, and are counted. It sets applied if a statement was applied, or may have been.
-func (c *Conn) sendAll(ctx context.Context, statements []capi.Statement, applied *bool) (changed int64, at int, err error) {
-	results, err := c.conn.SendBatch(ctx, statements)
-	if err != nil {
-		return 0, 0, err
-	}
-	for i := range statements {
-		result, failed := results.Exec()
-		changed += int64(result.RowsAffected)
-		*applied = *applied || failed == nil || capi.MayBeApplied(failed)
-		if failed != nil && err == nil {
-			at, err = i, failed
+		if err := c.conn.ExecMany(ctx, statements, many); err != nil {
+			return many.Changed(), inRow(many.Failed(), c.fail(err))
 		}
 	}
-	if closed := results.Close(); err == nil {
-		err = closed
-	}
-	return changed, at, err
+	return many.Changed(), nil
 }
 
 // toParameters converts arguments as database/sql would.
@@ -97,6 +64,6 @@ func (c *Conn) toParameters(args []interface{}) ([]value.Value, error) {
 	return c.toValues(converted)
 }
 
-func inRow(index int, err error) error {
-	return fmt.Errorf("row %d: %w", index+1, err)
+func inRow(number int, err error) error {
+	return fmt.Errorf("row %d: %w", number, err)
 }

@@ -91,7 +91,16 @@ func (r *Rows) value(column int, cell *capi.Cell) (driver.Value, error) {
 	case value.Float:
 		return cell.Float(), nil
 	}
-	return fromValue(r.rows.Value(column))
+	found, err := fromValue(r.rows.Value(column))
+	return found, r.afterRun(err)
+}
+
+// afterRun gives the error of a conversion, if there is one, the outcome of the statement.
+func (r *Rows) afterRun(err error) error {
+	if err == nil {
+		return nil
+	}
+	return r.rows.AfterRun(err)
 }
 
 // Close ends the reading, whether or not all rows were read.

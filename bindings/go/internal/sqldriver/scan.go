@@ -28,13 +28,13 @@ func (r *Rows) ScanColumn(ctx driver.ScanContext, index int, dest any) error {
 		return nil
 	}
 	if isOwn(dest, r.rows.Type(index)) {
-		return scan.Scan(dest, *r.rows.Value(index))
+		return r.afterRun(scan.Scan(dest, *r.rows.Value(index)))
 	}
 	found, err := r.value(index, cell)
 	if err != nil {
 		return r.fail(err)
 	}
-	return sql.ConvertAssign(ctx, dest, found)
+	return r.afterRun(sql.ConvertAssign(ctx, dest, found))
 }
 
 // copyTo stores a value in a variable of its type. It returns false if dest points to none.
