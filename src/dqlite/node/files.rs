@@ -332,7 +332,11 @@ mod tests {
     fn numbers_are_found_in_any_text_that_was_made_of_them() {
         let mut random = fastrand::Rng::with_seed(27);
         for _ in 0..10_000 {
-            let mut letter = || random.choice("019-+ xé".chars()).unwrap();
+            let mut letter = || {
+                random
+                    .choice(['0', '1', '9', '-', '+', ' ', 'x', 'é'])
+                    .unwrap()
+            };
             let text: String = (0..7).map(|_| letter()).collect();
             if let Some(found) = numbers(&text, 2, INDEX_DIGITS) {
                 assert_eq!(found.join("-"), text);
