@@ -71,6 +71,14 @@ static void rows_of_a_write(quorate_pool *pool, const quorate_connection *connec
     EXPECT(CONSTRAINT, quorate_rows_close(rows, &error));
     quorate_rows_free(rows);
 
+    for (int is_freed = 0; is_freed < 2; is_freed++) {
+        OK(quorate_connection_query(connection, TEXT("INSERT INTO c_once VALUES (1), (1) RETURNING n"), NULL, 0, DEFAULT, &rows, &error));
+        if (is_freed) quorate_rows_free(rows);
+        EXPECT(CONSTRAINT, quorate_connection_finish_query(connection, &error));
+        OK(quorate_connection_finish_query(connection, &error));
+        if (!is_freed) quorate_rows_free(rows);
+    }
+
     OK(quorate_connection_query(connection, TEXT("INSERT INTO c_once VALUES (1) RETURNING 'text'"), NULL, 0, DEFAULT, &rows, &error));
     OK(quorate_rows_next(rows, &ended, &error));
     expect_unknown(QUORATE_STATUS_CONVERSION, quorate_rows_get_int64(rows, 0, &n, &error));

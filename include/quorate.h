@@ -3079,6 +3079,14 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
                                  struct quorate_error **out_error);
 
 /**
+ * Acknowledges the last query of the connection, for a caller that has given its rows away, as to an Arrow stream.
+ * Lets it run to its end within its own timeout, and returns the error that its rows have not returned, also if they
+ * were freed. Rows that have not all been received end. Call it before the next statement.
+ */
+quorate_status quorate_connection_finish_query(const struct quorate_connection *connection,
+                                               struct quorate_error **out_error);
+
+/**
  * As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
  * statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
  * be NULL.

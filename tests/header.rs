@@ -365,6 +365,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "quorate_arrow_capsule_free",
         "needs Python's interpreter: bindings/python/tests",
     ),
+    (
+        "quorate_connection_finish_query",
+        "depends on the statement: steps.c",
+    ),
     ("quorate_retry_", "has no state: steps.c"),
     ("quorate_status_is_transient", "has no state: steps.c"),
     ("quorate_rows_outcome", "depends on the statement: steps.c"),

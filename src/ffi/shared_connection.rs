@@ -51,6 +51,8 @@ pub(super) struct State {
     cursor: Cursor,
     /// The first rows of the current result set, if they were returned together with the query.
     kept: KeptRows,
+    /// The error of the last query, if its rows were freed before they reached it.
+    unread_error: Option<Error>,
     batch: Option<(HandleId, Progress)>,
     transaction: HandleId,
     savepoints: u32,
@@ -228,6 +230,7 @@ impl State {
     #[inline(always)]
     pub(super) fn begin(&mut self, bounds: &Bounds<'_>) -> FfiResult<&mut Connection> {
         self.finish_reading();
+        self.unread_error = None;
         let connection = self.connection.as_mut().ok_or_else(closed)?;
         match &self.overall_bounds {
             None => connection.set_bounds(bounds.deadline, bounds.cancel),
@@ -249,6 +252,21 @@ impl State {
         self.overall_bounds = Some((overall_bounds.deadline, overall_bounds.cancel.cloned()));
     }
 
+    /// Lets the last query run to its end, and returns the error that its rows have not returned, also if they were
+    /// freed. Rows that have not all been received end.
+    pub(super) fn finish_query(&mut self) -> FfiResult<()> {
+        self.connection()?;
+        if let Some(error) = self.unread_error.take() {
+            return Err(error.into());
+        }
+        let is_complete = self.cursor.place == Place::End && self.cursor.failure.is_none();
+        if self.rows == 0 || self.batch.is_some() || is_complete {
+            return Ok(());
+        }
+        self.rows = 0;
+        self.close_rows()
+    }
+
     /// Ends reading of rows and results.
     #[inline(always)]
     fn finish_reading(&mut self) {
@@ -265,7 +283,13 @@ impl State {
         if let Some((_, mut progress)) = self.batch.take() {
             progress.abandon(connection);
         } else if rows != 0 && self.cursor.place != Place::End {
-            connection.clean_up(|session, call| session.close_rows(call));
+            let unread_error = &mut self.unread_error;
+            connection.clean_up(|session, call| {
+                let closed = session.close_rows(call);
+                closed.inspect_err(|error| *unread_error = Some(error.copy()))
+            });
+        } else if rows != 0 {
+            self.unread_error = self.cursor.failure.take();
         }
     }
 

@@ -80,6 +80,19 @@ def test_a_large_result_is_committed_or_its_error_is_raised(picodata: str, child
         assert count(picodata, child) == MANY
 
 
+@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("ending", ["another cursor", "close"])
+def test_the_error_of_an_unread_arrow_stream_is_raised(picodata: str, child: str, ending: str, is_released: bool) -> None:
+    with quorate.connect(picodata, autocommit=True) as connection:
+        cursor = connection.execute(f"SELECT {child}_add(-1), {WIDE} FROM generate_series(1, {MANY})")
+        streams = [cursor.__arrow_c_stream__()]
+        if is_released:
+            streams.clear()
+        # Releasing waits for a second at most.
+        with pytest.raises((quorate.IntegrityError, quorate.OperationalError)):
+            ENDINGS[ending](cursor)
+
+
 def test_rows_that_are_dropped_do_not_undo_their_statement(picodata: str, child: str) -> None:
     text = f"SELECT {child}_add(NULL), {WIDE} FROM generate_series(1, {MANY})"
     with quorate.Pool(picodata) as pool:

@@ -45,6 +45,8 @@ class Reader:
     """Whether the reading was cancelled while no call was fetching rows. The next one ends it."""
     outcome = Outcome.UNKNOWN
     """The outcome of an error that arises now that the statement has run."""
+    is_exported = False
+    """Whether an Arrow stream has taken over the rows."""
     is_final = False
     """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
@@ -256,7 +258,7 @@ class Reader:
 
     def take_handle(self) -> RowsHandle | None:
         """Hand over the handle for the rows after the first ones. The reader is then at its end."""
-        handle, self._handle = self._handle, None
+        handle, self._handle, self.is_exported = self._handle, None, True
         self.first, self._held, self._first_count, self.done = [], None, -1, True
         return handle
 

@@ -255,6 +255,9 @@ class Connection(Owner, Settings):
         """
         try:
             self._finish_statement()
+            if self._open is not None and self._open.reader.is_exported and not self.inherited:
+                with self._inside():
+                    self._keep_open_rows()
         finally:
             self._return_to_pool()
 
@@ -397,6 +400,9 @@ class Connection(Owner, Settings):
         if opened is None:
             return
         reader = opened.reader
+        if reader.is_final and reader.is_exported:
+            self._discard(opened, lambda: invoke_interruptible(library.quorate_connection_finish_query, self._handle))
+            return
         if opened.cursor() is None:
             # The library may give up a connection with much left to read, and the transaction would be lost.
             self._discard(opened, reader.drop if self._has_transaction() else reader.close)
