@@ -1,29 +1,16 @@
 //! A channel to one dqlite node: requests go out and responses come in, in order.
-//!
-//! # Failures
-//!
-//! `Rejected`, as the outcome of a statement that the server has refused, was verified under load. Of tens of thousands
-//! of writes that were refused as busy while leaders died, none was found in the tables afterwards, nor was any that
-//! was refused as "not leader" in 20 faults of each version.
-//!
-//! The loss of the leadership closes the database of every connection. A statement that is running then fails with
-//! code 9 since 1.18.3, and with "leadership lost" in 1.11. The connection's next statements, including those already
-//! pipelined, fail with "not leader" or code 12 and are not applied.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
-use crate::dqlite::wire::{
-    CLUSTER_FORMAT_ROLES, ERROR_LEADERSHIP_LOST, ERROR_LEADERSHIP_LOST_OLD, ERROR_NOT_FOUND,
-    ERROR_NOT_LEADER, ERROR_NOT_LEADER_OLD, ERROR_PARSE, ERROR_PROTOCOL, RESPONSE_EMPTY,
-    RESPONSE_ROWS,
-};
+use crate::dqlite::wire::{CLUSTER_FORMAT_ROLES, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_ROWS};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -35,6 +22,23 @@ use crate::thread;
 /// The least number of bytes of a response to wait for at once. When more have arrived, as many again are waited for,
 /// so that the length claimed by a node allocates no memory by itself.
 const STEP: usize = 64 * 1024;
+
+/// The most bytes of answers that are read ahead.
+const READ_AHEAD_LIMIT: usize = 64 * 1024 * 1024;
+
+/// A copy of a response.
+pub(crate) struct Held {
+    header: Header,
+    body: Vec<u8>,
+}
+
+/// Answers that were received before their turn.
+#[derive(Default)]
+pub(crate) struct ReadAhead {
+    frames: Vec<u8>,
+    /// The end positions of the requests that they answer completely.
+    requests: Vec<u64>,
+}
 
 /// A connection to a node with a fixed protocol version.
 ///
@@ -168,10 +172,63 @@ impl Channel {
         self.stream.consume(Header::SIZE + body_len);
         self.header = header;
         self.body_len = body_len;
-        if !self.is_rows() || is_last_part(self.body()) {
+        if self.is_answered() {
             self.unanswered.pop_front();
         }
         Ok(())
+    }
+
+    /// Copies the last response, so that others can be received before it is used.
+    pub(crate) fn hold(&self) -> Held {
+        Held {
+            header: self.header,
+            body: self.body().to_vec(),
+        }
+    }
+
+    /// Makes a response the last one again.
+    pub(crate) fn restore(&mut self, held: &Held) {
+        self.stream.put_back(&held.body);
+        self.stream.consume(held.body.len());
+        (self.header, self.body_len) = (held.header, held.body.len());
+    }
+
+    /// Receives the answers that the server still owes, so that another request can be answered before they are used.
+    /// Stops early if they are too long, the call ends or the connection fails; the server then
+    /// [owes](Channel::has_unanswered) the rest.
+    pub(crate) fn read_ahead(&mut self, call: &Call<'_>) -> ReadAhead {
+        let mut ahead = ReadAhead::default();
+        while let Some(&end) = self.unanswered.front()
+            && ahead.frames.len() < READ_AHEAD_LIMIT
+            // The statement whose answer is missing gets the error when it receives for itself.
+            && call.check().and_then(|()| self.receive_frame(call)).is_ok()
+        {
+            let frame = self.stream.consumed(Header::SIZE + self.body_len);
+            ahead.frames.extend_from_slice(frame);
+            if self.is_answered() {
+                ahead.requests.push(end);
+            }
+        }
+        ahead
+    }
+
+    /// Makes the answers that were read ahead the next ones to be received.
+    pub(crate) fn put_back(&mut self, ahead: ReadAhead) {
+        self.body_len = 0;
+        self.stream.put_back(&ahead.frames);
+        for end in ahead.requests.into_iter().rev() {
+            self.unanswered.push_front(end);
+        }
+    }
+
+    /// Reports whether the last response completes the answer to its request.
+    pub(crate) fn is_answered(&self) -> bool {
+        !self.is_rows() || is_last_part(self.body())
+    }
+
+    /// Reports whether the last response is a failure.
+    pub(crate) fn is_failure(&self) -> bool {
+        self.header.kind == RESPONSE_FAILURE
     }
 
     /// Reports whether the server still owes an answer, or the rest of one.
@@ -334,63 +391,6 @@ fn broken() -> Error {
     )
 }
 
-// SQLite's primary result codes (sqlite3.h, "Result Codes").
-const SQLITE_ABORT: u64 = 4;
-const SQLITE_BUSY: u64 = 5;
-const SQLITE_LOCKED: u64 = 6;
-const SQLITE_INTERRUPT: u64 = 9;
-const SQLITE_IOERR: u64 = 10;
-const SQLITE_CONSTRAINT: u64 = 19;
-const SQLITE_ROW: u64 = 100;
-/// raft's code for "not leader". 1.11 forwards it unchanged while the leadership is being transferred, with the text
-/// of SQLite's last message on the connection. In SQLite, the same code means [`NO_MEMORY`].
-const RAFT_NOT_LEADER: u64 = 7;
-const NO_MEMORY: &str = "out of memory";
-/// The error of 1.18 for a statement that was about to run on a connection whose database is being closed, which the
-/// loss of the leadership does. It affects the later ones of several statements in one text.
-const CLOSING: (u64, &str) = (SQLITE_IOERR, "leader exec failed");
-/// The server's text for a statement without content, which it sends with code 0.
-const EMPTY_STATEMENT: &str = "empty statement";
-
-/// Returns the error of a statement that the server answered with a failure.
-///
-/// Sources: `src/gateway.c` and `src/leader.c` of dqlite 1.11.1 and 1.18.6. "Not leader" is sent before anything has
-/// run. "Leadership lost", the other input/output errors, an abort and an interrupt may be sent after the entry was
-/// appended to the leader's log, and another leader may still commit it. An interrupt is the error of 1.18.3 and
-/// later for a statement that was running when the leadership was lost. A statement that an EXEC found to yield rows
-/// (1.11) has been stepped. All other codes are refusals by SQLite.
-fn statement_error(code: u64, mut message: &str) -> Error {
-    let (kind, outcome) = match code {
-        ERROR_NOT_LEADER | ERROR_NOT_LEADER_OLD => (ErrorKind::NotLeader, Outcome::Rejected),
-        ERROR_LEADERSHIP_LOST | ERROR_LEADERSHIP_LOST_OLD => {
-            (ErrorKind::NotLeader, Outcome::Unknown)
-        }
-        // The loss of the leadership has closed this connection's database or statement.
-        ERROR_NOT_FOUND => (ErrorKind::NotLeader, Outcome::Rejected),
-        ERROR_PROTOCOL | ERROR_PARSE => (ErrorKind::Protocol, Outcome::Rejected),
-        SQLITE_ROW => (ErrorKind::Database, Outcome::Unknown),
-        RAFT_NOT_LEADER if message != NO_MEMORY => {
-            message = "the node is passing the leadership on";
-            (ErrorKind::NotLeader, Outcome::Rejected)
-        }
-        code if (code, message) == CLOSING => (ErrorKind::NotLeader, Outcome::Unknown),
-        0 if message == EMPTY_STATEMENT => (ErrorKind::Misuse, Outcome::Rejected),
-        0 => (ErrorKind::Database, Outcome::Unknown),
-        code => match code & 0xff {
-            SQLITE_BUSY | SQLITE_LOCKED => (ErrorKind::Busy, Outcome::Rejected),
-            SQLITE_CONSTRAINT => (ErrorKind::Constraint, Outcome::Rejected),
-            SQLITE_INTERRUPT => (ErrorKind::NotLeader, Outcome::Unknown),
-            SQLITE_ABORT | SQLITE_IOERR => (ErrorKind::Database, Outcome::Unknown),
-            _ => (ErrorKind::Database, Outcome::Rejected),
-        },
-    };
-    let error = Error::new(kind, message).with_outcome(outcome);
-    match i32::try_from(code) {
-        Ok(code) => error.with_code(code),
-        Err(_) => error,
-    }
-}
-
 /// The time limit for receiving the outstanding answers on a connection that is closed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most connections that wait for answers in this way at once. Any further connection is closed immediately.
@@ -480,46 +480,5 @@ mod tests {
         let mut received = Vec::new();
         node.read_to_end(&mut received).unwrap();
         assert!(received.len() < sql.len(), "{} bytes", received.len());
-    }
-
-    #[test]
-    fn each_code_has_its_kind_and_outcome() {
-        use {ErrorKind::*, Outcome::*};
-        for (code, message, kind, outcome) in [
-            (10 | 40 << 8, "not leader", NotLeader, Rejected),
-            (10 | 32 << 8, "not leader", NotLeader, Rejected),
-            (10 | 41 << 8, "disk I/O error", NotLeader, Unknown),
-            (10 | 33 << 8, "disk I/O error", NotLeader, Unknown),
-            (12, "no statement with the given id", NotLeader, Rejected),
-            (5, "database is locked", Busy, Rejected),
-            (5 | 2 << 8, "database is locked", Busy, Rejected),
-            (1555, "UNIQUE constraint failed: t.id", Constraint, Rejected),
-            (2067, "UNIQUE constraint failed: t.n", Constraint, Rejected),
-            (10, "leader exec failed", NotLeader, Unknown),
-            (10 | 3 << 8, "disk I/O error", Database, Unknown),
-            (4, "abort", Database, Unknown),
-            (9, "interrupted", NotLeader, Unknown),
-            (100, "another row available", Database, Unknown),
-            (7, "out of memory", Database, Rejected),
-            (1, "near \"x\": syntax error", Database, Rejected),
-            (1005, "not an error", Protocol, Rejected),
-            (0, "empty statement", Misuse, Rejected),
-            (0, "not an error", Database, Unknown),
-        ] {
-            let error = statement_error(code, message);
-            assert_eq!((error.kind(), error.outcome()), (kind, outcome), "{code}");
-            assert_eq!(error.code(), i32::try_from(code).ok());
-            assert_eq!(error.message(), message);
-        }
-    }
-
-    #[test]
-    fn a_transferred_leadership_is_recognised_for_every_statement() {
-        for stale in ["no more rows available", "near \"x\": syntax error"] {
-            let error = statement_error(7, stale);
-            let found = (error.kind(), error.outcome());
-            assert_eq!(found, (ErrorKind::NotLeader, Outcome::Rejected));
-            assert!(error.message().contains("leadership"), "{error}");
-        }
     }
 }

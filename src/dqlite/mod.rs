@@ -7,6 +7,7 @@ mod cluster;
 mod home;
 mod leader;
 pub mod node;
+mod outcome;
 mod probe;
 pub(crate) mod session;
 pub(crate) mod wire;

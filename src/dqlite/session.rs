@@ -1,25 +1,31 @@
 //! A session with the leader of a dqlite cluster: one database, one statement at a time.
 //!
 //! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
-//! request and receives the response (here), and processes what the statement has changed (`effects`).
+//! request and receives the response (here), and processes what the statement has changed (`effects`). A write
+//! may need a `savepoint` around it, and its `failure` a question to the server.
 
 mod batch;
 mod effects;
+mod failure;
 mod guard;
 mod operands;
 mod rows;
+mod savepoint;
 mod settings;
 mod statements;
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
+use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::rows::Reading;
+use crate::dqlite::session::savepoint::Savepoint;
 use crate::dqlite::session::statements::{
     Kind, Prepared, Statement, check_no_returning, one_statement, shares,
 };
@@ -41,10 +47,6 @@ use crate::value::row::{Cell, Columns};
 /// The id of a connection's only database (dqlite, `src/gateway.c`).
 const DB: u32 = 0;
 
-// SQLite's primary result codes (sqlite3.h, "Result Codes").
-const SQLITE_ERROR: i32 = 1;
-const SQLITE_ROW: i32 = 100;
-
 const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
 
 pub(crate) struct DqliteSession {
@@ -58,6 +60,16 @@ pub(crate) struct DqliteSession {
     /// Whether the server is 1.15 or later. These versions replicate what a QUERY writes, and accept more than 255
     /// parameters. Known after the first PREPARE that succeeds, which they answer in schema 1.
     since_1_15: Option<bool>,
+    /// Whether a server of 1.15 or later is 1.18.2 or later, which needs a [`savepoint`] around writes.
+    since_1_18_2: Option<bool>,
+    /// The savepoint around the write whose answer is being received.
+    savepoint: Option<Savepoint>,
+    /// Whether a savepoint may still hold the write lock, although its write is answered.
+    is_ending_savepoint: bool,
+    /// The last statement of this batch that has failed, and its program.
+    explained: Option<(String, Program)>,
+    /// Whether the last statement that was queried, or reached in a batch, may have changed the database.
+    may_have_written: bool,
     /// Whether the server has accepted the [`settings`], or needs none.
     has_settings: bool,
     /// Whether the server is known to have applied its whole log, because it has run a statement.
@@ -91,6 +103,9 @@ struct Step {
     end: u64,
     kind: Kind,
     statement: Option<u32>,
+    /// The text of a write that may fail partly.
+    write: Option<Arc<str>>,
+    savepoint: Option<Savepoint>,
 }
 
 impl DqliteSession {
@@ -137,6 +152,11 @@ impl DqliteSession {
             statements: StatementCache::new(statement_cache),
             prepare_schema: PREPARE_SCHEMA_OFFSET,
             since_1_15: None,
+            since_1_18_2: None,
+            savepoint: None,
+            is_ending_savepoint: false,
+            explained: None,
+            may_have_written: false,
             has_settings: false,
             has_caught_up: false,
             guards: Guards::default(),
@@ -164,6 +184,16 @@ impl DqliteSession {
 
     /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
     fn converse(&mut self, request: &Request<'_>, call: &Call<'_>) -> Result<()> {
+        self.converse_within(None, request, call)
+    }
+
+    /// Like [`converse`](Self::converse), with a savepoint around the request if there is one.
+    fn converse_within(
+        &mut self,
+        savepoint: Option<Savepoint>,
+        request: &Request<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
         let used = match request {
             Request::Exec { stmt, .. } | Request::Query { stmt, .. } => Some(*stmt),
             _ => None,
@@ -183,7 +213,7 @@ impl DqliteSession {
                 stmt: prepared.id,
             })?;
         }
-        let end = match self.channel.queue(request) {
+        let end = match self.queue_within(savepoint, request) {
             Ok(end) => end,
             Err(error) => {
                 self.channel.unqueue(start);
@@ -191,6 +221,7 @@ impl DqliteSession {
                 return Err(error);
             }
         };
+        self.savepoint = savepoint;
         self.finalizing += dropped.len();
         if self.finalizing > 0 {
             // The second of several answers would wait for the acknowledgement of the first.
@@ -257,14 +288,58 @@ impl DqliteSession {
                 ));
             }
         }
+        self.receive_savepoint(call)?;
         self.channel.receive(call)
+    }
+
+    /// Sends a statement, and receives the first response to it.
+    fn send(
+        &mut self,
+        statement: &Statement<'_>,
+        is_query: bool,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let kind = statement.kind;
+        let savepoint =
+            kind.may_fail_partly && self.may_autocommit() && self.needs_savepoints(call)?;
+        let savepoint = savepoint.then(|| Savepoint::new(kind, false));
+        statement.bind(params, |params| {
+            self.converse_within(savepoint, &statement.request(is_query, params), call)
+                .inspect_err(|_| self.schema.note_unanswered(kind))
+        })?;
+        match kind.may_fail_partly {
+            true => self.conclude_write(statement.sql, kind, call),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if the write `sql`, whose first response has been received, or its commit has failed.
+    fn conclude_write(&mut self, sql: &str, kind: Kind, call: &Call<'_>) -> Result<()> {
+        match self.savepoint {
+            Some(savepoint) if self.channel.is_answered() => self
+                .end_savepoint(savepoint, Some(sql), call)
+                .inspect_err(|error| {
+                    if error.outcome() == Outcome::Unknown {
+                        self.schema.note_unanswered(kind);
+                    }
+                }),
+            None if self.channel.is_failure() => {
+                let error = self.statement_failure("RESULT", kind);
+                Err(self.settle(sql, error, self.transaction.is_open, call))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the error of an unsuccessful answer to a statement of `kind`.
     fn statement_failure(&mut self, wanted: &str, kind: Kind) -> Error {
         let error = self.channel.unexpected(wanted);
         if !kind.several {
-            return error;
+            return match kind.pragma {
+                true => error,
+                false => correct_tail_error(error, kind.writes_and_returns_rows),
+            };
         }
         if kind.effect != Effect::None {
             // It is unknown whether the transaction was begun or ended.
@@ -306,10 +381,23 @@ impl DqliteSession {
         if self.may_need_settings(kind) {
             self.send_settings(call)?;
         }
-        statement.bind(params, |params| {
-            self.converse(&statement.request(false, params), call)
-                .inspect_err(|_| self.schema.note_unanswered(kind))
-        })?;
+        if kind.several
+            && (self.may_autocommit() || kind.effect != Effect::None)
+            && self.needs_savepoints(call)?
+            && let Cow::Owned(sql) = self.with_savepoints(statement.sql)?
+        {
+            let script = Statement {
+                sql: &sql,
+                kind: Kind {
+                    end: sql.len(),
+                    ..kind
+                },
+                prepared: None,
+            };
+            self.send(&script, false, params, call)?;
+            return (self.take_result(kind)).inspect_err(|error| self.end_script(error, call));
+        }
+        self.send(statement, false, params, call)?;
         self.take_result(kind)
     }
 
@@ -360,9 +448,7 @@ impl DqliteSession {
         self.written = ExecResult::default();
         self.has_session_state |= statement.kind.marks;
         self.check_support(statement.kind, params.len(), call)?;
-        statement.bind(params, |params| {
-            self.converse(&statement.request(true, params), call)
-        })?;
+        self.send(statement, true, params, call)?;
         self.begin_rows(statement.kind, statement.id())?;
         self.has_caught_up = true;
         Ok(())
@@ -428,6 +514,10 @@ impl Session for DqliteSession {
                 self.prepare_text(sql, kind, call)?
             }
         };
+        if prepared.kind.may_fail_partly {
+            // The first run then takes one round trip, like the others.
+            self.needs_savepoints(call)?;
+        }
         Ok(Description {
             parameters: prepared.parameters,
             types: Arc::default(),
@@ -467,12 +557,14 @@ impl Session for DqliteSession {
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         if is_blank(sql, Dialect::Sqlite) {
             self.written = ExecResult::default();
+            self.may_have_written = false;
             self.reading.clear();
             return check_count(0, params.len());
         }
         let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         let kind = statement.kind;
+        self.may_have_written = kind.may_write;
         one_statement(sql, kind)?;
         self.check_values(&statement, params, call)?;
         if kind.rows || kind.pragma {
@@ -498,6 +590,9 @@ impl Session for DqliteSession {
         let prepared = self.statements.get(sql).copied()?;
         let statement = Statement::prepared(sql, prepared);
         let kind = prepared.kind;
+        let is_alone = kind.may_fail_partly && self.may_autocommit();
+        let savepoint =
+            (is_alone && self.known_to_need_savepoints()?).then(|| Savepoint::new(kind, false));
         let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
             || kind.writes_and_returns_rows && self.since_1_15 != Some(true)
             || self.may_need_settings(kind)
@@ -511,12 +606,13 @@ impl Session for DqliteSession {
         }
         self.used = now;
         let queued = statement.bind(params, |params| {
-            self.channel.queue(&statement.request(kind.rows, params))
+            self.queue_within(savepoint, &statement.request(kind.rows, params))
         });
         // The call itself reports an error in the parameters.
         let Ok(end) = queued else {
             return None;
         };
+        self.savepoint = savepoint;
         self.submitted = Some(Submitted {
             statement: prepared.id,
             end,
@@ -537,6 +633,10 @@ impl Session for DqliteSession {
     }
 
     fn rows_write(&self) -> bool {
+        self.may_have_written
+    }
+
+    fn rows_are_changed_rows(&self) -> bool {
         self.reading.writes()
     }
 
@@ -565,11 +665,15 @@ impl Session for DqliteSession {
     }
 
     fn part(mut self: Box<Self>) {
+        // Closing the connection stops a write without rows, which is better than waiting for its commit.
+        let may_send_rows = self.savepoint.is_some_and(|savepoint| savepoint.has_rows);
+        let mut has_savepoint = may_send_rows || self.is_ending_savepoint;
         for step in std::mem::take(&mut self.steps) {
+            has_savepoint |= step.savepoint.is_some() && step.kind.rows;
             self.schema.note_unanswered(step.kind);
         }
         let change = self.schema.unanswered();
-        let holds_lock = self.transaction.is_open || self.reading.writes();
+        let holds_lock = self.transaction.is_open || self.reading.writes() || has_savepoint;
         let is_awaited = change.is_some() || holds_lock && self.since_1_15 != Some(false);
         if is_awaited && self.channel.has_unanswered() {
             self.channel.close_after_answers(change);

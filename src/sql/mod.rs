@@ -14,6 +14,7 @@
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
 //! | `session` | does it change the session permanently? does a query call anything that may write or lock? |
+//! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //!
 //! Every function is pure, takes time linear in the length of the text, and never panics. Offsets are in
@@ -28,6 +29,7 @@ mod placeholder;
 mod session;
 mod shape;
 mod split;
+mod sqlite;
 pub(crate) mod statement_cache;
 mod token;
 mod transaction;
@@ -56,6 +58,7 @@ pub(crate) use crate::sql::session::{
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
+pub(crate) use crate::sql::sqlite::{drops_table, has_fail_clause, may_optimize, pragma_name};
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,

@@ -59,7 +59,9 @@ impl Tap {
             message.resize(8 + words as usize * 8, 0);
             client.read_exact(&mut message[8..])?;
             let kind = message[4];
-            if (PREPARE..=INTERRUPT).contains(&kind) {
+            // Only some versions get the savepoint around a write.
+            let is_savepoint = String::from_utf8_lossy(&message).contains(" quorate_write");
+            if (PREPARE..=INTERRUPT).contains(&kind) && !is_savepoint {
                 self.kinds.lock().unwrap().push(kind);
             }
             server.write_all(&message)?;

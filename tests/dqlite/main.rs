@@ -14,6 +14,7 @@ mod large_writes;
 mod leadership;
 mod lookup;
 mod malformed;
+mod partial_writes;
 mod pool;
 mod repeated_transactions;
 mod statements;

@@ -209,10 +209,10 @@ fn a_failure_with_an_odd_code_is_an_error_and_no_more() {
     for (code, kind, outcome) in [
         (0, ErrorKind::Database, Outcome::Unknown),
         (1, ErrorKind::Database, Outcome::Rejected),
-        (0xff, ErrorKind::Database, Outcome::Rejected),
-        (u64::from(u32::MAX), ErrorKind::Database, Outcome::Rejected),
-        (u64::MAX, ErrorKind::Database, Outcome::Rejected),
-        (1 << 63 | 19, ErrorKind::Constraint, Outcome::Rejected),
+        (0xff, ErrorKind::Database, Outcome::Unknown),
+        (u64::from(u32::MAX), ErrorKind::Database, Outcome::Unknown),
+        (u64::MAX, ErrorKind::Database, Outcome::Unknown),
+        (1 << 63 | 19, ErrorKind::Database, Outcome::Unknown),
     ] {
         for answered in [exec_with_response, select_with_response] {
             let steps = vec![Step::Send(failure(code, "odd"))];

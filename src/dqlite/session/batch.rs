@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::session::savepoint::Savepoint;
 use crate::dqlite::session::statements::{Kind, Statement, one_statement};
 use crate::dqlite::session::{DB, DqliteSession, Step};
 use crate::dqlite::wire::PREPARE_SCHEMA_SINGLE;
@@ -49,10 +50,11 @@ impl DqliteSession {
         if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
             self.send_settings(call)?;
         }
+        let savepoints = self.savepoints_of(&kinds, call)?;
         // Nothing of the batch has been requested yet, so nothing may have arrived.
         self.check_usable()?;
         let start = self.channel.stream.queued();
-        if let Err(error) = self.queue_batch(&kinds) {
+        if let Err(error) = self.queue_batch(&kinds, savepoints) {
             self.channel.unqueue(start);
             self.steps.clear();
             return Err(error);
@@ -71,6 +73,27 @@ impl DqliteSession {
         }
     }
 
+    /// Returns the savepoint around each statement that needs one: a write that the server may commit by itself.
+    fn savepoints_of(
+        &mut self,
+        items: &[(&BatchItem, Kind)],
+        call: &Call<'_>,
+    ) -> Result<Vec<Option<Savepoint>>> {
+        let mut autocommits = self.may_autocommit();
+        let mut savepoints = Vec::with_capacity(items.len());
+        for (_, kind) in items {
+            let is_needed = autocommits && kind.may_fail_partly && self.needs_savepoints(call)?;
+            savepoints.push(is_needed.then(|| Savepoint::new(*kind, true)));
+            match kind.effect {
+                // A BEGIN that takes the lock may be refused, and the next statements run nevertheless.
+                Effect::Begin => autocommits &= kind.locks,
+                Effect::End => autocommits = true,
+                _ => {}
+            }
+        }
+        Ok(savepoints)
+    }
+
     /// Returns a statement of a batch, with what the server has prepared for it by now.
     fn statement_of<'a>(&mut self, item: &'a BatchItem, kind: Kind) -> Statement<'a> {
         Statement {
@@ -83,7 +106,11 @@ impl DqliteSession {
     /// Receives the answer to the next statement.
     pub(super) fn next_answer(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         let step = self.steps.pop_front()?;
+        self.may_have_written = step.kind.may_write;
         let taken = self.take_step(&step, call);
+        if self.steps.is_empty() {
+            self.explained = None;
+        }
         self.written = match taken {
             Ok(BatchStep::Done(result)) => {
                 // The columns belong to the previous statement.
@@ -153,15 +180,21 @@ impl DqliteSession {
         Ok(may_lag_behind)
     }
 
-    fn queue_batch(&mut self, items: &[(&BatchItem, Kind)]) -> Result<()> {
+    fn queue_batch(
+        &mut self,
+        items: &[(&BatchItem, Kind)],
+        savepoints: Vec<Option<Savepoint>>,
+    ) -> Result<()> {
         let (mut has_other_columns, mut changes_schema) = (false, self.schema.has_uncommitted());
-        for (index, (item, kind)) in items.iter().enumerate() {
+        for (index, ((item, kind), savepoint)) in items.iter().zip(savepoints).enumerate() {
             if kind.is_empty {
                 check_count(0, item.params.len()).map_err(|error| error.with_item(index))?;
                 self.steps.push_back(Step {
                     end: self.channel.stream.queued(),
                     kind: *kind,
                     statement: None,
+                    write: None,
+                    savepoint: None,
                 });
                 continue;
             }
@@ -175,7 +208,7 @@ impl DqliteSession {
             has_other_columns |= kind.changes_columns || may_undo && changes_schema;
             let queued = item.params.with_values(|params| {
                 statement.bind(params, |params| {
-                    self.channel.queue(&statement.request(kind.rows, params))
+                    self.queue_within(savepoint, &statement.request(kind.rows, params))
                 })
             });
             let end = queued.map_err(|error| error.with_item(index))?;
@@ -183,6 +216,8 @@ impl DqliteSession {
                 end,
                 kind: *kind,
                 statement: statement.id(),
+                write: kind.may_fail_partly.then(|| Arc::clone(&item.sql)),
+                savepoint,
             });
         }
         Ok(())
@@ -196,11 +231,15 @@ impl DqliteSession {
         if !self.steps.is_empty() {
             self.expect_steps();
         }
+        self.savepoint = step.savepoint;
         self.receive(call).map_err(|error| {
             self.channel.set_broken();
             self.schema.note_unanswered(step.kind);
             error.with_outcome(self.channel.outcome(step.end))
         })?;
+        if let Some(sql) = &step.write {
+            self.conclude_write(sql, step.kind, call)?;
+        }
         if step.kind.rows {
             self.begin_rows(step.kind, step.statement)?;
             return Ok(BatchStep::Rows);

@@ -130,6 +130,11 @@ impl SchemaChanges {
             .then(|| UnansweredChange(Arc::clone(&self.committed)))
     }
 
+    /// Reports whether a change of columns was committed since the statements of this session were prepared.
+    pub(super) fn has_changed_elsewhere(&self) -> bool {
+        self.committed.load(Ordering::Acquire) != self.followed
+    }
+
     /// Reports whether a rollback would undo a change.
     pub(super) fn has_uncommitted(&self) -> bool {
         self.uncommitted != Change::None
@@ -149,9 +154,7 @@ impl DqliteSession {
     /// reads the old one.
     #[inline]
     pub(super) fn has_old_schema(&self) -> bool {
-        self.schema.committed.load(Ordering::Acquire) != self.schema.followed
-            && !self.transaction.is_open
-            && self.submitted.is_none()
+        self.schema.has_changed_elsewhere() && !self.transaction.is_open && self.submitted.is_none()
     }
 
     /// Drops the prepared statements, and lets the server read the schema that another session has changed.

@@ -7,7 +7,7 @@
 
 use crate::dqlite::channel::violation;
 use crate::dqlite::session::statements::Kind;
-use crate::dqlite::session::{DB, DqliteSession, SQLITE_ERROR};
+use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -21,9 +21,6 @@ use crate::value::row::{Cell, Columns};
 /// The most bytes of an abandoned result set that are read: about as many as arrive in the time that a new connection
 /// takes.
 const DROP_LIMIT: usize = 1024 * 1024;
-
-/// The server's text for several statements where one is expected, and for other errors; see [`correct_tail_error`].
-const NONEMPTY_TAIL: &str = "nonempty statement tail";
 
 /// The state of reading a result set. The bytes themselves stay in the channel's buffer.
 #[derive(Default)]
@@ -197,13 +194,7 @@ impl DqliteSession {
                 .reading
                 .begin(&part, kind.writes_and_returns_rows, statement)
                 .map_err(violation),
-            _ => {
-                let error = self.statement_failure("ROWS", kind);
-                Err(match statement {
-                    None => correct_tail_error(error, kind),
-                    Some(_) => error,
-                })
-            }
+            _ => Err(self.statement_failure("ROWS", kind)),
         }
     }
 
@@ -326,6 +317,18 @@ impl DqliteSession {
             }
             error.with_outcome(Outcome::Unknown)
         })?;
+        if let Some(savepoint) = self.savepoint
+            && self.channel.is_answered()
+        {
+            let has_failed = self.channel.is_failure();
+            if let Err(error) = self.end_savepoint(savepoint, None, call) {
+                self.end_rows();
+                return Err(match has_failed {
+                    true => error.with_outcome(Outcome::Unknown),
+                    false => error,
+                });
+            }
+        }
         let known = self.reading.known_part(self.channel.body());
         let cursor = match known.filter(|_| self.channel.is_rows()) {
             Some(cursor) => cursor,
@@ -333,7 +336,11 @@ impl DqliteSession {
                 Response::Rows(part) => part.cursor(),
                 _ => {
                     self.end_rows();
-                    return Err(self.channel.unexpected("ROWS"));
+                    let error = self.channel.unexpected("ROWS");
+                    return Err(match self.reading.writes() {
+                        true => error.with_outcome(Outcome::Unknown),
+                        false => error,
+                    });
                 }
             },
         };
@@ -362,35 +369,6 @@ impl DqliteSession {
         self.end_rows();
         closed
     }
-}
-
-/// Corrects the error of a query that was sent as a text and failed before it began.
-///
-/// Since 1.18.3, the server returns "nonempty statement tail" for any such query that fails between its preparation
-/// and its first step, where it waits for the lock or for the log (dqlite, `handle_query_sql_done_cb` in
-/// `src/gateway.c`). No text that is sent this way has another statement after the first one.
-fn correct_tail_error(error: Error, kind: Kind) -> Error {
-    let mistaken = error.kind() == ErrorKind::Database
-        && error.code() == Some(SQLITE_ERROR)
-        && error.message() == NONEMPTY_TAIL
-        && !kind.pragma;
-    if !mistaken {
-        return error;
-    }
-    // If the connection has lost its leader, the next statement reports it.
-    let (kind, reason) = if kind.writes_and_returns_rows {
-        (ErrorKind::Busy, "another connection holds the lock")
-    } else {
-        (ErrorKind::NotLeader, "the leadership was lost")
-    };
-    Error::new(
-        kind,
-        format!(
-            "{reason} before the statement began, which the server reports as \"{NONEMPTY_TAIL}\""
-        ),
-    )
-    .with_outcome(Outcome::Rejected)
-    .with_code(SQLITE_ERROR)
 }
 
 /// Returns the error of a part that has no row and is not the last one.

@@ -11,7 +11,8 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::{DB, DqliteSession, SQLITE_ERROR};
+use crate::dqlite::outcome::SQLITE_ERROR;
+use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::{ERROR_PARSE, PARAMS_SCHEMA_U8, PREPARE_SCHEMA_SINGLE};
@@ -39,6 +40,10 @@ pub(super) struct Kind {
     pub(super) counts: bool,
     /// It may change the database and also returns rows.
     pub(super) writes_and_returns_rows: bool,
+    /// It is not proven to change nothing.
+    pub(super) may_write: bool,
+    /// It is one statement that writes rows, and may keep some of them if it fails.
+    pub(super) may_fail_partly: bool,
     /// It is worth preparing, because it is likely to be run again.
     pub(super) preparable: bool,
     /// It may change the columns of a table.
@@ -98,6 +103,16 @@ impl Kind {
             pragma: verb == Keyword::Pragma && !deletes,
             counts: verb.is_dml() || statements == Statements::Many,
             writes_and_returns_rows: rows && verb.is_dml(),
+            may_write: match verb {
+                _ if statements != Statements::One => statements == Statements::Many,
+                Keyword::Select | Keyword::Values => {
+                    names(text, b"optimize") && sql::may_optimize(text)
+                }
+                Keyword::Explain => false,
+                _ => true,
+            },
+            may_fail_partly: statements == Statements::One
+                && (verb.is_dml() || verb == Keyword::Ddl && sql::drops_table(text)),
             preparable: statements == Statements::One
                 && !matches!(
                     verb,

@@ -15,6 +15,9 @@ use crate::value::{Value, ValueRef};
 
 /// SQLITE_INTERRUPT.
 const ERROR_INTERRUPT: u64 = 9;
+/// SQLITE_AUTH.
+const ERROR_AUTH: u64 = 23;
+const WRITE_SAVEPOINT: &str = " quorate_write";
 /// The number of rows in a part: few, so that most results have several parts.
 const PART: usize = 4;
 
@@ -30,6 +33,8 @@ pub(super) struct Session {
     is_closed: bool,
     statements: Vec<Statement>,
     transaction: Option<Transaction>,
+    /// Whether the last savepoint around a write has begun a transaction.
+    savepoint_begins: bool,
 }
 
 #[derive(Default)]
@@ -134,6 +139,9 @@ impl Dqlite {
             Request::ExecSql { sql, .. } if sql.starts_with("PRAGMA ") => self
                 .open(connection, network)
                 .map(|_| Done::Answered(RESULT)),
+            Request::ExecSql { sql, .. } if sql.ends_with(WRITE_SAVEPOINT) => {
+                self.around_write(connection, sql, network)
+            }
             Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => {
                 self.run(connection, Some(known(sql)), &params, network)
             }
@@ -179,6 +187,9 @@ impl Dqlite {
     ) -> Result<Done, Failure> {
         let is_new = self.is_new;
         let session = self.open(connection, network)?;
+        if is_new && sql.starts_with("ATTACH ") {
+            return Err((ERROR_AUTH, "not authorized"));
+        }
         let statement = known(sql);
         session.statements.push(statement);
         let (db, id) = (0, session.statements.len() as u32 - 1);
@@ -195,6 +206,29 @@ impl Dqlite {
                 false => Response::Stmt { db, id, params },
             },
         ))
+    }
+
+    /// Runs a statement about the driver's savepoint around a write. It has an effect only outside of a transaction of
+    /// the program, because no simulated write fails after it has changed something.
+    fn around_write(
+        &mut self,
+        connection: usize,
+        sql: &str,
+        network: &mut Network,
+    ) -> Result<Done, Failure> {
+        let session = self.open(connection, network)?;
+        let statement = match sql.split(' ').next() {
+            Some("SAVEPOINT") => {
+                session.savepoint_begins = session.transaction.is_none();
+                (session.savepoint_begins).then_some(Statement::Begin { locks: false })
+            }
+            Some("ROLLBACK") => return Err((ERROR_GENERIC, "no such savepoint")),
+            _ => session.savepoint_begins.then_some(Statement::Commit),
+        };
+        match statement {
+            Some(_) => self.run(connection, statement, &[], network),
+            None => Ok(Done::Answered(RESULT)),
+        }
     }
 
     fn run(

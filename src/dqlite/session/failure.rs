@@ -1,0 +1,139 @@
+//! The outcome of a write that has failed: the server is asked whether the write can have kept changes.
+//!
+//! It is asked only after an error that leaves a [`Doubt`], so a write that succeeds costs nothing here.
+
+use std::mem;
+
+use crate::dqlite::outcome::{Doubt, Program};
+use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::{DB, DqliteSession};
+use crate::dqlite::wire::request::Request;
+use crate::error::{Error, Result};
+use crate::net::call::Call;
+use crate::pool::driver::NextRow;
+use crate::sql::{self, Dialect, Effect};
+use crate::value::row::Row;
+
+/// The definitions that may have a FAIL clause.
+const DEFINITIONS: &str = "SELECT sql FROM sqlite_master WHERE instr(upper(sql), 'FAIL') \
+                           UNION ALL SELECT sql FROM sqlite_temp_master WHERE instr(upper(sql), 'FAIL')";
+
+impl DqliteSession {
+    /// Returns the error of the write `sql` with its outcome: `Unknown`, unless there is no doubt or the server has
+    /// settled it.
+    #[cold]
+    pub(super) fn settle(
+        &mut self,
+        sql: &str,
+        error: Error,
+        in_transaction: bool,
+        call: &Call<'_>,
+    ) -> Error {
+        match Doubt::of(&error, in_transaction) {
+            Some(doubt) if !self.has_undone(sql, doubt, call) => doubt.unsettled(error),
+            _ => error,
+        }
+    }
+
+    /// Reports whether the server proves that the write `sql`, which has just failed, has kept nothing.
+    pub(super) fn has_undone(&mut self, sql: &str, doubt: Doubt, call: &Call<'_>) -> bool {
+        let program = match self.steps.is_empty() && self.explained.is_none() {
+            true => self.program(sql, call),
+            false => self.program_in_batch(sql, call),
+        };
+        program.is_some_and(|program| program.has_undone(doubt))
+    }
+
+    /// Returns the program of a statement of a batch. The server lists it after the rest of the batch has run.
+    fn program_in_batch(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
+        // A clause that a later statement has removed would be missing.
+        let is_uncommitted = self.schema.has_uncommitted();
+        let may_remove = |kind: Kind| {
+            kind.changes_columns
+                || is_uncommitted && matches!(kind.effect, Effect::End | Effect::RollbackTo)
+        };
+        if self.steps.iter().any(|step| may_remove(step.kind)) {
+            return None;
+        }
+        if let Some((_, program)) = self.explained.as_ref().filter(|(known, _)| known == sql) {
+            return Some(program.clone());
+        }
+        let ahead = self.channel.read_ahead(call);
+        let steps = mem::take(&mut self.steps);
+        let program = match self.channel.has_unanswered() {
+            true => None,
+            false => self.program(sql, call),
+        };
+        self.steps = steps;
+        self.channel.put_back(ahead);
+        self.expect_steps();
+        let program = program.filter(|_| !self.schema.has_changed_elsewhere())?;
+        self.explained = Some((sql.to_owned(), program.clone()));
+        Some(program)
+    }
+
+    /// Returns the program of the statement that has just run, or `None` if the server does not tell it.
+    fn program(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
+        let statement = sql::statements(sql, Dialect::Sqlite).next()?;
+        let mut program = Program::default();
+        let listed = self.each_row(&format!("EXPLAIN {statement}"), call, |row| {
+            program.add(row.get(1)?, [row.get(2)?, row.get(3)?, row.get(6)?]);
+            Ok(())
+        });
+        // 1.15 to 1.18.1 return no rows for the EXPLAIN of a write, and later versions need the write lock for it.
+        let found = listed.map(|()| program).or_else(|error| {
+            if self.channel.is_broken() {
+                return Err(error);
+            }
+            let mut has_fail = sql::has_fail_clause(sql);
+            self.each_row(DEFINITIONS, call, |row| {
+                has_fail |= sql::has_fail_clause(row.get(0)?);
+                Ok(())
+            })?;
+            Ok(Program::unlisted(has_fail))
+        });
+        let log = |error: &Error| {
+            self.logger.debug(format_args!(
+                "{}: the program of a write that has failed is not known: {error}",
+                self.address
+            ));
+        };
+        found.inspect_err(log).ok()
+    }
+
+    /// Runs a query of the driver's own, whose parameters stay NULL, and calls `take` with each row. After an error, no
+    /// rows are in progress.
+    pub(super) fn each_row(
+        &mut self,
+        sql: &str,
+        call: &Call<'_>,
+        mut take: impl FnMut(&Row<'_>) -> Result<()>,
+    ) -> Result<()> {
+        call.check()?;
+        let request = Request::QuerySql {
+            db: u64::from(DB),
+            sql,
+            params: &[],
+        };
+        self.converse(&request, call)?;
+        self.begin_rows(Kind::of(sql)?, None)?;
+        let mut taken = Ok(());
+        let mut read = || loop {
+            match self.step_row()? {
+                NextRow::End => return Ok(()),
+                NextRow::Wait => self.receive_part(call)?,
+                NextRow::Row if taken.is_ok() => {
+                    let (columns, cells) = (self.reading.columns(), self.reading.cells());
+                    taken = take(&Row::new(columns, cells, self.channel.body()));
+                }
+                NextRow::Row => {}
+            }
+        };
+        let read = read();
+        if self.reading.is_open() {
+            self.channel.set_broken();
+        }
+        self.reading.clear();
+        read.and(taken)
+    }
+}
