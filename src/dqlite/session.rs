@@ -8,6 +8,7 @@ mod batch;
 mod effects;
 mod failure;
 mod guard;
+mod hazards;
 mod operands;
 mod rows;
 mod savepoint;
@@ -23,6 +24,7 @@ use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
+use crate::dqlite::session::hazards::Hazard;
 use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::rows::Reading;
 use crate::dqlite::session::savepoint::Savepoint;
@@ -62,6 +64,10 @@ pub(crate) struct DqliteSession {
     since_1_15: Option<bool>,
     /// Whether a server of 1.15 or later is 1.18.2 or later, which needs a [`savepoint`] around writes.
     since_1_18_2: Option<bool>,
+    /// Whether a server of 1.15 or later supports RETURNING, once it was asked.
+    has_returning: Option<bool>,
+    /// Whether the server's buffer for this connection has room for wide rows.
+    has_large_buffer: bool,
     /// The savepoint around the write whose answer is being received.
     savepoint: Option<Savepoint>,
     /// Whether a savepoint may still hold the write lock, although its write is answered.
@@ -153,6 +159,8 @@ impl DqliteSession {
             prepare_schema: PREPARE_SCHEMA_OFFSET,
             since_1_15: None,
             since_1_18_2: None,
+            has_returning: None,
+            has_large_buffer: false,
             savepoint: None,
             is_ending_savepoint: false,
             explained: None,
@@ -531,8 +539,11 @@ impl Session for DqliteSession {
         let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         let kind = statement.kind;
-        if kind.several && !params.is_empty() {
+        if kind.several && (!params.is_empty() || kind.hazard == Some(Hazard::InScript)) {
             return self.exec_each(sql, params, call);
+        }
+        if self.optimizes_alone(kind) {
+            return self.optimize(sql, params, call);
         }
         self.check_values(&statement, params, call)?;
         if !kind.rows || kind.several || kind.pragma {
@@ -567,6 +578,11 @@ impl Session for DqliteSession {
         self.may_have_written = kind.may_write;
         one_statement(sql, kind)?;
         self.check_values(&statement, params, call)?;
+        if self.optimizes_alone(kind) {
+            self.written = self.optimize(sql, params, call)?;
+            self.reading.clear();
+            return Ok(());
+        }
         if kind.rows || kind.pragma {
             match self.query_statement(&statement, params, call) {
                 Err(error) if kind.pragma && may_be_wrong_request_type(&error) => {}
@@ -594,7 +610,8 @@ impl Session for DqliteSession {
         let savepoint =
             (is_alone && self.known_to_need_savepoints()?).then(|| Savepoint::new(kind, false));
         let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
-            || kind.writes_and_returns_rows && self.since_1_15 != Some(true)
+            || kind.writes_and_returns_rows && self.has_returning != Some(true)
+            || !self.is_harmless(kind)
             || self.may_need_settings(kind)
             || kind.counts && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
             // Before the end of a transaction, the connection is checked.

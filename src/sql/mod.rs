@@ -14,7 +14,7 @@
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
 //! | `session` | does it change the session permanently? does a query call anything that may write or lock? |
-//! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? |
+//! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //!
 //! Every function is pure, takes time linear in the length of the text, and never panics. Offsets are in
@@ -58,7 +58,9 @@ pub(crate) use crate::sql::session::{
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
-pub(crate) use crate::sql::sqlite::{drops_table, has_fail_clause, may_optimize, pragma_name};
+pub(crate) use crate::sql::sqlite::{
+    drops_table, has_fail_clause, may_have_more_columns, may_optimize, pragma_name,
+};
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,

@@ -1,4 +1,4 @@
-//! Questions about what only SQLite has: conflict clauses and pragmas.
+//! Questions about what only SQLite has: conflict clauses, pragmas, and the width of a result.
 
 use crate::sql::Dialect;
 use crate::sql::split::first_token;
@@ -53,6 +53,21 @@ pub(crate) fn pragma_name(sql: &str) -> Option<String> {
     Some(unquoted(name.text(sql)).to_ascii_lowercase())
 }
 
+/// Reports whether the rows of a statement may have more than `limit` columns: it has that many commas, or a `*` that
+/// stands for all columns.
+pub(crate) fn may_have_more_columns(sql: &str, limit: usize) -> bool {
+    let (mut commas, mut may_begin_column) = (0, false);
+    Tokens::new(sql, Dialect::Sqlite).any(|token| {
+        let is_all = may_begin_column && token.text(sql) == "*";
+        commas += usize::from(token.kind == TokenKind::Comma);
+        may_begin_column = matches!(token.kind, TokenKind::Comma | TokenKind::Dot)
+            || ["select", "distinct", "all", "returning"]
+                .iter()
+                .any(|word| token.is_word(sql, word));
+        is_all || commas >= limit
+    })
+}
+
 fn unquoted(name: &str) -> &str {
     name.trim_matches(['"', '\'', '`', '[', ']'])
 }
@@ -78,6 +93,19 @@ mod tests {
                 assert_eq!(has_fail_clause(&text), expected, "{text}");
             }
         }
+    }
+
+    #[test]
+    fn columns_are_counted_generously() {
+        for text in [
+            "SELECT * FROM t",
+            "SELECT t.* FROM t",
+            "DELETE FROM t RETURNING *",
+            "VALUES (1, 2, 3)",
+        ] {
+            assert!(may_have_more_columns(text, 2), "{text}");
+        }
+        assert!(!may_have_more_columns("SELECT count(*), a * 2 FROM t", 2));
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod dump;
 mod ended_transactions;
 mod failover;
 mod guarded_values;
+mod hazards;
 mod large_writes;
 mod leadership;
 mod lookup;

@@ -12,6 +12,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ERROR;
+use crate::dqlite::session::hazards::{Hazard, crashes_server};
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
@@ -44,6 +45,7 @@ pub(super) struct Kind {
     pub(super) may_write: bool,
     /// It is one statement that writes rows, and may keep some of them if it fails.
     pub(super) may_fail_partly: bool,
+    pub(super) hazard: Option<Hazard>,
     /// It is worth preparing, because it is likely to be run again.
     pub(super) preparable: bool,
     /// It may change the columns of a table.
@@ -113,6 +115,10 @@ impl Kind {
             },
             may_fail_partly: statements == Statements::One
                 && (verb.is_dml() || verb == Keyword::Ddl && sql::drops_table(text)),
+            hazard: match statements {
+                Statements::Many => Hazard::of_script(text),
+                _ => Hazard::of(text, rows),
+            },
             preparable: statements == Statements::One
                 && !matches!(
                     verb,
@@ -152,20 +158,8 @@ fn is_delete_database(text: &str) -> bool {
     !text.contains(['(', '=']) && names(text, b"delete_database")
 }
 
-/// Reports whether a text has a PRAGMA that crashes a node of 1.11.1: one that sets a journal mode other than WAL, or
-/// the page size.
-fn crashes_server(text: &str) -> bool {
-    let sets =
-        |one: &str| names(one, b"page_size") || names(one, b"journal_mode") && !names(one, b"wal");
-    sets(text)
-        && sql::statements(text, Dialect::Sqlite).any(|one| {
-            let is_pragma = sql::shape(one, Dialect::Sqlite).verb == Keyword::Pragma;
-            is_pragma && one.contains(['=', '(']) && sets(one)
-        })
-}
-
 /// Reports whether a word occurs anywhere in a text, ignoring case.
-fn names(text: &str, word: &[u8]) -> bool {
+pub(super) fn names(text: &str, word: &[u8]) -> bool {
     let mut parts = text.as_bytes().windows(word.len());
     parts.any(|part| part.eq_ignore_ascii_case(word))
 }
@@ -428,14 +422,28 @@ impl DqliteSession {
                 ),
             ));
         }
-        if !kind.writes_and_returns_rows || self.is_since_1_15(call)? {
-            return Ok(());
+        if kind.writes_and_returns_rows {
+            let fault = if !self.is_since_1_15(call)? {
+                Some(
+                    "runs a writing statement with RETURNING on the leader alone and does not replicate it",
+                )
+            } else {
+                (!self.returns_rows_of_writes(call)?)
+                    .then_some("may crash on a writing statement with RETURNING")
+            };
+            if let Some(fault) = fault {
+                return Err(Error::new(
+                    ErrorKind::Unsupported,
+                    format!(
+                        "this server {fault}; dqlite 1.18.2 supports it. Leave RETURNING out and use last_insert_id"
+                    ),
+                ));
+            }
         }
-        Err(Error::new(
-            ErrorKind::Unsupported,
-            "this server runs a writing statement with RETURNING on the leader alone and does not \
-             replicate it; dqlite 1.15 does. Leave RETURNING out and use last_insert_id",
-        ))
+        match self.is_harmless(kind) {
+            true => Ok(()),
+            false => self.defuse(kind, call),
+        }
     }
 }
 
