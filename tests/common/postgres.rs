@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::fs::{self, File, Permissions};
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -169,9 +169,13 @@ impl PostgresCluster {
         assert_eq!(self.sql("SELECT pg_promote(true, 30)"), "t");
     }
 
-    fn initialize(&self, options: &PostgresOptions) {
-        let home = self.directory.path();
+    /// Makes the data directory. A copy of an earlier one takes a tenth of the time of initdb.
+    fn create_data(&self) {
         let data = self.data();
+        let template = self.template();
+        if template.as_ref().is_some_and(|template| template.exists()) {
+            return copy_directory(&template.unwrap(), &data);
+        }
         fs::create_dir(&data).unwrap();
         fs::set_permissions(&data, Permissions::from_mode(0o700)).unwrap();
         give_away(&data);
@@ -186,6 +190,28 @@ impl PostgresCluster {
         let output = command.arg("-D").arg(&data).output().unwrap();
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "initdb failed: {errors}");
+        if let Some(template) = template {
+            let draft = template.with_extension(&self.host);
+            copy_directory(&data, &draft);
+            // Another test may have been quicker.
+            if fs::rename(&draft, &template).is_err() {
+                fs::remove_dir_all(&draft).unwrap();
+            }
+        }
+    }
+
+    /// Returns where an unused data directory of these programs is kept, if cargo has named a place for such files.
+    fn template(&self) -> Option<PathBuf> {
+        let server = fs::metadata(self.programs.join("postgres")).ok()?;
+        let name = format!("postgres-{}-{}-{}", server.len(), server.mtime(), is_root());
+        let place = Path::new(option_env!("CARGO_TARGET_TMPDIR")?);
+        place.is_dir().then(|| place.join(name))
+    }
+
+    fn initialize(&self, options: &PostgresOptions) {
+        let home = self.directory.path();
+        let data = self.data();
+        self.create_data();
 
         let mut settings = format!(
             "listen_addresses = '{}'\nport = {PORT}\nunix_socket_directories = ''\nfsync = off\n\
@@ -498,4 +524,10 @@ fn programs() -> PathBuf {
     newest
         .expect("PostgreSQL is not installed: install Debian's package postgresql")
         .1
+}
+
+/// Copies a directory with its owners and permissions.
+fn copy_directory(from: &Path, to: &Path) {
+    let status = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(status.unwrap().success(), "cannot copy {}", from.display());
 }
