@@ -31,7 +31,7 @@ fn main() {
         if !header.lines().any(|found| found == line) {
             println!(
                 "cargo::error=include/quorate.h does not say {line:?}: set the version in \
-                 src/ffi/version.rs and run QUORATE_UPDATE_HEADER=1 cargo test --test header"
+                 src/ffi/version.rs and run QUORATE_UPDATE_HEADER=1 cargo test --test source header"
             );
         }
     }

@@ -4,8 +4,7 @@
 //! per reading, as the kernel counts it (`/proc/self/task/*/schedstat`). This is not a test: a missed goal is
 //! printed, and the exit status is 0.
 
-#[path = "../tests/common/mod.rs"]
-mod common;
+use quorate_testing as common;
 
 use std::fs;
 use std::time::{Duration, Instant};

@@ -5,18 +5,9 @@
 //! Starts COUNT instances, each in its own replicaset, and prints `ready` and the connection string. Then runs the
 //! commands that bindings/testing/cluster.py describes, until standard input ends.
 
-// The tests use the rest.
-#![allow(dead_code, unreachable_pub)]
-
-#[path = "../tests/common/basic.rs"]
-mod basic;
-#[path = "../tests/common/picodata/mod.rs"]
-mod picodata;
-
 use std::io::BufRead;
 
-use basic::loopback;
-use picodata::{PASSWORD, PicodataCluster, USER};
+use quorate_testing::picodata::{PASSWORD, PicodataCluster, USER};
 
 fn main() {
     let count = std::env::args().nth(1).and_then(|word| word.parse().ok());

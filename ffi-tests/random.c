@@ -6,7 +6,7 @@
  * alone determines what each of them does, and a failure prints the seed, the step and the calls before it. When a
  * machine has ended, the table must contain everything that was acknowledged, once, and nothing that was refused.
  *
- * tests/header.rs checks that every exported function is called here, or left out for a reason. */
+ * tests/source/header.rs checks that every exported function is called here, or left out for a reason. */
 #include "random/pools.h"
 
 enum { MACHINES = 2, FULL = 5000 };

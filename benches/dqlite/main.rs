@@ -8,10 +8,10 @@
 //! This is not a test: a missed goal is printed, and the exit status is 0.
 
 mod client;
-#[path = "../../tests/common/mod.rs"]
-mod common;
 #[path = "../harness/mod.rs"]
 mod harness;
+
+use quorate_testing as common;
 
 use quorate::Pool;
 

@@ -6,11 +6,11 @@
 //!
 //! This is not a test: a missed goal is printed, and the exit status is 0.
 
-#[path = "../../tests/common/mod.rs"]
-mod common;
 #[path = "../harness/mod.rs"]
 mod harness;
 mod libpq;
+
+use quorate_testing as common;
 
 use quorate::Pool;
 

@@ -2,7 +2,7 @@
 //! [`free`].
 //!
 //! The call clears the outputs, catches a panic, and writes the outputs or the error. The body returns the values
-//! of the outputs, so it cannot forget one. A test (`tests/header.rs`) reads the sources and fails if an exported
+//! of the outputs, so it cannot forget one. A test (`tests/source/header.rs`) reads the sources and fails if an exported
 //! function begins with anything else or continues after the call.
 //!
 //! C holds an object by a pointer, its handle. Each handle is a box of its own, so freeing one never touches another.

@@ -36,7 +36,7 @@
 //!   binding need not read the text to choose a function. A binding that must know what a text does calls
 //!   `quorate_sql_read`, so that there is one scanner: Go's `picodata` uses it for its command tags, Python to see
 //!   where a transaction begins.
-//! - **A test writes the header** (`tests/header.rs`) and compares it, not the build: a build changes no tracked
+//! - **A test writes the header** (`tests/source/header.rs`) and compares it, not the build: a build changes no tracked
 //!   file, and cbindgen is not a dependency of users who only build.
 //! - **The libraries export nothing but these functions**; `build.rs` and `scripts/stage.sh` explain how, and
 //!   `include/symbols.txt` is the list. So the SQLite and the Rust runtime inside them do not clash with those of the

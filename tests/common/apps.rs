@@ -69,7 +69,7 @@ impl Apps {
 
     fn launch(&mut self, index: usize) {
         let (output, log) = (self.path(index, "out"), self.path(index, "log"));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(super::program_path());
         command
             .args(["node", "--die-with-parent", "--network-latency", "30"])
             .args(["--address", &self.address(index), "--dir"])

@@ -93,11 +93,24 @@ pub fn run_alone(test: &str) -> bool {
     false
 }
 
+/// Returns the directory of the build profile, such as `target/debug`. Tests, benchmarks and examples are one level
+/// below it. Cargo tells its paths only to the package under test.
+pub fn build_directory() -> PathBuf {
+    let test = std::env::current_exe().unwrap();
+    test.ancestors().nth(2).unwrap().to_owned()
+}
+
+/// Returns the program `quorate` that was built with the running test.
+pub fn program_path() -> PathBuf {
+    std::env::var_os("CARGO_BIN_EXE_quorate")
+        .map_or_else(|| build_directory().join("quorate"), PathBuf::from)
+}
+
 /// Compiles a file of `tests/data` into a shared library in `directory` and returns its path.
 pub fn c_library(source: &str, directory: &TempDir) -> PathBuf {
     let path = directory.path().join("library.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/data")
+        .join("../data")
         .join(source);
     let compiler = Command::new("cc")
         .args(["-shared", "-fPIC", "-o"])

@@ -95,7 +95,7 @@ impl Cluster {
     /// Starts the node `index`, which is not running, with its directory and address.
     pub fn restart(&mut self, index: usize) {
         assert!(self.nodes[index].child.is_none(), "node {index} is running");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(super::program_path());
         command
             .args(["node", "--die-with-parent"])
             .args(["--id", &self.id(index).to_string()])

@@ -200,12 +200,13 @@ impl PostgresCluster {
         }
     }
 
-    /// Returns where an unused data directory of these programs is kept, if cargo has named a place for such files.
+    /// Returns where an unused data directory of these programs is kept, if the build directory is writable.
     fn template(&self) -> Option<PathBuf> {
         let server = fs::metadata(self.programs.join("postgres")).ok()?;
         let name = format!("postgres-{}-{}-{}", server.len(), server.mtime(), is_root());
-        let place = Path::new(option_env!("CARGO_TARGET_TMPDIR")?);
-        place.is_dir().then(|| place.join(name))
+        let place = super::build_directory().with_file_name("tmp");
+        fs::create_dir_all(&place).ok()?;
+        Some(place.join(name))
     }
 
     fn initialize(&self, options: &PostgresOptions) {

@@ -20,7 +20,7 @@ pub fn program() -> Command {
 
 /// Returns a command for the program, without the connection settings of the caller's environment.
 pub fn quorate() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(super::program_path());
     for name in [
         "PGPASSWORD",
         "PGUSER",
@@ -113,7 +113,7 @@ impl Shell {
     pub fn in_terminal(before: &str, rest: &str, environment: &[(&str, &str)]) -> Shell {
         let line = format!(
             "stty rows 12 cols 100; {before} {} {rest}",
-            env!("CARGO_BIN_EXE_quorate")
+            super::program_path().display()
         );
         let mut command = Command::new("script");
         command

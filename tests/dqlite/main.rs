@@ -1,8 +1,5 @@
 //! dqlite: statements, transactions, batches and the pool, on real nodes and on servers that play a script.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod batch;
 mod callbacks;
 mod deadlines;
@@ -23,3 +20,5 @@ mod transactions;
 mod values;
 mod view;
 mod writers;
+
+use quorate_testing as common;

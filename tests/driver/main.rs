@@ -1,9 +1,8 @@
 //! Tests for each database.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod cancelled_rows;
+mod children;
+mod connecting;
 mod discarded_connections;
 mod first_rows;
 mod long_durations;
@@ -17,3 +16,6 @@ mod r2d2;
 mod released;
 mod retryable_transactions;
 mod secrets;
+mod slow_readers;
+
+use quorate_testing as common;

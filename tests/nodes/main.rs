@@ -1,8 +1,5 @@
 //! Nodes of dqlite: as processes, in this process, as apps, and in a directory.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod apps;
 mod clients;
 mod foreign_files;
@@ -13,3 +10,5 @@ mod interop_go_dqlite;
 mod node;
 mod stores;
 mod tls;
+
+use quorate_testing as common;

@@ -11,9 +11,6 @@
 //!
 //! `cargo test --all-features --test outcomes -- --nocapture` prints the figures.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod case;
 mod dqlite;
 mod postgres;
@@ -23,6 +20,8 @@ mod server;
 mod trial;
 mod verdict;
 mod write;
+
+use quorate_testing as common;
 
 #[test]
 fn every_outcome_on_postgres_is_true() {

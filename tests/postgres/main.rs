@@ -1,8 +1,5 @@
 //! PostgreSQL.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod cancelled;
 mod direct_tls;
 mod first_statement;
@@ -14,3 +11,5 @@ mod schema_changes;
 mod sessions;
 mod transactions;
 mod values;
+
+use quorate_testing as common;

@@ -29,16 +29,10 @@ mod world;
 
 use std::collections::HashMap;
 
-pub use self::exports::*;
-
-/// Some programs include this module without using any of these.
-#[allow(unused_imports)]
-mod exports {
-    pub use super::auth::Method;
-    pub use super::catalog::{Instance, Replicaset, State, Tier};
-    pub use super::script::Addresses;
-    pub use super::world::{Counters, Fault, Release};
-}
+pub use auth::Method;
+pub use catalog::{Instance, Replicaset, State, Tier};
+pub use script::Addresses;
+pub use world::{Counters, Fault, Release};
 
 use auth::{User, Users};
 use catalog::Catalog;

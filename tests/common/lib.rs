@@ -1,8 +1,6 @@
-//! Helpers that integration tests, benchmarks and the demonstration share: real nodes as processes, a proxy that
+//! Helpers that tests and benchmarks share: real nodes as processes, a proxy that
 //! breaks connections in every way, a server that plays a script, a stand-in for a Picodata cluster, and a client
 //! that shares no code with the library.
-// Each program that includes this module uses a part of it, and none exports it.
-#![allow(dead_code, unreachable_pub)]
 
 pub mod acceptor;
 pub mod apps;

@@ -1,13 +1,11 @@
 //! Rows from a real dqlite node: streamed, dropped early, by the million, and larger than a message may be.
 
-mod common;
-
 use std::fs;
 use std::sync::RwLock;
 use std::time::Duration;
 
-use common::database::{TestDatabase, assert_error, timed};
 use quorate::{Batch, ErrorKind, ExecResult, Outcome, Pool, Rows, TransactionMode};
+use quorate_testing::database::{TestDatabase, assert_error, timed};
 
 /// Held for writing by the tests that measure the memory of this process, and for reading by all others.
 static MEMORY: RwLock<()> = RwLock::new(());

@@ -1,18 +1,16 @@
 //! PostgreSQL servers that violate the protocol: no malformed response is accepted, no call runs past its deadline,
 //! and a connection that got one is not used again.
 
-mod common;
-
 use std::fs;
 use std::time::{Duration, Instant};
 
-use common::fake_postgres::{
+use quorate::{Batch, Error, ErrorKind, Outcome, Pool, Result};
+use quorate_testing::fake_postgres::{
     Act, Ask, FakePostgres, authentication, columns, complete, failed, message, prepared, ran,
     ready, row, start,
 };
-use common::scripted::{ScriptedServer, Step};
-use common::wait_for;
-use quorate::{Batch, Error, ErrorKind, Outcome, Pool, Result};
+use quorate_testing::scripted::{ScriptedServer, Step};
+use quorate_testing::wait_for;
 
 /// The time limit of a call that gets a response at once, if a wrong one.
 const SOON: Duration = Duration::from_secs(5);

@@ -1,16 +1,14 @@
 //! Children that live on with copies of the process's open descriptors. Its locks and sessions end all the same.
 
-mod common;
-
 use std::net::TcpStream;
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::cluster::Cluster;
-use common::postgres::{PostgresCluster, PostgresOptions};
-use common::proxy::{Direction, Proxy};
-use common::wait_for;
+use crate::common::cluster::Cluster;
+use crate::common::postgres::{PostgresCluster, PostgresOptions};
+use crate::common::proxy::{Direction, Proxy};
+use crate::common::wait_for;
 use quorate::{Config, ErrorKind, Pool, TransactionMode};
 
 const SOON: Duration = Duration::from_secs(10);

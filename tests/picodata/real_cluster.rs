@@ -3,13 +3,11 @@
 //!
 //! Everything here was observed on 25.5.7 and on 26.1.5; docs/picodata.md describes the consequences.
 
-mod common;
-
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
+use crate::common::wait_for;
 use chrono::{DateTime, FixedOffset, TimeZone, Utc};
-use common::wait_for;
 use quorate::{
     Batch, CancelHandle, Error, ErrorKind, Outcome, Pool, TransactionMode, Value, ValueRef,
 };

@@ -1,7 +1,7 @@
 //! The C header and the list of exported symbols: generated from the sources, and compared with the checked-in files.
 //! Also the rules for the sources of the exported functions that the compiler does not check.
 //!
-//! `QUORATE_UPDATE_HEADER=1 cargo test --test header` writes both.
+//! `QUORATE_UPDATE_HEADER=1 cargo test --test source header` writes both.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -169,7 +169,7 @@ fn compare(path: &str, made: &str) {
     let line = made.lines().zip(found.lines()).position(|(a, b)| a != b);
     assert!(
         made == found,
-        "{} does not match the sources (line {:?}): run QUORATE_UPDATE_HEADER=1 cargo test --test header",
+        "{} does not match the sources (line {:?}): run QUORATE_UPDATE_HEADER=1 cargo test --test source header",
         path.display(),
         line.map(|line| line + 1)
     );

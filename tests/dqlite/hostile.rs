@@ -1,19 +1,17 @@
 //! dqlite nodes that violate the protocol in ways that `dqlite/malformed` does not cover: in the steps before a
 //! statement, in every field of a response, with endless responses, and with the leader that they name.
 
-mod common;
-
 use std::fs;
 use std::time::{Duration, Instant};
 
-use common::fake::{
+use quorate::{Batch, Config, Error, ErrorKind, Outcome, Pool, Result, TlsConfig, TlsMode};
+use quorate_testing::fake::{
     ANSWER, CLIENT, CLUSTER, DB, FINALIZE, FakeLeader, LEADER, OPEN, PREPARE, STMT, WELCOME,
     failure, node, part, result, rows,
 };
-use common::raw::{frame, text};
-use common::scripted::{ScriptedServer, Step};
-use common::wait_for;
-use quorate::{Batch, Config, Error, ErrorKind, Outcome, Pool, Result, TlsConfig, TlsMode};
+use quorate_testing::raw::{frame, text};
+use quorate_testing::scripted::{ScriptedServer, Step};
+use quorate_testing::wait_for;
 
 /// The time limit of a call that gets a response at once, if a wrong one.
 const SOON: Duration = Duration::from_secs(5);

@@ -1,8 +1,6 @@
 //! The cost of a new connection, the use of one that takes longer than its call
 //! may, and idle connections that are dead.
 
-mod common;
-
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -12,10 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use common::cluster::Cluster;
-use common::postgres::{PostgresCluster, PostgresOptions};
-use common::proxy::Proxy;
-use common::{run_alone, wait_for};
+use crate::common::cluster::Cluster;
+use crate::common::postgres::{PostgresCluster, PostgresOptions};
+use crate::common::proxy::Proxy;
+use crate::common::{run_alone, wait_for};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use quorate::{Config, ErrorKind, Outcome, Pool};

@@ -1,16 +1,14 @@
 //! Nodes whose libdqlite hangs or would abort when they end. The
 //! program that embeds them continues.
 
-mod common;
-
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
-use common::{TempDir, c_library, loopback, wait_for};
 use quorate::dqlite::node::{Node, NodeBuilder};
 use quorate::{ErrorKind, Outcome};
+use quorate_testing::{TempDir, c_library, loopback, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 const LIMIT: Duration = Duration::from_millis(300);

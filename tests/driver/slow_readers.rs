@@ -1,12 +1,10 @@
 //! Rows that are read more slowly than they arrive: the deadline and the cancel handle of their call still apply.
 
-mod common;
-
 use std::thread;
 use std::time::Duration;
 
-use common::database::TestDatabase;
-use common::postgres::{Auth, PostgresCluster, PostgresOptions};
+use crate::common::database::TestDatabase;
+use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
 use quorate::{CancelHandle, ErrorKind, Pool, Rows};
 
 /// The maximum number of rows in a reader's memory, for the queries in this test.

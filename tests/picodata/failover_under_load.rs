@@ -2,17 +2,15 @@
 //! it, and what is left behind. This is a test program of its own, because it counts the threads
 //! and file descriptors of the process.
 
-mod common;
-
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use common::latency::Sleeper;
-use common::pico_servers::{self, PicoServers};
-use common::wait_for;
 use quorate::{Error, ErrorKind, Outcome, Pool};
+use quorate_testing::latency::Sleeper;
+use quorate_testing::pico_servers::{self, PicoServers};
+use quorate_testing::wait_for;
 
 /// The time limit of a call to an instance that hangs.
 const TIMEOUT: Duration = Duration::from_millis(800);

@@ -1,0 +1,5 @@
+//! Rules for the sources, which need no server.
+
+mod dependencies;
+mod header;
+mod rooms;
