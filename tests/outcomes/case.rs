@@ -266,7 +266,11 @@ impl Case {
     }
 
     /// Returns the probability that a run has this combination. It is lower for those that take longer.
-    pub(crate) fn share(&self) -> f64 {
+    pub(crate) fn share(&self, database: &Database) -> f64 {
+        let is_cut = matches!(self.failure, Failure::Interrupted(_, Action::Disconnect));
+        if is_cut && self.size != Size::Small && database.hangs_if_cut_amid_rows {
+            return 0.0;
+        }
         let failure = match self.failure {
             Failure::None => 1.0,
             Failure::Syntax | Failure::Locked | Failure::Error(..) => 0.15,

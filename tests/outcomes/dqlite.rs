@@ -18,6 +18,8 @@ pub(crate) static DATABASE: Database = Database {
         "CASE WHEN n = {at} AND {code} THEN abs(-9223372036854775807 - n / n) ELSE 0 END",
     ),
     waits_for_locks: false,
+    // 1.18.6 does.
+    hangs_if_cut_amid_rows: true,
 };
 
 static WRITES: [Write; 21] = [

@@ -17,6 +17,7 @@ pub(crate) static DATABASE: Database = Database {
     out: "n, repeat('x', {width} + 0 / (v - 12))",
     failing_v: None,
     waits_for_locks: true,
+    hangs_if_cut_amid_rows: false,
 };
 
 const INDEX: Write = Write {

@@ -28,7 +28,7 @@ pub(crate) fn all<S: Server>(database: &'static Database, start: impl Fn() -> S 
         env::var("QUORATE_TEST_SEED").map_or(1, |seed| seed.parse().expect("a seed is a number"));
     let mut cases = Case::all(database);
     let possible = cases.len();
-    choose(&mut cases, seed);
+    choose(&mut cases, database, seed);
     let (next, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
     let work = || {
         let mut bench = Bench::new(database, start());
@@ -67,7 +67,7 @@ pub(crate) fn all<S: Server>(database: &'static Database, start: impl Fn() -> S 
     );
 }
 
-fn choose(cases: &mut Vec<Case>, seed: u64) {
+fn choose(cases: &mut Vec<Case>, database: &Database, seed: u64) {
     let mut random = fastrand::Rng::with_seed(seed);
     match env::var("QUORATE_TEST_ONLY") {
         Ok(words) => cases.retain(|case| {
@@ -76,7 +76,7 @@ fn choose(cases: &mut Vec<Case>, seed: u64) {
                 .split_whitespace()
                 .all(|word| name.split(' ').any(|part| part == word))
         }),
-        Err(_) => cases.retain(|case| random.f64() < case.share()),
+        Err(_) => cases.retain(|case| random.f64() < case.share(database)),
     }
     assert!(
         !cases.is_empty(),

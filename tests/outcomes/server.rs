@@ -17,6 +17,9 @@ pub(crate) struct Database {
     pub(crate) failing_v: Option<&'static str>,
     /// Whether the server waits for a lock. Otherwise the driver does.
     pub(crate) waits_for_locks: bool,
+    /// Whether the server may keep its lock for ever if the connection is lost while it sends the rows of a write in
+    /// several parts. No driver can prevent that, so such a combination runs only if it is named.
+    pub(crate) hangs_if_cut_amid_rows: bool,
 }
 
 /// A database that one thread uses alone, with an observer: a connection that shares no code with the library.

@@ -4,7 +4,8 @@
 //! - `Rejected`, `NotSent` and a retryable error mean that nothing is applied.
 //! - Nothing is applied twice.
 //! - A statement whose call has ended while it waited for a lock is not applied later.
-//! - An everyday error of a statement that the server undoes as a whole is not `Unknown`.
+//! - An everyday error of a statement that the server undoes as a whole is not `Unknown`. Many rows count as one
+//!   statement, unless some of them are applied.
 //! - A write that nothing disturbs succeeds, or is refused before it is sent.
 
 use std::collections::HashMap;
@@ -142,7 +143,9 @@ impl Evidence<'_> {
                 .faults
                 .push(("failed without a cause", error.to_string()));
         }
-        if report.is_single {
+        // In a transaction that goes on after the error, the other sets of many rows stay.
+        let has_kept = report.ids.iter().any(|id| self.found.contains_key(id));
+        if report.is_single && !(matches!(call, Call::Many(_)) && has_kept) {
             self.count_if_everyday(error, verdict);
         }
     }
