@@ -519,6 +519,8 @@ impl Session for DqliteSession {
             Some(prepared) => prepared,
             None => {
                 let kind = Kind::of(sql)?;
+                // Many pragmas take effect when they are prepared.
+                self.has_session_state |= kind.pragma && kind.marks;
                 self.prepare_text(sql, kind, call)?
             }
         };

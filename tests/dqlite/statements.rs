@@ -1219,3 +1219,13 @@ fn a_second_writer_is_busy() {
     first.exec("ROLLBACK", ()).unwrap();
     assert_eq!(pool.stats().connects, 2);
 }
+
+#[test]
+fn a_prepared_pragma_does_not_reach_the_next_user() {
+    let db = TestDatabase::new("pool_max_conns=1");
+    let mut connection = db.acquire().unwrap();
+    connection.prepare("PRAGMA foreign_keys = OFF").unwrap();
+    drop(connection);
+    let (is_on,): (bool,) = db.query_row("PRAGMA foreign_keys", ()).unwrap();
+    assert!(is_on);
+}
