@@ -1,7 +1,7 @@
 //! A session with the leader of a dqlite cluster: one database, one statement at a time.
 //!
 //! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
-//! request and receives the response (here), and processes what the statement has changed (`effects`). A write
+//! request and receives the response (`run`, and here), and processes what the statement has changed (`effects`). A write
 //! may need a `savepoint` around it, and its `failure` a question to the server.
 
 mod batch;
@@ -11,30 +11,28 @@ mod guard;
 mod hazards;
 mod operands;
 mod rows;
+mod run;
 mod savepoint;
 mod settings;
 mod statements;
 
-use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
-use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW, correct_tail_error};
+use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::hazards::Hazard;
 use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::rows::Reading;
 use crate::dqlite::session::savepoint::Savepoint;
-use crate::dqlite::session::statements::{
-    Kind, Prepared, Statement, check_no_returning, one_statement, shares,
-};
+use crate::dqlite::session::statements::{Kind, Prepared, Statement, one_statement};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::{PARAMS_SCHEMA_U8, PREPARE_SCHEMA_OFFSET};
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
@@ -48,8 +46,6 @@ use crate::value::row::{Cell, Columns};
 
 /// The id of a connection's only database (dqlite, `src/gateway.c`).
 const DB: u32 = 0;
-
-const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
 
 pub(crate) struct DqliteSession {
     channel: Channel,
@@ -298,168 +294,6 @@ impl DqliteSession {
         }
         self.receive_savepoint(call)?;
         self.channel.receive(call)
-    }
-
-    /// Sends a statement, and receives the first response to it.
-    fn send(
-        &mut self,
-        statement: &Statement<'_>,
-        is_query: bool,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<()> {
-        let kind = statement.kind;
-        let savepoint =
-            kind.may_fail_partly && self.may_autocommit() && self.needs_savepoints(call)?;
-        let savepoint = savepoint.then(|| Savepoint::new(kind, false));
-        statement.bind(params, |params| {
-            self.converse_within(savepoint, &statement.request(is_query, params), call)
-                .inspect_err(|_| self.schema.note_unanswered(kind))
-        })?;
-        match kind.may_fail_partly {
-            true => self.conclude_write(statement.sql, kind, call),
-            false => Ok(()),
-        }
-    }
-
-    /// Fails if the write `sql`, whose first response has been received, or its commit has failed.
-    fn conclude_write(&mut self, sql: &str, kind: Kind, call: &Call<'_>) -> Result<()> {
-        match self.savepoint {
-            Some(savepoint) if self.channel.is_answered() => self
-                .end_savepoint(savepoint, Some(sql), call)
-                .inspect_err(|error| {
-                    if error.outcome() == Outcome::Unknown {
-                        self.schema.note_unanswered(kind);
-                    }
-                }),
-            None if self.channel.is_failure() => {
-                let error = self.statement_failure("RESULT", kind);
-                Err(self.settle(sql, error, self.transaction.is_open, call))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns the error of an unsuccessful answer to a statement of `kind`.
-    fn statement_failure(&mut self, wanted: &str, kind: Kind) -> Error {
-        let error = self.channel.unexpected(wanted);
-        if !kind.several {
-            return match kind.pragma {
-                true => error,
-                false => correct_tail_error(error, kind.writes_and_returns_rows),
-            };
-        }
-        if kind.effect != Effect::None {
-            // It is unknown whether the transaction was begun or ended.
-            self.channel.set_broken();
-        }
-        let yields_rows = error.code() == Some(SQLITE_ROW);
-        error
-            .with_outcome(Outcome::Unknown)
-            .context(match yields_rows {
-                true => {
-                    "one of several statements returns rows: run it by itself or in a batch; the statements \
-                     before it were applied"
-                }
-                false => SOME_APPLIED,
-            })
-    }
-
-    /// Runs a statement that returns no rows.
-    fn exec_statement(
-        &mut self,
-        statement: &Statement<'_>,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        let kind = statement.kind;
-        if kind.several {
-            check_no_returning(statement.sql)?;
-        }
-        self.has_session_state |= kind.marks;
-        if kind.effect == Effect::End && self.channel.idle() == Idle::Closed {
-            // Once a commit is written, it is impossible to tell whether it has arrived.
-            self.channel.set_broken();
-            return Err(Error::new(
-                ErrorKind::Disconnected,
-                "the server has closed the connection before the end of the transaction was sent",
-            ));
-        }
-        self.check_support(kind, params.len(), call)?;
-        if self.may_need_settings(kind) {
-            self.send_settings(call)?;
-        }
-        if kind.several
-            && (self.may_autocommit() || kind.effect != Effect::None)
-            && self.needs_savepoints(call)?
-            && let Cow::Owned(sql) = self.with_savepoints(statement.sql)?
-        {
-            let script = Statement {
-                sql: &sql,
-                kind: Kind {
-                    end: sql.len(),
-                    ..kind
-                },
-                prepared: None,
-            };
-            self.send(&script, false, params, call)?;
-            return (self.take_result(kind)).inspect_err(|error| self.end_script(error, call));
-        }
-        self.send(statement, false, params, call)?;
-        self.take_result(kind)
-    }
-
-    /// Reads the response to a statement that returns no rows, and processes the effect of the statement.
-    fn take_result(&mut self, kind: Kind) -> Result<ExecResult> {
-        let Response::Result {
-            last_insert_id,
-            rows_affected,
-        } = self.channel.response()?
-        else {
-            return Err(self.statement_failure("RESULT", kind));
-        };
-        self.has_caught_up = true;
-        self.apply(kind);
-        Ok(ExecResult {
-            // Row ids are signed, and sent as their two's complement.
-            last_insert_id: last_insert_id as i64,
-            rows_affected: if kind.counts { rows_affected } else { 0 },
-        })
-    }
-
-    /// Runs several statements one after the other, each with its share of the parameters.
-    fn exec_each(
-        &mut self,
-        sql: &str,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        let mut result = ExecResult::default();
-        for (index, (one, share)) in shares(sql, params)?.into_iter().enumerate() {
-            result = self
-                .exec(one, ParamsRef::Positional(&share), call)
-                .map_err(|error| match index {
-                    0 => error,
-                    _ => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
-                })?;
-        }
-        Ok(result)
-    }
-
-    /// Runs a statement that returns rows, and receives the first part of them.
-    fn query_statement(
-        &mut self,
-        statement: &Statement<'_>,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<()> {
-        self.written = ExecResult::default();
-        self.has_session_state |= statement.kind.marks;
-        self.check_support(statement.kind, params.len(), call)?;
-        self.send(statement, true, params, call)?;
-        self.begin_rows(statement.kind, statement.id())?;
-        self.has_caught_up = true;
-        Ok(())
     }
 }
 
