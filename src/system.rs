@@ -158,6 +158,18 @@ pub(crate) fn shutdown(socket: impl AsFd) {
     let _ = rustix::net::shutdown(socket, Shutdown::Both);
 }
 
+/// Resets a connection. After a shutdown, the peer of a TCP connection can still write for a round trip.
+pub(crate) fn abort(socket: impl AsFd) {
+    #[cfg(test)]
+    if let Some(system) = simulated() {
+        return system.shutdown(socket.as_fd());
+    }
+    // connect(2) with AF_UNSPEC. Other sockets than TCP's refuse it.
+    if rustix::net::connect_unspec(&socket).is_err() {
+        shutdown(socket);
+    }
+}
+
 /// Resolves a host name with getaddrinfo(3). The port of each result is 0.
 pub(crate) fn look_up(host: &str) -> io::Result<Vec<SocketAddr>> {
     #[cfg(test)]

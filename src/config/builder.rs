@@ -85,6 +85,7 @@ setters! {
     keepalives_count: u32,
     tcp_user_timeout: Duration,
     on_connect: &str,
+    session_reset: &str,
     busy_timeout: Duration,
     transaction_mode: TransactionMode,
     max_message: u32,

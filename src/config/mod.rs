@@ -86,6 +86,18 @@ pub(crate) struct PoolConfig {
     pub(crate) health_check_period: Duration,
     pub(crate) acquire_timeout: Option<Duration>,
     pub(crate) on_connect: OnConnect,
+    pub(crate) session_reset: SessionReset,
+}
+
+/// After which statements a session is reset for its next user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SessionReset {
+    /// After all.
+    Always,
+    /// After those that are not known to leave it alone.
+    Auto,
+    /// After those that say that they change it.
+    Explicit,
 }
 
 /// The statements that run on each new connection, in order. `Debug` shows only their number, because a setting may be
@@ -154,6 +166,7 @@ impl fmt::Debug for OnConnect {
 /// | `keepalives_idle`, `keepalives_interval`, `keepalives_count` | 60s, 10s, 3 | the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection ends; 0 is the system's default |
 /// | `tcp_user_timeout` | 0 | how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement |
 /// | `on_connect` | | the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …` |
+/// | `session_reset` | auto | when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like |
 ///
 /// Without `sslmode`, connections to dqlite are plain text. For Picodata, the default is `verify-full` if
 /// `sslrootcert` is given, `require` if only `sslcert` is given, and `disable` otherwise; libpq's default is
@@ -280,6 +293,7 @@ impl Config {
                 health_check_period: Duration::from_secs(60),
                 acquire_timeout: Some(Duration::from_secs(10)),
                 on_connect: OnConnect::default(),
+                session_reset: SessionReset::Auto,
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,

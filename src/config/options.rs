@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::config::duration::{format_duration, parse_duration, parse_with_unit};
 use crate::config::url::fault_of_name;
-use crate::config::{Config, Database, bad, dqlite, picodata};
+use crate::config::{Config, Database, SessionReset, bad, dqlite, picodata};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
 use crate::sql::{Placeholders, TransactionMode};
@@ -190,6 +190,11 @@ const SHARED: &[OptionEntry] = &[
         // A setting may be a secret.
         |_| None,
     ),
+    words!("session_reset", pool.session_reset, "auto, always or explicit", [
+        "auto" => SessionReset::Auto,
+        "always" => SessionReset::Always,
+        "explicit" => SessionReset::Explicit
+    ]),
 ];
 
 /// The largest values that Linux accepts (`MAX_TCP_KEEPCNT` and `MAX_TCP_KEEPIDLE` in its `include/net/tcp.h`).

@@ -419,7 +419,11 @@ impl<'r, 'c> BatchRows<'r, 'c> {
             progress,
         } = &mut *self.results;
         let advanced = progress.advance(connection)?;
-        Ok(advanced.then(|| connection.row()))
+        Ok(advanced.then(|| {
+            connection
+                .row()
+                .with_outcome(connection.outcome_after_run())
+        }))
     }
 }
 

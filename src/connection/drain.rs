@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use crate::config::SessionReset;
 use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::transaction::undo_statements;
-use crate::error::Result;
+use crate::error::{Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, Session};
@@ -36,7 +37,7 @@ impl Connection {
         let Some(Ok(session)) = self.session.lease.as_mut().map(Lease::session) else {
             return;
         };
-        if let Err(error) = session.close_rows(&call) {
+        if let Err(error) = session.abandon_rows(&call) {
             self.session.pool.config.logger.debug(format_args!(
                 "the rows of a call that failed cannot be closed: {error}"
             ));
@@ -54,6 +55,26 @@ impl Connection {
     ) {
         let end = self.reading.or(self.deadline);
         self.clean_up_until(end, |session, call, _| clean_up(session, call));
+    }
+
+    /// Closes rows that were dropped, within the limits of [`clean_up`](Connection::clean_up). No caller can get their
+    /// error, so it is logged.
+    pub(super) fn drop_rows(&mut self) {
+        let end = self.reading.or(self.deadline);
+        self.clean_up_until(end, |session, call, recovering| {
+            let was_in_transaction = session.in_transaction();
+            let Err(error) = session.close_rows(call) else {
+                return Ok(());
+            };
+            let logger = &recovering.pool.config.logger;
+            logger.info(format_args!(
+                "a query whose rows were dropped has failed: {error}"
+            ));
+            match was_in_transaction || session.is_broken() || error.outcome() == Outcome::Unknown {
+                true => Err(error),
+                false => Ok(()),
+            }
+        });
     }
 
     /// Discards the remaining results of a batch, within the limits of [`clean_up`](Connection::clean_up).
@@ -117,6 +138,24 @@ impl Connection {
         }
     }
 
+    /// Tells a connection that another pool than the driver's passes it to its next user. Users of such pools expect
+    /// their settings to stay, so the session is reset only with `session_reset=always`. Never blocks.
+    #[allow(dead_code)]
+    pub(crate) fn change_user(&mut self) {
+        let pool = &self.session.pool;
+        if pool.config.pool.session_reset != SessionReset::Always
+            || pool.is_forked()
+            || self.in_transaction()
+        {
+            return;
+        }
+        let session = self.session.lease.as_mut().map(Lease::session);
+        if !matches!(session.map(|one| one.map(Session::reset)), Some(Ok(true))) {
+            self.session.discard();
+        }
+        self.session.lost_session_state = false;
+    }
+
     /// Undoes savepoint number `depth`, which was dropped, within a second. If that fails, the transaction cannot
     /// return to the savepoint, and is lost with its connection.
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
@@ -146,9 +185,7 @@ impl Connection {
         let Some(Ok(session)) = self.session.lease.as_mut().map(Lease::session) else {
             return false;
         };
-        !session.is_broken()
-            && !session.has_session_state()
-            && session.idle() == crate::net::socket::Idle::Ready
+        !session.is_broken() && session.idle() == crate::net::socket::Idle::Ready && session.reset()
     }
 }
 

@@ -172,12 +172,16 @@ impl RecoveringSession {
         let session = lease.session()?;
         self.by_savepoint = session.was_begun_by_savepoint();
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;
+        let endpoint = Arc::clone(lease.endpoint());
         if gone && let Some(lease) = self.lease.take() {
             lease.discard();
         }
         if was_in_transaction {
             self.failed_in_transaction(&error, gone);
             return Err(error);
+        }
+        if error.has_suspect_text() {
+            return self.retry_suspect_text(error, &endpoint, call, repetition);
         }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
             let waited = repetition.wait_for_lock(self.pool.config.busy_timeout(), call);
@@ -191,6 +195,29 @@ impl RecoveringSession {
             "{error}; repeating the statement, which was not applied"
         ));
         Ok(())
+    }
+
+    /// Gets a new session for a text during whose preparation the connection has ended. If the text has crashed its
+    /// server, it would crash every other one. So it is retried once, and only on that server.
+    fn retry_suspect_text(
+        &mut self,
+        error: Error,
+        endpoint: &Arc<str>,
+        call: &Call<'_>,
+        repetition: &mut Repetition<'_>,
+    ) -> Result<()> {
+        let is_first = !std::mem::replace(&mut repetition.has_suspect_text, true);
+        let again = is_first.then(|| self.pool.lease_again(endpoint, call));
+        self.lease = again
+            .flatten()
+            .filter(|lease| Some(lease.node()) == error.node());
+        match self.lease {
+            Some(_) => Ok(()),
+            None => Err(error.with_kind(ErrorKind::Database).and(
+                "the server went down while it prepared the statement, which was not run. It is sent to no other server, \
+                 since it may be the cause: see the log of this one",
+            )),
+        }
     }
 
     /// Closes the session, if there is one, and records whether its settings are lost.
@@ -262,6 +289,8 @@ pub(super) struct Repetition<'a> {
     busy: Option<(Backoff, Call<'a>)>,
     /// The place of the statement among those that wait for the write lock.
     writer: Option<Writer>,
+    /// Whether a connection has ended while the statement was prepared.
+    has_suspect_text: bool,
 }
 
 impl<'a> Repetition<'a> {

@@ -51,24 +51,27 @@ impl std::ops::DerefMut for Held<'_> {
 /// # Ok(()) }
 /// ```
 ///
-/// Dropping the rows early tells the server to stop. dqlite sends all of them nevertheless, so they are read to their
-/// end if that takes no more than a megabyte. If it takes more, or if the server does not respond within a second,
-/// the connection is closed. In a transaction, the connection is kept and the rows are read for up to that second.
+/// Rows that are closed or dropped early are read to their end, unless it is proven that their query has written
+/// nothing. dqlite sends all of them even then, so its connection is closed if they take more than a megabyte outside of
+/// a transaction. A drop waits for a second at most, and then closes the connection.
 ///
 /// After a fork, both processes can read the rows that had been received, each from its own memory. The child
 /// receives no more rows.
 ///
-/// The rows of a statement that writes (`INSERT … RETURNING`) may arrive before the write is replicated. The write is
-/// acknowledged once [`next`](Rows::next) has returned `None`, or [`close`](Rows::close) has returned `Ok`. If such
-/// rows are dropped early, they are read to their end.
+/// The rows of a statement that writes (`INSERT … RETURNING`, or on PostgreSQL any query that reaches a function) arrive
+/// before its commit, which may still fail. The write is acknowledged once [`next`](Rows::next) has returned `None`, or
+/// [`close`](Rows::close) has returned `Ok`. A drop cannot return that error.
 pub struct Rows<'c> {
     connection: Held<'c>,
     done: bool,
+    /// The outcome of the errors in converting a row.
+    outcome: Outcome,
 }
 
 impl<'c> Rows<'c> {
     pub(super) fn new(connection: Held<'c>) -> Self {
         Rows {
+            outcome: connection.outcome_after_run(),
             connection,
             done: false,
         }
@@ -101,7 +104,7 @@ impl<'c> Rows<'c> {
         }
         let advanced = self.connection.advance();
         self.done = !matches!(advanced, Ok(true));
-        Ok(advanced?.then(|| self.connection.row()))
+        Ok(advanced?.then(|| self.connection.row().with_outcome(self.outcome)))
     }
 
     /// Returns an iterator that converts the remaining rows to `T`: `rows.typed::<(i64, String)>()`.
@@ -149,8 +152,7 @@ impl<'c> Rows<'c> {
 impl Drop for Rows<'_> {
     fn drop(&mut self) {
         if !std::mem::replace(&mut self.done, true) {
-            self.connection
-                .clean_up(|session, call| session.close_rows(call));
+            self.connection.drop_rows();
         }
     }
 }
@@ -396,7 +398,7 @@ impl Connection {
         // This is one call: the row and the rest of the response have no timeouts of their own.
         self.reading = Some(deadline);
         self.run_until(deadline, now, sql, Reads::Beginning, |session, call| {
-            session.query(sql, params, call)
+            session.query_first(sql, params, call)
         })?;
         if self.advance()? {
             return Ok(());
@@ -443,6 +445,6 @@ impl First<'_> {
 
 impl Drop for First<'_> {
     fn drop(&mut self) {
-        self.0.clean_up(|session, call| session.close_rows(call));
+        self.0.drop_rows();
     }
 }

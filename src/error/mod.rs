@@ -69,6 +69,8 @@ struct Detail {
     is_local: bool,
     /// The index of the statement of a batch that kept the batch from being sent.
     item: Option<usize>,
+    /// Whether the connection ended without a word while the server prepared a text.
+    has_suspect_text: bool,
 }
 
 impl Error {
@@ -91,6 +93,7 @@ impl Error {
                 source: None,
                 is_local: false,
                 item: None,
+                has_suspect_text: false,
             }),
         }
     }
@@ -104,6 +107,16 @@ impl Error {
     /// Returns the index of the statement that kept a batch from being sent.
     pub(crate) fn item(&self) -> Option<usize> {
         self.detail.item
+    }
+
+    /// Sets whether the text of the statement may have crashed the server, which was preparing it.
+    pub(crate) fn with_suspect_text(mut self, is_suspect: bool) -> Self {
+        self.detail.has_suspect_text = is_suspect;
+        self
+    }
+
+    pub(crate) fn has_suspect_text(&self) -> bool {
+        self.detail.has_suspect_text
     }
 
     /// Changes the kind.
@@ -197,7 +210,8 @@ impl Error {
                 causes: detail.causes.iter().map(NodeCause::copy).collect(),
                 source: None,
                 is_local: detail.is_local,
-                item: self.detail.item,
+                item: detail.item,
+                has_suspect_text: detail.has_suspect_text,
             }),
         }
     }

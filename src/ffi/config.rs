@@ -179,6 +179,7 @@ pub unsafe extern "C" fn quorate_config_new(
 /// - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection ends; 0 is the system's default
 /// - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
 /// - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
+/// - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
 ///
 /// Without `sslmode`, connections to dqlite are plain text. For Picodata the default is `verify-full` if
 /// `sslrootcert` is given, `require` if only `sslcert` is given, and `disable` otherwise.

@@ -4,6 +4,7 @@
 use std::any::Any;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::event::PollFlags;
@@ -52,21 +53,39 @@ pub(crate) struct Socket {
 /// Dropping it ends the connection, even if another process has the descriptor. A child that was forked, or started
 /// without closing the descriptor, would otherwise keep the connection open, and with it a transaction and its locks.
 /// A child never ends a connection of its parent.
-pub(crate) struct Raw(Own<OwnedFd>);
+///
+/// The connection ends with the last copy.
+#[derive(Clone)]
+pub(crate) struct Raw(Arc<Descriptor>);
+
+struct Descriptor(Own<OwnedFd>);
+
+impl Raw {
+    /// Ends the connection at once, so that the peer's next write fails, and drops what has not been delivered yet.
+    pub(crate) fn abort(&self) {
+        if self.is_ours() {
+            system::abort(self);
+        }
+    }
+
+    fn is_ours(&self) -> bool {
+        self.0.0.is_ours()
+    }
+}
 
 impl From<OwnedFd> for Raw {
     fn from(fd: OwnedFd) -> Self {
-        Raw(Own::new(fd))
+        Raw(Arc::new(Descriptor(Own::new(fd))))
     }
 }
 
 impl AsFd for Raw {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.0.0.as_fd()
     }
 }
 
-impl Drop for Raw {
+impl Drop for Descriptor {
     fn drop(&mut self) {
         if self.0.is_ours() {
             system::shutdown(&*self.0);
@@ -76,14 +95,14 @@ impl Drop for Raw {
 
 impl Read for Raw {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        Ok(system::recv(&*self.0, buf, RecvFlags::DONTWAIT)?)
+        Ok(system::recv(&*self, buf, RecvFlags::DONTWAIT)?)
     }
 }
 
 impl Write for Raw {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-        Ok(system::send(&*self.0, buf, flags)?)
+        Ok(system::send(&*self, buf, flags)?)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -221,7 +240,7 @@ impl Socket {
     /// Use it for a call that no other thread can cancel and that has at least [`READ_SLEEP_MARGIN`] left. A point
     /// query costs a fifth less this way than with `poll` before the read.
     pub(crate) fn wait_read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        Ok(system::recv(&*self.raw.0, buf, RecvFlags::empty())?)
+        Ok(system::recv(&self.raw, buf, RecvFlags::empty())?)
     }
 
     /// Writes as many bytes as the socket accepts. Returns `WouldBlock` if it accepts none.
@@ -251,12 +270,17 @@ impl Socket {
 
     /// Reports whether the calling process opened the socket, and not a process that it was forked from.
     pub(crate) fn is_ours(&self) -> bool {
-        self.raw.0.is_ours()
+        self.raw.is_ours()
     }
 
     /// Reports whether the connection uses TLS.
     pub(crate) fn is_encrypted(&self) -> bool {
         self.tls.is_some()
+    }
+
+    /// Returns the connection beneath TLS.
+    pub(crate) fn raw(&self) -> &Raw {
+        &self.raw
     }
 
     /// Reports whether bytes accepted by [`try_write`](Socket::try_write) are still waiting for the socket.
@@ -322,7 +346,7 @@ impl AsFd for Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         if let Some(tls) = &mut self.tls
-            && self.raw.0.is_ours()
+            && self.raw.is_ours()
         {
             tls.send_close_notify();
             let _ = tls.write_tls(&mut self.raw);

@@ -524,6 +524,14 @@ impl Backend for PicodataBackend {
         self.comparing.lock().clear();
     }
 
+    fn close(&self, deadline: Deadline) -> Result<()> {
+        self.login.close(deadline);
+        if let Some((login, _)) = &self.service {
+            login.close(deadline);
+        }
+        Ok(())
+    }
+
     fn rebalancing_reason(&self, call: &Call<'_>) -> Result<Option<Error>> {
         self.discover(call)?;
         // If the topology is not read, a single host may be either server.

@@ -97,6 +97,23 @@ impl PoolInner {
             .map_err(|error| error.with_outcome(Outcome::NotSent))
     }
 
+    /// Checks out another connection from an endpoint, if it still serves. The only endpoint is waited for.
+    pub(crate) fn lease_again(
+        self: &Arc<Self>,
+        address: &Arc<str>,
+        call: &Call<'_>,
+    ) -> Option<Lease> {
+        let now = Moment::recent();
+        if !self.cluster.has_others(address, &[]) {
+            return self.lease(RoutingHint::Any, call, now).ok();
+        }
+        let endpoint = self.endpoint(address, false).ok()?;
+        let permit = endpoint.queue.try_enter();
+        let time_limit = || Some(MAX_CONNECT_WAIT);
+        self.checkout(&endpoint, None, permit, call, &time_limit, now)
+            .ok()
+    }
+
     /// Searches for a connection, beginning with the result of the first route.
     #[inline(never)]
     fn lease_after_search(

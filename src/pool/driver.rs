@@ -300,11 +300,16 @@ pub(crate) trait Session: Send {
     /// If the number has changed, something may have been applied in between.
     fn transactions_ended(&self) -> u64;
 
-    /// Reports whether something may have been left in the session that would affect its next user: a setting, a
-    /// temporary table, a lock. Such a session is not returned to the pool. What was there at the last
+    /// Reports whether a statement has visibly left something in the session, which its user would miss in another one:
+    /// a setting, a temporary table, a lock. What was there at the last
     /// [`accept_session_state`](Session::accept_session_state) does not count.
     fn has_session_state(&self) -> bool {
         false
+    }
+
+    /// Makes the session ready for its next user, and returns false if that takes a new one. Never blocks.
+    fn reset(&mut self) -> bool {
+        !self.has_session_state()
     }
 
     /// Accepts the session's current state as the one that every user gets.
@@ -318,6 +323,11 @@ pub(crate) trait Session: Send {
 
     /// Runs one statement and keeps its rows for reading.
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()>;
+
+    /// Like [`query`](Session::query), for a caller that reads only the first row.
+    fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        self.query(sql, params, call)
+    }
 
     /// Like [`exec`](Session::exec), for one statement.
     #[cfg(feature = "postgres")]
@@ -389,7 +399,14 @@ pub(crate) trait Session: Send {
 
     /// Ends the reading of rows, whether or not all were read. An error may leave the session broken, but never out
     /// of step.
+    ///
+    /// Success means that the statement was carried out, or has written nothing.
     fn close_rows(&mut self, call: &Call<'_>) -> Result<()>;
+
+    /// Ends the reading of rows after their call has failed. The statement may be undone.
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.close_rows(call)
+    }
 
     /// Runs one statement once with each set of parameters. An error undoes all of them. Returns `None` if the server
     /// does not support this; nothing was run then.

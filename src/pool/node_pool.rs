@@ -274,11 +274,11 @@ impl NodePool {
 
     /// Takes back a connection whose permit was kept. It may have expired: the next caller or the pool's worker
     /// closes it then.
-    fn take_back(&self, slot: Pooled) {
+    fn take_back(&self, mut slot: Pooled) {
         let generation = self.generation();
         let is_reusable = slot.generation == generation
-            && slot.session.as_ref().is_some_and(|session| {
-                !session.is_broken() && !session.in_transaction() && !session.has_session_state()
+            && slot.session.as_mut().is_some_and(|session| {
+                !session.is_broken() && !session.in_transaction() && session.reset()
             });
         // Otherwise it is closed before its permit is free for the next caller.
         self.queue.leave(is_reusable.then_some(slot));

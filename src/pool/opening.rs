@@ -37,10 +37,10 @@ struct State {
 }
 
 /// Counts a running thread of the pool until it is dropped. Closing the pool waits for the thread.
-pub(super) struct RunningThread(Arc<Queue<()>>);
+pub(crate) struct RunningThread(Arc<Queue<()>>);
 
 impl RunningThread {
-    pub(super) fn enter(threads: &Arc<Queue<()>>) -> Option<Self> {
+    pub(crate) fn enter(threads: &Arc<Queue<()>>) -> Option<Self> {
         threads.try_enter()?.keep();
         Some(RunningThread(Arc::clone(threads)))
     }

@@ -6,7 +6,6 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::iter::{repeat, repeat_n};
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -40,9 +39,6 @@ pub(crate) struct BatchStatement {
     pub(crate) response: Option<Response>,
     /// The number of ReadyForQuery messages from this response to the end of the batch.
     pub(crate) syncs: u64,
-    /// The range of its messages in [`PostgresSession::repeatable_reads`], without a Sync. Empty if it is not sent
-    /// again.
-    pub(crate) request: Range<usize>,
     sql: Arc<str>,
     /// The placeholder style of its parameters.
     style: Placeholders,
@@ -62,7 +58,10 @@ impl PostgresSession {
             let kind = kind.map_err(|error| error.with_item(index))?;
             kinds.extend(equal.iter().map(|item| (item, kind)));
         }
-        self.has_session_state |= kinds.iter().any(|(_, kind)| kind.marks);
+        for (item, kind) in &kinds {
+            self.note_sent(*kind);
+            self.forget_if_narrow(&item.sql, &item.params);
+        }
         let once = self.prepare_batch(&kinds, call)?;
         self.drain(call)?;
         let mut renewed = HashSet::new();
@@ -129,12 +128,9 @@ impl PostgresSession {
                 || (kind.marks || !kind.preparable) && sets_search_path(&item.sql);
         }
         let plan = SyncPlan::new(&planned, options.server, in_transaction);
-        let reads = &mut self.repeatable_reads;
-        reads.clear();
         let mut steps = self.channel.queue(|requests| {
             let mut steps = VecDeque::with_capacity(kinds.len());
             for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
-                let start = requests.messages.len();
                 let written = request(
                     item,
                     *kind,
@@ -144,10 +140,6 @@ impl PostgresSession {
                     requests,
                 );
                 let (mut response, style) = written.map_err(|error| (index, error))?;
-                let first = reads.len();
-                if plan.repeatable.contains(&index) {
-                    reads.extend_from_slice(requests.last_without_sync(start));
-                }
                 if let Some(response) = &mut response
                     && plan.shares(index)
                 {
@@ -157,7 +149,6 @@ impl PostgresSession {
                 steps.push_back(BatchStatement {
                     response,
                     syncs: 0,
-                    request: first..reads.len(),
                     sql: Arc::clone(&item.sql),
                     style,
                     kind: *kind,
@@ -270,7 +261,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<BatchStep> {
         let kind = statement.kind;
-        let passed_over = self.check_passed_over(&mut statement);
+        let passed_over = self.check_passed_over(&statement);
         let Some(mut response) = statement.response.take() else {
             self.reading.begin_empty();
             return Ok(BatchStep::Done(ExecResult::default()));
@@ -314,6 +305,9 @@ impl PostgresSession {
         let has_columns = !shape.columns.is_empty();
         if count.is_none() {
             self.reading.begin(shape, response, kind);
+            self.reading.plain_read = statement
+                .prepared
+                .and_then(|known| known.plain_read.clone());
             return Ok(BatchStep::Rows);
         }
         self.reading.begin_ended(shape, kind, result);
@@ -350,7 +344,7 @@ impl PostgresSession {
             }
             Cause::CallEnded | Cause::Broken => {
                 let outcome = self.channel.outcome(response.request_end);
-                self.channel.is_broken = true;
+                self.give_up_after(&failure.error);
                 failure.error.with_outcome(outcome)
             }
         }
@@ -370,6 +364,9 @@ impl PostgresSession {
             return Ok(None);
         }
         let values = ParamsRef::Positional(first);
+        for set in sets {
+            self.forget_if_narrow(sql, ParamsRef::Positional(set));
+        }
         let was_known = self.statements.get(sql).is_some();
         let prepared = self.look_up(sql, values, call)?;
         if prepared.name.is_none() {
@@ -392,7 +389,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<(Response, u64), Failure> {
         self.drain(call).map_err(Failure::waiting)?;
-        self.has_session_state |= prepared.kind.marks;
+        self.note_sent(prepared.kind);
         let queued = self.queue_prepared(|requests| {
             for (index, set) in sets.iter().enumerate() {
                 let written = prepared.write(ParamsRef::Positional(set), requests.messages);

@@ -60,6 +60,12 @@ pub(crate) struct Channel {
     max_message: usize,
     /// Whether the connection is unusable.
     pub(crate) is_broken: bool,
+    /// Whether the server has ended the session, or has been asked to stop what it runs in it.
+    pub(crate) is_stopped: bool,
+    /// The reset of the session, until its response has been skipped.
+    reset: Option<PendingReset>,
+    /// Whether the server has run none of the outstanding requests, because the reset before them has failed.
+    is_refused: bool,
     /// The error that ended the connection, until it is returned to a caller.
     end: Option<Error>,
     /// The settings that the server has reported for the session.
@@ -67,6 +73,13 @@ pub(crate) struct Channel {
     /// The observer of notices about statements.
     observer: Option<Arc<dyn PrepareObserver>>,
     logger: Logger,
+}
+
+/// A reset of the session whose response has not arrived in full.
+struct PendingReset {
+    /// The number of its ReadyForQuery messages that are still to come.
+    ends: u8,
+    error: Option<Error>,
 }
 
 /// The requests that [`Channel::queue`] queues.
@@ -84,12 +97,6 @@ impl Requests<'_> {
         self.count += 1;
         // The server runs a statement even if it never receives the Sync after it.
         self.base + (self.messages.len() - HEADER) as u64
-    }
-
-    /// Returns the last request, which begins at `start`, without its final Sync.
-    pub(crate) fn last_without_sync(&self, start: usize) -> &[u8] {
-        let end = self.messages.len() - HEADER;
-        self.messages.get(start..end).unwrap_or_default()
     }
 
     /// Removes the final Sync of the last request, which then shares that of the next one.
@@ -142,6 +149,9 @@ impl Channel {
             transactions_ended: 0,
             max_message: MAX_LOGIN,
             is_broken: false,
+            is_stopped: false,
+            reset: None,
+            is_refused: false,
             end: None,
             settings: Settings::default(),
             observer: options.observer.clone(),
@@ -166,7 +176,7 @@ impl Channel {
 
     /// Returns the outcome of a request that ends at this position and got no response.
     pub(crate) fn outcome(&self, end: u64) -> Outcome {
-        match self.stream.sent() < end {
+        match self.is_refused || self.stream.sent() < end {
             true => Outcome::NotSent,
             false => Outcome::Unknown,
         }
@@ -213,6 +223,74 @@ impl Channel {
         self.outstanding += requests.count;
         queue.is_complete = true;
         Ok(written)
+    }
+
+    /// Sends the `requests` that `write` writes, which reset the session. Their responses are skipped when they arrive.
+    pub(crate) fn send_reset(
+        &mut self,
+        requests: u8,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
+    ) -> Result<()> {
+        self.queue(|queued| write(queued.messages))?;
+        self.reset = Some(PendingReset {
+            ends: requests,
+            error: None,
+        });
+        self.settings.is_being_reset = self.settings.has_changed();
+        self.send_now();
+        Ok(())
+    }
+
+    pub(crate) fn is_resetting(&self) -> bool {
+        self.reset.is_some()
+    }
+
+    /// Reports whether the server has reported a setting that the user of the session has changed.
+    pub(crate) fn has_changed_settings(&self) -> bool {
+        self.settings.has_changed() && !self.is_resetting()
+    }
+
+    /// Waits for the response to the reset, if there is one.
+    pub(crate) fn finish_reset(&mut self, call: &Call<'_>) -> Result<(), Failure> {
+        while self.is_resetting() {
+            self.receive(call)?;
+            self.skip_received()?;
+        }
+        Ok(())
+    }
+
+    /// Skips a message of the response to the reset. Fails at its end if the reset has failed.
+    #[cold]
+    fn skip_reset(&mut self, head: Head, mut reset: PendingReset) -> Result<()> {
+        self.stream.consume(head.len);
+        match head.tag {
+            ERROR_RESPONSE_TAG => {
+                let failure = Failure::of_response(self.body(head)).map_err(|bad| bad.error)?;
+                if failure.cause == Cause::Broken {
+                    (self.is_refused, self.is_stopped) = (true, true);
+                    return Err(failure.error);
+                }
+                reset.error.get_or_insert(failure.error);
+            }
+            READY_FOR_QUERY_TAG => reset.ends -= 1,
+            _ => {}
+        }
+        if reset.ends > 0 {
+            self.reset = Some(reset);
+            return Ok(());
+        }
+        self.settings.keep();
+        self.settings.is_being_reset = false;
+        let Some(error) = reset.error else {
+            return Ok(());
+        };
+        self.is_refused = self.body(head) == [FAILED];
+        self.is_stopped = self.is_refused;
+        let text = format!(
+            "the session cannot be reset for its next user: {}",
+            error.message()
+        );
+        Err(Error::new(ErrorKind::Disconnected, text).with_source(error))
     }
 
     /// Sends as much as the socket accepts without blocking.
@@ -268,14 +346,15 @@ impl Channel {
     /// before it that the server sends on its own.
     pub(crate) fn head(&mut self) -> Result<Option<Head>> {
         while let Some(head) = self.peek()? {
-            if !matches!(
-                head.tag,
-                NOTICE_RESPONSE_TAG | NOTIFICATION_RESPONSE_TAG | PARAMETER_STATUS_TAG
-            ) {
+            if let NOTICE_RESPONSE_TAG | NOTIFICATION_RESPONSE_TAG | PARAMETER_STATUS_TAG = head.tag
+            {
+                self.take(head);
+                self.note(head);
+            } else if let Some(reset) = self.reset.take() {
+                self.skip_reset(head, reset)?;
+            } else {
                 return Ok(Some(head));
             }
-            self.take(head);
-            self.note(head);
         }
         Ok(None)
     }
@@ -370,6 +449,7 @@ impl Channel {
             self.take(head);
             if head.tag == ERROR_RESPONSE_TAG {
                 let failure = Failure::of_response(self.body(head))?;
+                self.is_stopped |= failure.cause == Cause::Broken;
                 if failure.cause == Cause::Broken || !is_asked {
                     return Err(Failure::broken(failure.error));
                 }
@@ -392,7 +472,7 @@ impl Channel {
             self.end_with(failure.error);
             return Idle::Closed;
         }
-        match self.is_drained() && self.stream.unread().is_empty() {
+        match self.is_drained() && (self.is_resetting() || self.stream.unread().is_empty()) {
             true => Idle::Ready,
             false => Idle::UnexpectedData,
         }

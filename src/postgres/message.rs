@@ -311,6 +311,14 @@ fn execute(out: &mut Vec<u8>) -> Result<()> {
     sync(out)
 }
 
+/// Has the request at the end of `out` return one row at most. Its Sync then commits the work for that row.
+pub(crate) fn limit_to_one_row(out: &mut [u8]) {
+    // The limit is the last field of Execute.
+    if let Some(last) = out.iter_mut().nth_back(SYNC_SIZE) {
+        *last = 1;
+    }
+}
+
 pub(crate) fn sync(out: &mut Vec<u8>) -> Result<()> {
     message(SYNC, out, |_| Ok(()))
 }

@@ -9,6 +9,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::dial::Dialer;
 use crate::postgres::login::connect::Encryption;
+use crate::postgres::reset::Reset;
+use crate::postgres::stop::Cancellations;
 use crate::sql::{ParameterList, Placeholders};
 
 /// The server at the other end. Both speak the same protocol, but implement it differently.
@@ -48,12 +50,18 @@ pub(crate) struct ConnectOptions {
     pub(crate) require_auth: Option<AuthMethods>,
     /// Whether to send BEGIN, COMMIT and ROLLBACK to Picodata, which accepts them and does nothing.
     pub(crate) allow_transactions: bool,
+    /// Whether the pool has several hosts, and whether it reads Picodata's topology to find more.
+    pub(crate) has_several_hosts: bool,
+    pub(crate) reads_topology: bool,
     /// The placeholder style of SQL texts.
     pub(crate) placeholders: Placeholders,
     /// The number of prepared statements that a session keeps.
     pub(crate) statement_cache: usize,
     /// The observer of what the server reports about the statements it prepares.
     pub(crate) observer: Option<Arc<dyn PrepareObserver>>,
+    /// What is undone when a session returns to its pool.
+    pub(crate) reset: Arc<Reset>,
+    pub(crate) cancellations: Arc<Cancellations>,
     pub(crate) logger: Logger,
 }
 
@@ -90,11 +98,20 @@ impl ConnectOptions {
             channel_binding: ChannelBinding::Disable,
             require_auth: None,
             allow_transactions: false,
+            has_several_hosts: false,
+            reads_topology: false,
             placeholders: Placeholders::Native,
             statement_cache: 128,
             observer: None,
+            reset: Arc::default(),
+            cancellations: Arc::default(),
             logger: Logger::default(),
         }
+    }
+
+    /// Reports whether a call that fails on this server may go on to another one.
+    pub(crate) fn has_other_servers(&self) -> bool {
+        self.has_several_hosts || self.reads_topology && self.server == Server::Picodata
     }
 
     /// Returns an error if an option holds something that the protocol cannot carry.

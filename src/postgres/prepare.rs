@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
+use crate::pool::driver::Session;
 use crate::postgres::channel::Channel;
 use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::message;
@@ -149,7 +150,8 @@ impl PostgresSession {
             let kind = self.type_of(column.oid);
             (column, kind)
         });
-        let prepared = Prepared::new(asked, params, columns.collect(), self.options.server)?;
+        let mut prepared = Prepared::new(asked, params, columns.collect(), self.options.server)?;
+        prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
         let prepared = Arc::new(prepared);
         if is_named {
             self.statements.put(sql, Arc::clone(&prepared));
@@ -159,6 +161,9 @@ impl PostgresSession {
 
     /// Sends texts to be parsed and described, each as a request of its own, after a request that closes the
     /// statements dropped from the cache. Waits for the responses.
+    ///
+    /// If a text could go on to another server, that first request is always sent. A server that does not answer it was
+    /// gone before it saw the text.
     fn ask(
         &mut self,
         asked: &[ToDescribe<'_>],
@@ -167,12 +172,13 @@ impl PostgresSession {
     ) -> Result<Vec<Result<Response, Failure>>> {
         let dropped = self.statements.take_dropped(|_| false);
         let mut responses = Vec::with_capacity(asked.len() + 1);
+        let closes = !dropped.is_empty() || self.options.has_other_servers();
         let queued = self.channel.queue(|requests| {
             let names = dropped.iter().filter_map(|known| known.name.as_deref());
             for name in names {
                 message::close(name, requests.messages)?;
             }
-            if !dropped.is_empty() {
+            if closes {
                 message::sync(requests.messages)?;
                 responses.push(Response::new(TO_CLOSE, requests.end()));
             }
@@ -197,7 +203,10 @@ impl PostgresSession {
         }
         let after = responses.len().saturating_sub(1);
         self.channel.stream.expect(ResponsePattern::before(after));
-        let closes = !dropped.is_empty();
+        let first_end = responses
+            .first()
+            .map_or(u64::MAX, |first| first.request_end);
+        let unanswered = self.channel.outstanding();
         let said = responses
             .into_iter()
             .map(|response| read_description(response, &mut self.channel, call))
@@ -211,8 +220,17 @@ impl PostgresSession {
                 Ok(said.skip(before).step_by(each).collect())
             }
             Err(failure) => {
-                self.abandon(failure.cause);
-                Err(failure.error.with_outcome(Outcome::NotSent))
+                let has_seen_text = match closes {
+                    true => self.channel.outstanding() < unanswered,
+                    false => self.channel.outcome(first_end) == Outcome::Unknown,
+                };
+                // A server that shuts down says so.
+                let may_have_crashed = has_seen_text
+                    && failure.error.kind() == ErrorKind::Disconnected
+                    && !self.channel.is_stopped;
+                self.abandon(&failure);
+                let error = failure.error.with_outcome(Outcome::NotSent);
+                Err(error.with_suspect_text(may_have_crashed))
             }
         }
     }

@@ -3,10 +3,12 @@
 //! Every message is checked against what the request calls for. If the command tag is missing, or anything unexpected
 //! precedes it, the response is invalid and the connection is given up.
 
+use std::sync::Arc;
+
 use postgres_protocol::message::backend::{
     BIND_COMPLETE_TAG, CLOSE_COMPLETE_TAG, COMMAND_COMPLETE_TAG, DATA_ROW_TAG,
     EMPTY_QUERY_RESPONSE_TAG, ERROR_RESPONSE_TAG, NO_DATA_TAG, PARAMETER_DESCRIPTION_TAG,
-    PARSE_COMPLETE_TAG, READY_FOR_QUERY_TAG, ROW_DESCRIPTION_TAG,
+    PARSE_COMPLETE_TAG, PORTAL_SUSPENDED_TAG, READY_FOR_QUERY_TAG, ROW_DESCRIPTION_TAG,
 };
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -98,6 +100,8 @@ pub(crate) struct Response {
     pub(crate) has_selected: bool,
     /// Whether the request shares the Sync of the next one. ReadyForQuery then follows only an error.
     pub(crate) shares_sync: bool,
+    /// Whether the request has a row limit, at which the rows end without a command tag.
+    pub(crate) is_limited: bool,
 }
 
 /// The progress of reading a response, as far as it has been received.
@@ -126,6 +130,7 @@ impl Response {
             request_end,
             has_selected: false,
             shares_sync: false,
+            is_limited: false,
         }
     }
 
@@ -210,6 +215,7 @@ impl Response {
         if head.tag == ERROR_RESPONSE_TAG {
             let answer = ServerError::parse(body).map_err(Failure::broken)?;
             if answer.is_fatal {
+                channel.is_stopped = true;
                 return Err(Failure::answered(&answer, &self.evidence));
             }
             self.error = Some(Box::new(answer));
@@ -229,6 +235,10 @@ impl Response {
             | (EMPTY_QUERY_RESPONSE_TAG, Some(Part::Rows))
                 if body.is_empty() =>
             {
+                self.go_on();
+            }
+            (PORTAL_SUSPENDED_TAG, Some(Part::Rows)) if body.is_empty() && self.is_limited => {
+                self.evidence.complete(body);
                 self.go_on();
             }
             (CLOSE_COMPLETE_TAG, Some(Part::Closed))
@@ -386,8 +396,8 @@ pub(crate) struct RowReader {
     failure: Option<Failure>,
     /// Whether it is proven that the statement writes nothing.
     pub(crate) writes_nothing: bool,
-    /// See [`Kind::is_plain_read`].
-    pub(crate) is_plain_read: bool,
+    /// See [`Prepared::plain_read`](crate::postgres::statements::Prepared::plain_read).
+    pub(crate) plain_read: Option<Arc<str>>,
     /// Whether each row is one that the statement has changed.
     pub(crate) has_changed_rows: bool,
     pub(crate) shape: RowShape,
@@ -407,7 +417,7 @@ impl RowReader {
         self.response = Some(response);
         self.failure = None;
         self.writes_nothing = kind.has_written_nothing(None);
-        self.is_plain_read = kind.is_plain_read;
+        self.plain_read = None;
         self.has_changed_rows = kind.changes_rows;
         self.clear();
     }

@@ -1,4 +1,4 @@
-//! Runs a statement: prepares it, does so again if the server finds it outdated, and cancels it if its call ends first.
+//! Runs a statement: prepares it, and does so again if the server finds it outdated.
 //! A statement can also be sent ahead of the call that runs it, so that the caller can wait for the response elsewhere.
 
 use std::sync::Arc;
@@ -7,12 +7,10 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
 use crate::postgres::error::{Cause, Failure, is_transient, placed};
-use crate::postgres::login::connect;
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
@@ -20,11 +18,6 @@ use crate::postgres::statements::{Kind, Prepared, StatementParams};
 use crate::sql::Effect;
 use crate::value::params::ParamsRef;
 
-/// The time that the server has to cancel a statement whose call has ended, before the connection is given up. A call
-/// may exceed its deadline by this much.
-const STOP_TIMEOUT: Duration = Duration::from_millis(30);
-/// The number of unwanted rows that are read before the server is asked to cancel the statement.
-const FEW_ROWS: usize = 256;
 /// The first and the longest pause before retrying a read that a Picodata instance could not run yet.
 const READ_RETRY_PAUSES: (Duration, Duration) =
     (Duration::from_millis(10), Duration::from_millis(250));
@@ -66,6 +59,7 @@ impl PostgresSession {
             self.reading.begin_ended(shape, kind, self.written);
         } else {
             self.reading.begin(shape, response, kind);
+            self.reading.plain_read = prepared.plain_read.clone();
         }
         Ok(prepared)
     }
@@ -120,8 +114,13 @@ impl PostgresSession {
         let (prepared, was_known, sent) = match self.submitted.take() {
             Some((prepared, response)) => (prepared, false, Some(response)),
             None => match self.statements.get(sql).map(Arc::clone) {
-                Some(known) => (known, true, None),
-                None => (self.look_up(sql, given.values(), call)?, false, None),
+                Some(known) if !self.must_check_types(&known, given.values()) => {
+                    (known, true, None)
+                }
+                _ => {
+                    self.statements.remove(sql);
+                    (self.look_up(sql, given.values(), call)?, false, None)
+                }
             },
         };
         let failure = match self.start(&prepared, sent, given, call) {
@@ -195,11 +194,23 @@ impl PostgresSession {
             None => {
                 // Anything received since the statement was prepared is not part of its response.
                 self.drain(call).map_err(Failure::waiting)?;
-                let queued = self.queue_prepared(|requests| prepared.request(given, requests));
+                // In a transaction, a query runs to its end, as it does if its rows are closed.
+                let is_limited = self.wants_first_row
+                    && prepared.kind.may_stop_at_first_row
+                    && !self.begins
+                    && !self.in_transaction();
+                let queued = self.queue_prepared(|requests| {
+                    let mut response = prepared.request(given, requests)?;
+                    if is_limited {
+                        message::limit_to_one_row(requests.messages);
+                        response.is_limited = true;
+                    }
+                    Ok(response)
+                });
                 queued.map_err(Failure::unsendable)?
             }
         };
-        self.has_session_state |= prepared.kind.marks;
+        self.note_sent(prepared.kind);
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.failed_request(failure, &mut response))?;
         if let Err(error) = prepared.check_columns(&response.columns) {
@@ -224,7 +235,10 @@ impl PostgresSession {
             // Once a commit has been written, there is no way to tell whether it has arrived.
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
         }
-        self.has_session_state |= kind.marks;
+        if kind.several {
+            self.finish_reset(call)?;
+        }
+        self.note_sent(kind);
         let response = self.send_text(sql).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
         match self.finish(&mut response, call) {
@@ -278,94 +292,6 @@ impl PostgresSession {
         }
     }
 
-    /// Adds to a failure the outcome of its request. If the call has ended, asks the server to cancel the request.
-    #[cold]
-    fn failed_request(&mut self, mut failure: Failure, response: &mut Response) -> Failure {
-        let mut outcome = self.channel.outcome(response.request_end);
-        match failure.cause {
-            Cause::Answered | Cause::Stale | Cause::Unsendable => return failure,
-            Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(Some(response)),
-            // A request that was not sent completely must not be sent later.
-            Cause::CallEnded | Cause::Broken => self.channel.is_broken = true,
-        }
-        failure.error = failure.error.with_outcome(outcome);
-        failure
-    }
-
-    /// Ends a request whose response is not awaited any longer, for this reason. The server may be waiting for a lock of
-    /// another session.
-    pub(crate) fn abandon(&mut self, cause: Cause) {
-        match cause {
-            Cause::CallEnded => {
-                self.stop(None);
-            }
-            Cause::Broken => self.channel.is_broken = true,
-            Cause::Answered | Cause::Stale | Cause::Unsendable => {}
-        }
-    }
-
-    /// Has the server cancel the running statement, and returns the outcome that the rest of its `response` proves. If the
-    /// server does not respond in time, marks the session as broken.
-    pub(crate) fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
-        let call = Call::until(Deadline::after(STOP_TIMEOUT));
-        if self.cancel(&call).is_err() {
-            self.channel.is_broken = true;
-            return Outcome::Unknown;
-        }
-        let ended = response.map(|response| response.finish(&mut self.channel, &call));
-        let (outcome, is_in_step) = match ended {
-            Some(Err(failure)) if failure.is_answer() => (failure.error.outcome(), true),
-            Some(Err(_)) => (Outcome::Unknown, false),
-            // The statement had already finished.
-            Some(Ok(_)) | None => (Outcome::Unknown, true),
-        };
-        if !is_in_step || self.channel.drain(&call).is_err() {
-            self.channel.is_broken = true;
-        }
-        outcome
-    }
-
-    fn cancel(&self, call: &Call<'_>) -> Result<()> {
-        let key = self.greeting.key.ok_or_else(|| {
-            Error::new(ErrorKind::Unsupported, "the server cancels no statements")
-        })?;
-        let node = self.node().unwrap_or_default();
-        connect::cancel(node, &self.options, key, call).inspect_err(|error| {
-            self.options
-                .logger
-                .debug(format_args!("{node}: cancelling: {error}"));
-        })
-    }
-
-    /// Reads a response to its end. If there are more than a few rows, first asks the server to cancel the statement,
-    /// provided that it only `reads`, so that nothing is lost.
-    pub(crate) fn close(
-        &mut self,
-        mut response: Response,
-        reads: bool,
-        call: &Call<'_>,
-    ) -> Result<(), Failure> {
-        // Cancelling would abort the transaction, or hit another statement that is pipelined.
-        let may_cancel =
-            reads && self.greeting.key.is_some() && self.steps.is_empty() && !self.in_transaction();
-        if may_cancel {
-            let received = self.channel.stream.fill_now();
-            received.map_err(Failure::broken)?;
-            if let Progress::End(_) = response.skip(&mut self.channel, FEW_ROWS)? {
-                return Ok(());
-            }
-            // If the server cannot be asked, the rows are read to their end.
-            if let Err(error) = self.cancel(call)
-                && error.outcome() == Outcome::Unknown
-            {
-                // The request may still arrive, and would cancel the next statement.
-                self.channel.is_broken = true;
-                return Ok(());
-            }
-        }
-        response.finish(&mut self.channel, call).map(|_| ())
-    }
-
     /// Sends a prepared statement, if nothing else has to be sent first; see
     /// [`Session::submit`](crate::pool::driver::Session::submit).
     pub(crate) fn send_ahead(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
@@ -379,6 +305,10 @@ impl PostgresSession {
             return None;
         }
         let prepared = self.statements.get(sql).map(Arc::clone)?;
+        if self.must_check_types(&prepared, params) {
+            return None;
+        }
+        self.wants_first_row = false;
         self.in_transaction = self.in_transaction();
         self.channel.stream.expect(ResponsePattern::One);
         let queued = self

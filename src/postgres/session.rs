@@ -28,7 +28,7 @@ use crate::postgres::shared_sync::QuickTexts;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};
 use crate::postgres::types::Types;
 use crate::sql::statement_cache::StatementCache;
-use crate::sql::{Dialect, Effect, is_blank};
+use crate::sql::{Dialect, Effect, SessionEffect, is_blank};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef, check_count};
 use crate::value::row::{Cell, Columns};
@@ -37,7 +37,7 @@ use crate::value::row::{Cell, Columns};
 ///
 /// When a call ends before the response arrives, a server that has sent a cancellation key is asked to cancel the
 /// statement, and the session stays usable if the server responds soon. Otherwise, and always without a key, as with
-/// Picodata, the connection is given up.
+/// Picodata, the connection is given up (`stop`).
 pub(crate) struct PostgresSession {
     pub(crate) channel: Channel,
     address: String,
@@ -53,9 +53,9 @@ pub(crate) struct PostgresSession {
     pub(crate) written: ExecResult,
     pub(crate) steps: VecDeque<BatchStatement>,
     /// Whether the next prepared statement is sent with a BEGIN before it.
-    begins: bool,
-    /// The requests of a batch that may have to be sent again.
-    pub(crate) repeatable_reads: Vec<u8>,
+    pub(crate) begins: bool,
+    /// Whether the caller of the running query reads only its first row.
+    pub(crate) wants_first_row: bool,
     /// The time at which the batch was sent, accurate to one kernel tick, and the number of responses received since.
     pub(crate) batch_sent: Moment,
     pub(crate) answered: usize,
@@ -68,8 +68,10 @@ pub(crate) struct PostgresSession {
     pub(crate) in_transaction: bool,
     /// How the server parses SQL texts.
     pub(crate) dialect: Dialect,
-    /// Whether a statement may have left something in the session since its checkout.
+    /// Whether a statement has visibly left something in the session since its checkout.
     pub(crate) has_session_state: bool,
+    /// The most that a statement may have left there.
+    pub(crate) left_behind: SessionEffect,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     pub(crate) submitted: Option<(Arc<Prepared>, Response)>,
 }
@@ -93,7 +95,7 @@ impl PostgresSession {
             written: ExecResult::default(),
             steps: VecDeque::new(),
             begins: false,
-            repeatable_reads: Vec::new(),
+            wants_first_row: false,
             batch_sent: Moment::LONG_AGO,
             answered: 0,
             quick_texts: QuickTexts::default(),
@@ -102,6 +104,7 @@ impl PostgresSession {
             in_transaction: false,
             dialect: Dialect::Postgres,
             has_session_state: false,
+            left_behind: SessionEffect::None,
             submitted: None,
         }
     }
@@ -115,7 +118,7 @@ impl PostgresSession {
         self.in_transaction = self.in_transaction();
         self.reading.end();
         self.steps.clear();
-        self.repeatable_reads = Vec::new();
+        self.wants_first_row = false;
         if self.channel.is_broken {
             return Err(given_up());
         }
@@ -142,13 +145,16 @@ impl PostgresSession {
     /// Reports whether the session already follows the settings that the server has reported.
     pub(crate) fn follows_settings(&self) -> bool {
         let settings = &self.channel.settings;
-        !settings.has_wrong_encoding && settings.escapes == (self.dialect != Dialect::Postgres)
+        !settings.has_wrong_encoding
+            && !settings.is_being_reset
+            && settings.escapes == (self.dialect != Dialect::Postgres)
     }
 
     /// Follows the settings that the server has reported: parses strings as the server does, and sets the
     /// client encoding back to UTF-8.
     #[cold]
     fn follow_settings(&mut self, call: &Call<'_>) -> Result<()> {
+        self.finish_reset(call)?;
         let settings = &self.channel.settings;
         let has_wrong_encoding = settings.has_wrong_encoding;
         let dialect = match settings.escapes {
@@ -170,15 +176,23 @@ impl PostgresSession {
 
     /// Waits until the server has responded to all earlier requests. If this fails, nothing new has been sent.
     pub(crate) fn drain(&mut self, call: &Call<'_>) -> Result<()> {
-        match self.channel.drain(call) {
-            Ok(_) => Ok(()),
-            Err(failure) => {
-                if failure.cause == Cause::Broken {
-                    self.channel.is_broken = true;
-                }
-                Err(failure.error.with_outcome(Outcome::NotSent))
-            }
+        let drained = self.channel.drain(call);
+        drained.map_err(|failure| self.not_sent(failure))
+    }
+
+    /// Waits for the response to a reset. Several statements must not be sent behind one: if it fails, the first of them
+    /// may end its transaction, and the others would run.
+    pub(crate) fn finish_reset(&mut self, call: &Call<'_>) -> Result<()> {
+        let finished = self.channel.finish_reset(call);
+        finished.map_err(|failure| self.not_sent(failure))
+    }
+
+    #[cold]
+    fn not_sent(&mut self, failure: Failure) -> Error {
+        if failure.cause == Cause::Broken {
+            self.give_up_after(&failure.error);
         }
+        failure.error.with_outcome(Outcome::NotSent)
     }
 
     /// Queues a request for prepared statements, after a BEGIN if one is due.
@@ -241,6 +255,27 @@ impl PostgresSession {
         .with_outcome(Outcome::Rejected))
     }
 
+    #[inline]
+    fn start_query(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        wants_first_row: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        if !self.has_submitted(sql) {
+            self.begin(call)?;
+        }
+        self.wants_first_row = wants_first_row;
+        self.written = ExecResult::default();
+        if is_blank(sql, self.dialect) {
+            self.reading.begin_empty();
+            return check_count(0, params.len());
+        }
+        self.run_for_rows(sql, StatementParams::Values(params), call)?;
+        Ok(())
+    }
+
     fn end_reading(&mut self) {
         self.reading.end();
         self.channel.stream.release();
@@ -251,7 +286,7 @@ impl PostgresSession {
     fn row_error(&mut self, failure: Failure) -> Error {
         match failure.cause {
             Cause::Broken => {
-                self.channel.is_broken = true;
+                self.give_up_after(&failure.error);
                 failure.error.with_outcome(Outcome::Unknown)
             }
             Cause::CallEnded => failure.error.with_outcome(Outcome::Unknown),
@@ -316,11 +351,16 @@ impl Session for PostgresSession {
     }
 
     fn has_session_state(&self) -> bool {
-        self.has_session_state || self.channel.settings.has_changed()
+        self.has_session_state || self.channel.has_changed_settings()
+    }
+
+    fn reset(&mut self) -> bool {
+        self.start_reset()
     }
 
     fn accept_session_state(&mut self) {
         self.has_session_state = false;
+        self.left_behind = SessionEffect::None;
         self.channel.settings.keep();
     }
 
@@ -390,16 +430,11 @@ impl Session for PostgresSession {
     }
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
-        if !self.has_submitted(sql) {
-            self.begin(call)?;
-        }
-        self.written = ExecResult::default();
-        if is_blank(sql, self.dialect) {
-            self.reading.begin_empty();
-            return check_count(0, params.len());
-        }
-        self.run_for_rows(sql, StatementParams::Values(params), call)?;
-        Ok(())
+        self.start_query(sql, params, false, call)
+    }
+
+    fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        self.start_query(sql, params, true, call)
     }
 
     fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
@@ -469,24 +504,11 @@ impl Session for PostgresSession {
     }
 
     fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        let reads = self.reading.is_plain_read;
-        let Some(taken) = self.reading.take() else {
-            return Ok(());
-        };
-        let closed = taken.and_then(|response| self.close(response, reads, call));
-        self.channel.stream.release();
-        let is_answer = |failure: &Failure| matches!(failure.cause, Cause::Answered | Cause::Stale);
-        match closed {
-            Ok(()) => Ok(()),
-            // This is the requested cancellation, or an error in rows that the caller does not need. In a transaction, it
-            // has failed the transaction.
-            Err(failure) if reads && is_answer(&failure) && !self.in_transaction() => Ok(()),
-            Err(failure) if is_answer(&failure) => Err(failure.error),
-            Err(failure) => {
-                self.channel.is_broken = true;
-                Err(failure.error.with_outcome(Outcome::Unknown))
-            }
-        }
+        self.discard_rows(call)
+    }
+
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.cancel_rows(call)
     }
 
     fn exec_each(
@@ -501,6 +523,7 @@ impl Session for PostgresSession {
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         self.begin(call)?;
+        self.finish_reset(call)?;
         self.send_batch(items, call)
     }
 
@@ -522,5 +545,9 @@ impl Session for PostgresSession {
         self.begin(call)?;
         // Picodata accepts neither a comment nor an empty text.
         self.run_internal("SELECT 1", call)
+    }
+
+    fn part(mut self: Box<Self>) {
+        self.give_up();
     }
 }

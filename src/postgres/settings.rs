@@ -13,6 +13,8 @@ pub(crate) struct Settings {
     pub(crate) has_wrong_encoding: bool,
     /// Whether a backslash is an escape character in every string.
     pub(crate) escapes: bool,
+    /// Whether a reset is about to change some of them back.
+    pub(crate) is_being_reset: bool,
 }
 
 impl Settings {
@@ -52,6 +54,12 @@ impl Settings {
     pub(crate) fn get(&self, name: &str) -> Option<&[u8]> {
         let known = |(known, _): &&Setting| **known == *name.as_bytes();
         self.reported.iter().find(known).map(|(_, value)| &**value)
+    }
+
+    /// Reports whether the session's time zone is known to be UTC.
+    pub(crate) fn is_utc(&self) -> bool {
+        let zone = self.get("TimeZone").unwrap_or_default();
+        matches!(zone.strip_prefix(b"Etc/").unwrap_or(zone), b"UTC" | b"GMT")
     }
 
     /// Reports whether a setting has changed since the last call to [`keep`](Settings::keep).

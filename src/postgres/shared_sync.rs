@@ -2,25 +2,20 @@
 //!
 //! PostgreSQL commits and flushes its output at each Sync, which costs more than a short statement itself. But an error
 //! undoes everything since the last Sync and skips everything up to the next one, and without a Sync the server holds
-//! an answer back until its buffer is full. So statements share one only where neither changes a result:
+//! an answer back until its buffer is full. So statements share one only in an open transaction, where an error has failed
+//! the transaction anyway. A skipped statement gets the error that the server would have returned. Outside of one, each
+//! has its own, since even a SELECT may write.
 //!
-//! - in an open transaction, where an error has failed the transaction anyway. A skipped statement gets the error that
-//!   the server would have returned;
-//! - the reads at the end of a batch. After an error, the skipped ones are sent again, each with its own Sync.
-//!
-//! Both only if the statements were answered quickly in their last batch ([`is_quick`]): each answer has a time limit
-//! of its own, which a slow statement after it must not use up.
+//! They share only if they were answered quickly in their last batch ([`is_quick`]): each answer has a time limit of its
+//! own, which a slow statement after it must not use up.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
-use std::iter::once;
-use std::ops::Range;
 use std::time::Duration;
 
 use crate::error::Result;
 use crate::postgres::batch::BatchStatement;
 use crate::postgres::error::Failure;
-use crate::postgres::message;
 use crate::postgres::options::Server;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::Kind;
@@ -85,28 +80,17 @@ pub(crate) struct Planned {
 /// The statements of a batch that have no Sync of their own.
 pub(crate) struct SyncPlan {
     shares: Vec<bool>,
-    /// The reads at the end that may have to be sent again.
-    pub(crate) repeatable: Range<usize>,
 }
 
 impl SyncPlan {
     /// `in_transaction` says whether a transaction is open before the batch.
     pub(crate) fn new(batch: &[Planned], server: Server, mut in_transaction: bool) -> Self {
-        let all = batch.len();
         // In Picodata each statement is a transaction by itself.
-        if server == Server::Picodata {
-            return SyncPlan {
-                shares: Vec::new(),
-                repeatable: all..all,
-            };
+        if server == Server::Picodata || !in_transaction {
+            return SyncPlan { shares: Vec::new() };
         }
-        let reads = batch.iter().rev();
-        let reads = all
-            - reads
-                .take_while(|one| one.kind.is_plain_read && one.is_quick)
-                .count();
-        let mut shares = Vec::with_capacity(all);
-        for (index, pair) in batch.windows(2).enumerate() {
+        let mut shares = Vec::with_capacity(batch.len());
+        for pair in batch.windows(2) {
             // Anything else may end the transaction: COMMIT AND CHAIN if it fails, PREPARE TRANSACTION.
             in_transaction &= pair.iter().all(|one| {
                 let kind = one.kind;
@@ -119,16 +103,9 @@ impl SyncPlan {
             let may_share = |one: &Planned| {
                 one.is_quick && one.kind.effect == Effect::None && !one.kind.is_empty
             };
-            shares.push(index >= reads || in_transaction && pair.iter().all(may_share));
+            shares.push(in_transaction && pair.iter().all(may_share));
         }
-        SyncPlan {
-            shares,
-            // One alone has its own Sync.
-            repeatable: match in_transaction || reads + 1 == all {
-                true => all..all,
-                false => reads..all,
-            },
-        }
+        SyncPlan { shares }
     }
 
     /// Reports whether the statement at `index` has no Sync of its own.
@@ -148,43 +125,13 @@ pub(crate) fn count_syncs<'a>(steps: impl DoubleEndedIterator<Item = &'a mut Bat
 }
 
 impl PostgresSession {
-    /// Sends a statement of a batch again if the server has skipped it after an error of an earlier one.
-    ///
-    /// # Errors
-    ///
-    /// In a transaction, the error of a failed transaction.
+    /// Returns the error of a failed transaction if the server has skipped a statement after an error of an earlier one.
     #[inline]
-    pub(crate) fn check_passed_over(
-        &mut self,
-        statement: &mut BatchStatement,
-    ) -> Result<(), Failure> {
-        if self.channel.outstanding() >= statement.syncs {
-            return Ok(());
+    pub(crate) fn check_passed_over(&self, statement: &BatchStatement) -> Result<(), Failure> {
+        match self.channel.outstanding() >= statement.syncs {
+            true => Ok(()),
+            false => Err(Failure::of_response(ABORTED)?),
         }
-        self.send_again(statement)
-    }
-
-    #[cold]
-    fn send_again(&mut self, statement: &mut BatchStatement) -> Result<(), Failure> {
-        if statement.request.is_empty() {
-            return Err(Failure::of_response(ABORTED)?);
-        }
-        let reads = std::mem::take(&mut self.repeatable_reads);
-        let queued = self.channel.queue(|requests| {
-            for step in once(&mut *statement).chain(&mut self.steps) {
-                let request = reads.get(step.request.clone()).unwrap_or_default();
-                requests.messages.extend_from_slice(request);
-                message::sync(requests.messages)?;
-                if let Some(response) = &mut step.response {
-                    response.request_end = requests.end();
-                    response.shares_sync = false;
-                }
-            }
-            Ok(())
-        });
-        queued.map_err(Failure::unsendable)?;
-        count_syncs(once(statement).chain(&mut self.steps));
-        Ok(())
     }
 }
 
@@ -193,8 +140,8 @@ mod tests {
     use super::*;
     use crate::sql::Dialect;
 
-    /// Returns the indices of the statements without a Sync of their own, and of those that may be sent again.
-    fn planned(server: Server, in_transaction: bool, texts: &[&str]) -> (Vec<usize>, Range<usize>) {
+    /// Returns the indices of the statements without a Sync of their own.
+    fn planned(server: Server, in_transaction: bool, texts: &[&str]) -> Vec<usize> {
         let planned = |text: &&str| Planned {
             kind: Kind::of(text, Dialect::Postgres, server, true).unwrap(),
             is_quick: !text.contains("slow"),
@@ -202,7 +149,7 @@ mod tests {
         let batch: Vec<_> = texts.iter().map(planned).collect();
         let plan = SyncPlan::new(&batch, server, in_transaction);
         let shares = (0..texts.len()).filter(|index| plan.shares(*index));
-        (shares.collect(), plan.repeatable)
+        shares.collect()
     }
 
     #[test]
@@ -233,19 +180,15 @@ mod tests {
         const READ: &str = "SELECT a FROM t WHERE b = $1";
         const WRITE: &str = "INSERT INTO t VALUES ($1)";
         let outside = |texts| planned(Server::Postgres, false, texts);
-        assert_eq!(outside(&[READ, READ, READ]), (vec![0, 1], 0..3));
-        assert_eq!(outside(&[READ, WRITE, READ, READ]), (vec![2], 2..4));
-        assert_eq!(outside(&[WRITE, WRITE, READ]), (vec![], 3..3));
-        assert_eq!(outside(&[READ, "", READ]), (vec![], 3..3));
-        assert_eq!(outside(&["SELECT f(1)", "SELECT f(2)"]).0, [0; 0]);
-        assert_eq!(outside(&["BEGIN", WRITE, WRITE, "COMMIT"]).0, [0; 0]);
+        assert_eq!(outside(&[READ, READ, READ]), [0; 0]);
+        assert_eq!(outside(&["BEGIN", WRITE, WRITE, "COMMIT"]), [0; 0]);
 
         let inside = |texts| planned(Server::Postgres, true, texts);
         for end in ["COMMIT AND CHAIN", "PREPARE TRANSACTION 'a'", "DO 'x'"] {
-            let (shares, _) = planned(Server::Postgres, true, &[WRITE, WRITE, end, WRITE, WRITE]);
+            let shares = planned(Server::Postgres, true, &[WRITE, WRITE, end, WRITE, WRITE]);
             assert_eq!(shares, [0], "{end}");
         }
-        assert_eq!(inside(&[WRITE, READ, "SELECT f(1)"]), (vec![0, 1], 3..3));
+        assert_eq!(inside(&[WRITE, READ, "SELECT f(1)"]), [0, 1]);
         let savepoint = [
             WRITE,
             WRITE,
@@ -255,15 +198,13 @@ mod tests {
             "ROLLBACK TO a",
             WRITE,
         ];
-        assert_eq!(inside(&savepoint).0, [0, 3]);
-        assert_eq!(inside(&[WRITE, WRITE, "COMMIT", WRITE, WRITE]).0, [0]);
-        assert_eq!(inside(&[WRITE, "COMMIT", READ, READ]), (vec![2], 2..4));
+        assert_eq!(inside(&savepoint), [0, 3]);
+        assert_eq!(inside(&[WRITE, WRITE, "COMMIT", WRITE, WRITE]), [0]);
+        assert_eq!(inside(&[WRITE, "COMMIT", READ, READ]), [0; 0]);
 
         const SLOW: &str = "SELECT a FROM slow";
-        assert_eq!(outside(&[READ, READ, SLOW, READ, READ]), (vec![3], 3..5));
-        assert_eq!(outside(&[READ, READ, SLOW]), (vec![], 3..3));
-        assert_eq!(inside(&[WRITE, WRITE, SLOW, READ, READ]).0, [0, 3]);
+        assert_eq!(inside(&[WRITE, WRITE, SLOW, READ, READ]), [0, 3]);
 
-        assert_eq!(planned(Server::Picodata, false, &[READ, READ]).0, [0; 0]);
+        assert_eq!(planned(Server::Picodata, true, &[READ, READ]), [0; 0]);
     }
 }

@@ -11,6 +11,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::pool::driver::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
+use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::Server;
 use crate::postgres::outcome::picodata::{self, Reach};
 use crate::postgres::outcome::{Atomicity, Evidence};
@@ -20,10 +21,15 @@ use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};
 use crate::sql;
 use crate::sql::statement_cache::Cached;
-use crate::sql::{Dialect, Effect, Keyword, ParameterList, Placeholders, Rewritten, Statements};
+use crate::sql::{
+    Dialect, Effect, Keyword, ParameterList, Placeholders, Rewritten, SessionEffect, Statements,
+};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
 use crate::value::row::Columns;
+
+/// The number of characters by which a running query is recognised. The server shows at least 99 bytes of it.
+const RECOGNISED_BY: usize = 24;
 
 /// The properties of an SQL text that the driver has to know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +42,10 @@ pub(crate) struct Kind {
     pub(crate) reads: bool,
     /// It is a query that names no function which may write or lock, so its caller cannot rely on the work for rows that
     /// it does not read. That is no proof that it writes nothing: a view may call such a function.
-    pub(crate) is_plain_read: bool,
+    is_plain_read: bool,
+    /// It is such a query on PostgreSQL, and may have many rows. The server runs a query with a row limit without parallel
+    /// workers, so one that has few rows anyway gets none.
+    pub(crate) may_stop_at_first_row: bool,
     /// It inserts, updates or deletes rows, and returns no others.
     pub(crate) changes_rows: bool,
     /// What an error can leave of it.
@@ -55,8 +64,10 @@ pub(crate) struct Kind {
     pub(crate) defines: bool,
     /// It drops prepared statements of the session.
     pub(crate) drops_prepared: bool,
-    /// It may leave something in the session.
+    /// Its text shows that it may leave something in the session.
     pub(crate) marks: bool,
+    /// What it may leave there.
+    pub(crate) leaves: SessionEffect,
 }
 
 impl Kind {
@@ -95,12 +106,14 @@ impl Kind {
         let marks = server == Server::Postgres && sql::changes_session(text, dialect);
         let several = statements == Statements::Many;
         let (commits, count) = sql::commits(text, dialect);
+        let is_postgres = server == Server::Postgres;
+        let is_plain_read = is_postgres && reads && sql::is_plain_read(text, dialect);
         let kind = Kind {
             is_empty: statements == Statements::Empty,
             several,
             reads,
-            is_plain_read: reads
-                && (server == Server::Picodata || sql::is_plain_read(text, dialect)),
+            is_plain_read,
+            may_stop_at_first_row: is_plain_read && !sql::has_few_rows(text, dialect),
             changes_rows: statements == Statements::One && shape.verb.is_dml(),
             atomicity: match server {
                 Server::Postgres => Atomicity::Postgres(commits),
@@ -117,6 +130,10 @@ impl Kind {
             defines: shape.keyword == Keyword::Ddl || several && sql::redefines(text, dialect),
             drops_prepared: marks && sql::drops_prepared(text, dialect),
             marks,
+            leaves: match server {
+                Server::Postgres => sql::session_effect(text, dialect),
+                Server::Picodata => SessionEffect::None,
+            },
         };
         if server == Server::Picodata && kind.effect != Effect::None && !allow_transactions {
             return Err(Error::new(
@@ -177,6 +194,10 @@ pub(crate) struct Prepared {
     names: Option<ParameterList>,
     /// Whether the batch that ran it last was answered quickly.
     pub(crate) is_quick: AtomicBool,
+    /// The start of its text, if it is a query that need not run for rows which are not read.
+    pub(crate) plain_read: Option<Arc<str>>,
+    /// The parameters whose type may drop a part of a value.
+    pub(crate) narrow: NarrowParams,
 }
 
 impl Cached for Arc<Prepared> {
@@ -302,6 +323,11 @@ impl Prepared {
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
             name: asked.name,
             checks: Checks::of(&asked.text, &params),
+            plain_read: asked.kind.is_plain_read.then(|| {
+                let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
+                start.into()
+            }),
+            narrow: NarrowParams::of(&asked.text, &params, server),
             params,
             kind: asked.kind,
             names: asked.names,
@@ -363,6 +389,14 @@ impl Prepared {
             ErrorKind::Database,
             "the types of the columns have changed while the statement was run, so its rows cannot be read",
         ))
+    }
+
+    /// Reports whether its parameters' types drop a part of one of these values; see [`NarrowParams`].
+    #[inline]
+    pub(crate) fn narrows(&self, params: ParamsRef<'_>, is_utc: bool) -> bool {
+        !self.narrow.is_empty()
+            && in_order(params, self.names.as_ref())
+                .is_ok_and(|values| self.narrow.narrows(&values, is_utc))
     }
 
     /// Returns the placeholder style of its text, given the configured style `option`.

@@ -78,7 +78,7 @@ impl PostgresSession {
             });
         }
         if let Err(failure) = &learned {
-            self.abandon(failure.cause);
+            self.abandon(failure);
         }
         self.channel.put_back(aside);
         learned

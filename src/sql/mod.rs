@@ -13,7 +13,8 @@
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
-//! | `session` | does it change the session permanently? does a query call anything that may write or lock? |
+//! | `session` | does it change the session permanently? |
+//! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //!
@@ -23,6 +24,7 @@
 //! refuse such a text first.
 
 mod commits;
+mod functions;
 mod operand;
 mod parameter;
 mod placeholder;
@@ -48,13 +50,15 @@ mod written;
 pub(crate) mod against_sqlite;
 
 pub(crate) use crate::sql::commits::{Commits, commits};
+pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, rewrite,
 };
 pub(crate) use crate::sql::session::{
-    changes_session, copies_to_program, defines, drops_prepared, is_plain_read, redefines,
+    SessionEffect, changes_session, copies_to_program, defines, drops_prepared,
+    only_sets_up_session, redefines, session_effect,
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};

@@ -1,9 +1,8 @@
-//! What a statement does besides its result: to its session beyond the end of the transaction, to tables, and by the
-//! functions that it calls.
+//! What a statement does besides its result: to its session beyond the end of the transaction, and to tables.
 
 use crate::sql::Dialect;
-use crate::sql::token::{Token, TokenKind, Tokens};
-use crate::sql::words::{Statement, any_statement};
+use crate::sql::token::{Token, TokenKind};
+use crate::sql::words::{Statement, any_statement, each_statement};
 
 /// Reports whether a statement of `sql` may leave something in its session that affects the next user of the
 /// connection: a setting, a temporary table, a lock, a prepared statement, an attached database.
@@ -17,6 +16,37 @@ pub(crate) fn changes_session(sql: &str, dialect: Dialect) -> bool {
     any_statement(sql, dialect, |statement| match dialect {
         Dialect::Sqlite => statement.marks_sqlite(),
         Dialect::Postgres | Dialect::PostgresEscaping => statement.marks_postgres(),
+    })
+}
+
+/// What a statement may leave in PostgreSQL's session, from the least to the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SessionEffect {
+    /// No statement has run.
+    None,
+    /// Only what a trigger, a view, a policy or an operator does.
+    Hidden,
+    /// Anything: it runs code that is not known.
+    Possible,
+    /// A setting, a temporary table, a lock or a cursor.
+    Visible,
+    /// What no reset undoes: a library, a statement of PREPARE, a seed, a link. A setting of the program's own is NULL in
+    /// a new session, but an empty text after a reset.
+    Lasting,
+}
+
+/// Returns the most that a statement of PostgreSQL's `sql` may leave in its session.
+pub(crate) fn session_effect(sql: &str, dialect: Dialect) -> SessionEffect {
+    let effects = each_statement(sql, dialect).map(|statement| statement.session_effect());
+    effects.max().unwrap_or(SessionEffect::None)
+}
+
+/// Reports whether a statement of PostgreSQL sets up its session in a way that a reset undoes, so that it can be run again.
+pub(crate) fn only_sets_up_session(sql: &str, dialect: Dialect) -> bool {
+    any_statement(sql, dialect, |statement| {
+        statement.is_word(0, &["set", "reset", "listen"])
+            || statement.is_word(0, &["select"]) && !statement.calls_unknown_function()
+            || statement.is_word(0, &["create"]) && statement.is_temporary()
     })
 }
 
@@ -68,6 +98,12 @@ const SESSION_COMMANDS: [&str; 8] = [
     "do",
     "call",
 ];
+/// PostgreSQL's statements that leave the session alone, unless they call a function, by their first word.
+#[rustfmt::skip]
+const NEUTRAL_COMMANDS: [&str; 25] = [
+    "abort", "begin", "close", "commit", "declare", "delete", "end", "fetch", "insert", "lock", "merge", "move", "notify",
+    "prepare", "release", "rollback", "savepoint", "select", "set", "show", "start", "table", "update", "values", "with",
+];
 /// Words after SET that limit its effect to the transaction.
 const TRANSACTION_LOCAL: [&str; 3] = ["local", "transaction", "constraints"];
 /// PostgreSQL's functions that change the session, besides those with `advisory` in their name.
@@ -91,42 +127,86 @@ const NEUTRAL_PRAGMAS: [&str; 15] = [
     "optimize",
 ];
 
+fn is_session_lock(function: &str) -> bool {
+    function.contains("advisory") && !function.contains("xact") && !function.contains("unlock")
+}
+
 impl Statement<'_> {
     fn marks_postgres(&self) -> bool {
         let first = |words: &[&str]| self.is_word(0, words);
-        let second = |words: &[&str]| self.is_word(1, words);
+        let creates = first(&["create", "explain"]);
         first(&SESSION_COMMANDS)
-            || first(&["set"]) && !second(&TRANSACTION_LOCAL)
-            || first(&["prepare"]) && !second(&["transaction"])
+            || self.sets_for_session()
+            || first(&["prepare"]) && !self.is_word(1, &["transaction"])
             || first(&["declare"]) && self.has(&["with", "hold"])
-            || first(&["create"]) && self.is_temporary() && !self.has(&["on", "commit", "drop"])
-            || first(&["create"]) && self.has_schema("pg_temp")
-            || first(&["select", "with"])
-                && (self.has(&["into", "temp"]) || self.has(&["into", "temporary"]))
-            || self.calls_session_function()
+            || creates && self.is_temporary() && !self.has(&["on", "commit", "drop"])
+            || creates && self.has_schema("pg_temp")
+            || self.selects_into() && self.mentions(&["temp"])
+            || first(&["update", "with"])
+                && self.mentions(&["pg_settings"])
+                && self.has(&["update"])
+            || self.calls(|name, open| self.is_lasting_call(name, open) || is_session_lock(name))
+    }
+
+    fn session_effect(&self) -> SessionEffect {
+        let first = |words: &[&str]| self.is_word(0, words);
+        let has_dot = || self.tokens.iter().any(|one| one.kind == TokenKind::Dot);
+        if !self.marks_postgres() {
+            let is_known = first(&NEUTRAL_COMMANDS) && !self.selects_into();
+            match is_known && !self.calls_unknown_function() {
+                true => SessionEffect::Hidden,
+                false => SessionEffect::Possible,
+            }
+        } else if first(&["load", "prepare"])
+            || first(&["set"]) && has_dot()
+            || self.calls(|name, open| self.is_lasting_call(name, open))
+        {
+            SessionEffect::Lasting
+        } else if first(&["do", "call"]) {
+            SessionEffect::Possible
+        } else {
+            SessionEffect::Visible
+        }
+    }
+
+    /// Reports whether the statement is a SET that outlasts the transaction. `local.tenant` is the name of a setting.
+    fn sets_for_session(&self) -> bool {
+        let third = self.tokens.get(2);
+        let is_name = third.is_some_and(|token| token.kind == TokenKind::Dot);
+        let is_local = self.is_word(1, &TRANSACTION_LOCAL) && !is_name;
+        self.is_word(0, &["set"]) && !is_local
+    }
+
+    /// Reports whether the statement creates a table by SELECT INTO.
+    fn selects_into(&self) -> bool {
+        (1..self.tokens.len()).any(|index| {
+            self.is_word(index, &["into"]) && !self.is_word(index - 1, &["insert", "merge"])
+        })
     }
 
     /// Reports whether TEMP follows CREATE, with only other words of that kind in between.
     fn is_temporary(&self) -> bool {
         let words = ["or", "replace", "global", "local"];
-        let mut rest = 1..self.tokens.len();
+        let mut rest = (0..self.tokens.len())
+            .skip_while(|index| !self.is_word(*index, &["create"]))
+            .skip(1);
         let first = rest.find(|index| !self.is_word(*index, &words));
         first.is_some_and(|index| self.is_word(index, &["temp", "temporary"]))
     }
 
-    /// Reports whether the statement calls a function that changes the session.
-    fn calls_session_function(&self) -> bool {
+    /// Reports whether the statement calls a function that `fits`, given its name and the index of its parenthesis.
+    fn calls(&self, fits: impl Fn(&str, usize) -> bool) -> bool {
         (self.tokens.windows(2).enumerate()).any(|(at, pair)| match pair {
             [name, open] if open.kind == TokenKind::Open => {
                 let name = name.text(self.sql).trim_matches('"').to_ascii_lowercase();
-                let locks =
-                    name.contains("advisory") && !name.contains("xact") && !name.contains("unlock");
-                locks
-                    || name == "set_config" && !self.is_local(at + 1)
-                    || name != "set_config" && SESSION_FUNCTIONS.contains(&&*name)
+                fits(&name, at + 1)
             }
             _ => false,
         })
+    }
+
+    fn is_lasting_call(&self, name: &str, open: usize) -> bool {
+        SESSION_FUNCTIONS.contains(&name) && (name != "set_config" || !self.is_local(open))
     }
 
     /// Reports whether the last argument after the parenthesis at `open` is true. The effect of
@@ -149,7 +229,8 @@ impl Statement<'_> {
         first(&["attach", "detach"])
             || first(&["create"])
                 && (self.is_word(1, &["temp", "temporary"]) || self.has_schema("temp"))
-            || first(&["pragma"]) && self.sets_pragma()
+            // Some PRAGMAs take effect when they are compiled.
+            || first(&["pragma", "explain"]) && self.has(&["pragma"]) && self.sets_pragma()
     }
 
     fn sets_pragma(&self) -> bool {
@@ -160,125 +241,6 @@ impl Statement<'_> {
         };
         !self.is_word(at.saturating_sub(1), &NEUTRAL_PRAGMAS)
     }
-}
-
-/// Keywords after which a parenthesis is no function call.
-const GRAMMAR: [&str; 38] = [
-    "all",
-    "and",
-    "any",
-    "array",
-    "as",
-    "between",
-    "by",
-    "case",
-    "distinct",
-    "else",
-    "except",
-    "exists",
-    "filter",
-    "from",
-    "having",
-    "in",
-    "intersect",
-    "is",
-    "join",
-    "lateral",
-    "like",
-    "limit",
-    "not",
-    "offset",
-    "on",
-    "or",
-    "over",
-    "row",
-    "select",
-    "some",
-    "then",
-    "union",
-    "using",
-    "values",
-    "when",
-    "where",
-    "with",
-    "within",
-];
-
-/// PostgreSQL's common functions that write nothing, and its types with a length, in alphabetical order.
-#[rustfmt::skip]
-const HARMLESS_FUNCTIONS: [&str; 258] = [
-    "abs", "age", "array_agg", "array_append", "array_cat", "array_dims", "array_fill", "array_length",
-    "array_lower", "array_ndims", "array_position", "array_positions", "array_prepend", "array_remove",
-    "array_replace", "array_to_json", "array_to_string", "array_upper", "ascii", "avg", "bit", "bit_and",
-    "bit_length", "bit_or", "bool_and", "bool_or", "btrim", "cardinality", "cast", "cbrt", "ceil", "ceiling",
-    "char", "char_length", "character", "character_length", "chr", "clock_timestamp", "coalesce", "col_description",
-    "concat", "concat_ws", "convert_from", "convert_to", "corr", "cos", "count", "covar_pop", "covar_samp",
-    "cume_dist", "current_database", "current_schema", "current_setting", "current_time", "current_timestamp",
-    "date", "date_add", "date_bin", "date_part", "date_trunc", "decimal", "decode", "degrees", "dense_rank", "div",
-    "encode", "every", "exp", "extract", "first_value", "float", "floor", "format", "format_type", "gcd",
-    "gen_random_uuid", "generate_series", "generate_subscripts", "greatest", "grouping", "has_table_privilege",
-    "host", "inet_server_addr", "initcap", "interval", "isfinite", "json_agg", "json_array_elements",
-    "json_array_elements_text", "json_array_length", "json_build_array", "json_build_object", "json_each",
-    "json_each_text", "json_extract_path", "json_extract_path_text", "json_object", "json_object_agg",
-    "json_object_keys", "json_strip_nulls", "json_typeof", "jsonb_agg", "jsonb_array_elements",
-    "jsonb_array_elements_text", "jsonb_array_length", "jsonb_build_array", "jsonb_build_object", "jsonb_each",
-    "jsonb_each_text", "jsonb_extract_path", "jsonb_extract_path_text", "jsonb_insert", "jsonb_object",
-    "jsonb_object_agg", "jsonb_object_keys", "jsonb_path_exists", "jsonb_path_match", "jsonb_path_query",
-    "jsonb_path_query_array", "jsonb_path_query_first", "jsonb_pretty", "jsonb_set", "jsonb_strip_nulls",
-    "jsonb_typeof", "justify_days", "justify_hours", "justify_interval", "lag", "last_value", "lcm", "lead",
-    "least", "left", "length", "ln", "localtime", "localtimestamp", "log10", "lower", "lpad", "ltrim",
-    "make_date", "make_interval", "make_time", "make_timestamp", "make_timestamptz", "max", "md5", "min", "mod",
-    "mode", "now", "nth_value", "ntile", "nullif", "numeric", "obj_description", "octet_length", "overlaps",
-    "overlay", "percent_rank", "percentile_cont", "percentile_disc", "pg_backend_pid", "pg_database_size",
-    "pg_get_constraintdef", "pg_get_expr", "pg_get_indexdef", "pg_get_serial_sequence", "pg_get_viewdef",
-    "pg_is_in_recovery", "pg_relation_size", "pg_size_pretty", "pg_sleep", "pg_sleep_for", "pg_sleep_until",
-    "pg_table_size", "pg_total_relation_size", "pg_typeof", "pi", "plainto_tsquery", "position", "power",
-    "quote_ident", "quote_literal", "quote_nullable", "radians", "random", "range_agg", "rank", "regexp_count",
-    "regexp_instr", "regexp_like", "regexp_match", "regexp_matches", "regexp_replace", "regexp_split_to_array",
-    "regexp_split_to_table", "regexp_substr", "regr_slope", "repeat", "replace", "right", "round",
-    "row_number", "row_to_json", "rpad", "rtrim", "scale", "sha256", "sin", "split_part", "sqrt",
-    "starts_with", "statement_timestamp", "stddev", "stddev_pop", "stddev_samp", "string_agg", "string_to_array",
-    "string_to_table", "strpos", "substr", "substring", "sum", "tan", "time", "timestamp", "timestamptz", "to_char",
-    "to_date", "to_hex", "to_json", "to_jsonb", "to_number", "to_regclass", "to_timestamp", "to_tsquery",
-    "to_tsvector", "transaction_timestamp", "translate", "trim", "trim_array", "trim_scale", "trunc", "ts_headline",
-    "ts_rank", "ts_rank_cd", "unnest", "upper", "var_pop", "var_samp", "varbit", "varchar", "variance", "version",
-    "websearch_to_tsquery", "width_bucket",
-];
-
-/// Reports whether `sql`, a SELECT or VALUES, calls only well-known functions, locks no rows, and creates no table.
-///
-/// Judges by the text alone: the functions that a view, an operator or a cast calls are not seen. Returns false in
-/// doubt.
-pub(crate) fn is_plain_read(sql: &str, dialect: Dialect) -> bool {
-    let none = Token {
-        kind: TokenKind::Operator,
-        start: 0,
-        end: 0,
-    };
-    let mut before = [none; 3];
-    Tokens::new(sql, dialect).all(|token| {
-        let [third, second, first] = before;
-        before = [second, first, token];
-        match token.kind {
-            TokenKind::Open => match first.kind {
-                // `AS name (columns)` calls nothing. A function of the same name in another schema may write.
-                TokenKind::Word if second.kind != TokenKind::Dot => {
-                    second.is_word(sql, "as") || is_harmless(first.text(sql))
-                }
-                TokenKind::Word => third.is_word(sql, "pg_catalog") && is_harmless(first.text(sql)),
-                TokenKind::QuotedName => second.is_word(sql, "as"),
-                _ => true,
-            },
-            TokenKind::Word => !["for", "into"].iter().any(|word| token.is_word(sql, word)),
-            _ => true,
-        }
-    })
-}
-
-/// Reports whether a parenthesis after this word calls no function that may write.
-fn is_harmless(word: &str) -> bool {
-    let word = word.to_ascii_lowercase();
-    GRAMMAR.contains(&&*word) || HARMLESS_FUNCTIONS.binary_search(&&*word).is_ok()
 }
 
 #[cfg(test)]
@@ -316,6 +278,50 @@ mod tests {
     }
 
     #[test]
+    fn only_known_statements_leave_the_session_alone() {
+        use SessionEffect::{Hidden, Lasting, Possible, Visible};
+        for (sql, effect) in [
+            (
+                "SELECT lower(a), pg_catalog.count(*) FROM t WHERE a IN ($1) FOR UPDATE",
+                Hidden,
+            ),
+            (
+                "INSERT INTO s.\"t\" (a) VALUES (nextval('a')) ON CONFLICT (a) DO UPDATE SET (a) = ROW (1)",
+                Hidden,
+            ),
+            (
+                "WITH RECURSIVE c(n) AS (SELECT 1) DELETE FROM t RETURNING (a)",
+                Hidden,
+            ),
+            (
+                "BEGIN; SET LOCAL a.b = 1; SELECT set_config('a.b', 'c', true); COMMIT",
+                Hidden,
+            ),
+            ("SELECT f()", Possible),
+            ("SELECT my.lower(a) FROM t", Possible),
+            ("INSERT INTO t (a) VALUES (\"lower\"($1))", Possible),
+            ("SET LOCAL a = 1; CALL p()", Possible),
+            ("SELECT 1 INTO t", Possible),
+            ("CREATE EXTENSION e", Possible),
+            ("EXECUTE a", Possible),
+            ("SET search_path TO app", Visible),
+            (
+                "UPDATE pg_settings SET setting = '1' WHERE name = 'work_mem'",
+                Visible,
+            ),
+            ("SELECT 1 AS n INTO pg_temp.t", Visible),
+            ("SELECT 1 AS n INTO LOCAL TEMP t", Visible),
+            ("EXPLAIN ANALYZE CREATE TEMP TABLE t AS SELECT 1", Visible),
+            ("SELECT pg_advisory_lock(1)", Visible),
+            ("SET local.tenant = 5", Lasting),
+            ("SELECT set_config('a.b', $1, false)", Lasting),
+            ("PREPARE a AS SELECT 1", Lasting),
+        ] {
+            assert_eq!(session_effect(sql, Dialect::Postgres), effect, "{sql}");
+        }
+    }
+
+    #[test]
     fn local_settings_are_no_session_state() {
         for sql in [
             "",
@@ -342,6 +348,8 @@ mod tests {
             ("PRAGMA foreign_keys = OFF", true),
             ("PRAGMA foreign_keys(0)", true),
             ("PRAGMA main.cache_size=10", true),
+            ("EXPLAIN PRAGMA foreign_keys = OFF", true),
+            ("CREATE TABLE 'temp'.a (b)", true),
             ("ATTACH 'a' AS b", true),
             ("CREATE TEMP TABLE a (b)", true),
             ("CREATE TABLE temp.a (b)", true),
@@ -389,37 +397,5 @@ mod tests {
             (count(Dialect::PostgresEscaping), count(Dialect::Postgres)),
             (1, 2)
         );
-    }
-
-    #[test]
-    fn the_functions_are_in_order() {
-        assert!(HARMLESS_FUNCTIONS.is_sorted());
-    }
-
-    #[test]
-    fn a_query_that_calls_a_writing_function_is_no_plain_read() {
-        for (sql, is_plain) in [
-            ("SELECT v FROM t WHERE id = $1", true),
-            (
-                "select t.a, COUNT(*) from t where t.a in (1, 2) group by a",
-                true,
-            ),
-            ("VALUES (1), (2)", true),
-            ("SELECT 'f(x)', \"into\" FROM (SELECT 1) AS t -- f(x)", true),
-            (
-                "SELECT a, Date_Trunc('day', b) FROM t AS u(a, b), generate_series(1, 9) AS \"n\"(n)",
-                true,
-            ),
-            ("SELECT b::numeric(10, 2), pg_catalog.count(*) FROM t", true),
-            ("SELECT f(1)", false),
-            ("SELECT \"count\"(1)", false),
-            ("SELECT my.count(1)", false),
-            ("SELECT my . lower /* a */ (a) FROM t", false),
-            ("SELECT v FROM t FOR UPDATE", false),
-            ("SELECT v INTO u FROM t", false),
-            ("SELECT nextval('a')", false),
-        ] {
-            assert_eq!(is_plain_read(sql, Dialect::Postgres), is_plain, "{sql}");
-        }
     }
 }

@@ -57,7 +57,7 @@ impl Statement<'_> {
     pub(super) fn has_schema(&self, schema: &str) -> bool {
         self.tokens.windows(2).any(|pair| match pair {
             [name, dot] if dot.kind == TokenKind::Dot => {
-                let name = name.text(self.sql).trim_matches(['"', '`', '[', ']']);
+                let name = name.text(self.sql).trim_matches(['"', '\'', '`', '[', ']']);
                 name.eq_ignore_ascii_case(schema)
             }
             _ => false,

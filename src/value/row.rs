@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::value::convert::{FromRow, FromValue, conversion_error};
 use crate::value::text::from_utf8;
 use crate::value::{ValueRef, ValueType, time};
@@ -217,6 +217,8 @@ pub struct Row<'a> {
     columns: &'a Columns,
     cells: &'a [Cell],
     data: &'a [u8],
+    /// The outcome of the errors in converting it: its statement has run.
+    outcome: Outcome,
 }
 
 impl<'a> Row<'a> {
@@ -225,7 +227,18 @@ impl<'a> Row<'a> {
             columns,
             cells,
             data,
+            outcome: Outcome::NotSent,
         }
+    }
+
+    #[inline]
+    pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
+        Row { outcome, ..self }
+    }
+
+    #[inline]
+    fn position(&self, index: impl ColumnIndex) -> Result<usize> {
+        (index.index(self.columns)).map_err(|error| error.with_run_outcome(self.outcome))
     }
 
     /// Returns the columns of the result.
@@ -251,7 +264,7 @@ impl<'a> Row<'a> {
     /// not an `Option`, or if `T` cannot represent the value. The error names the column.
     #[inline]
     pub fn get<T: FromValue<'a>>(&self, index: impl ColumnIndex) -> Result<T> {
-        let index = index.index(self.columns)?;
+        let index = self.position(index)?;
         // Each arm passes a value of one type to the conversion, so the compiler removes the other types from the
         // caller's code. With one common value, a column costs three times as much.
         let value = match self.cells.get(index) {
@@ -288,7 +301,7 @@ impl<'a> Row<'a> {
     /// [`ErrorKind::Conversion`](crate::ErrorKind::Conversion) if the column does not exist or its text is not UTF-8.
     /// Read such a text with `get::<&[u8]>`.
     pub fn value(&self, index: impl ColumnIndex) -> Result<ValueRef<'a>> {
-        let index = index.index(self.columns)?;
+        let index = self.position(index)?;
         self.value_at(index).map_err(|error| self.at(index, error))
     }
 
@@ -298,7 +311,7 @@ impl<'a> Row<'a> {
     ///
     /// Those of [`get`](Row::get). Also fails if the row has a different number of columns.
     pub fn read<T: FromRow<'a>>(&self) -> Result<T> {
-        T::from_row(self)
+        T::from_row(self).map_err(|error| error.with_run_outcome(self.outcome))
     }
 
     /// Returns the type of the value at `index` in this row: `INTEGER`, `FLOAT`, `TEXT`, `BLOB`, `NULL` or `BOOL`;
@@ -315,7 +328,7 @@ impl<'a> Row<'a> {
 
     /// Same as [`type_name`](Row::type_name), followed by a NUL, as C needs it.
     pub(crate) fn type_text(&self, index: impl ColumnIndex) -> Result<&'static str> {
-        let index = index.index(self.columns)?;
+        let index = self.position(index)?;
         Ok(match self.cells.get(index) {
             None | Some(Cell::Null) => "NULL\0",
             Some(Cell::Bool(_)) => "BOOL\0",
@@ -335,6 +348,7 @@ impl<'a> Row<'a> {
     #[cold]
     fn at(&self, index: usize, error: Error) -> Error {
         let name = self.columns.name(index).unwrap_or("?");
+        let error = error.with_run_outcome(self.outcome);
         error.context(format_args!("column {index} ({name:?})"))
     }
 

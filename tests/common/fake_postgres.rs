@@ -12,11 +12,16 @@ use super::acceptor::Acceptor;
 /// How often a thread checks whether the server is being dropped.
 const TICK: Duration = Duration::from_millis(10);
 
+/// The code that a request to cancel has in place of the protocol's version.
+const CANCEL_REQUEST: u32 = 80_877_102;
+
 /// The kinds of requests from a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ask {
     /// Starts a connection.
     Start,
+    /// Starts a connection with a request to cancel a statement.
+    Cancel,
     /// Sends the password, or a part of its proof.
     Password,
     /// Prepares a statement.
@@ -55,6 +60,7 @@ struct Shared {
     stop: Arc<AtomicBool>,
     acts: Mutex<Acts>,
     runs: AtomicUsize,
+    sessions: AtomicUsize,
 }
 
 impl FakePostgres {
@@ -99,6 +105,11 @@ impl FakePostgres {
         self.acceptor.connections()
     }
 
+    /// Returns the number of connections that were not opened to cancel a statement.
+    pub fn sessions(&self) -> usize {
+        self.shared.sessions.load(Ordering::SeqCst)
+    }
+
     /// Returns the number of open connections.
     pub fn open(&self) -> usize {
         self.acceptor.open()
@@ -123,7 +134,10 @@ impl Conversation {
         self.stream.set_nodelay(true)?;
         self.stream.set_read_timeout(Some(TICK))?;
         self.stream.set_write_timeout(Some(TICK))?;
-        self.body()?;
+        if self.body()?.starts_with(&CANCEL_REQUEST.to_be_bytes()) {
+            return self.answer(Ask::Cancel, Vec::new);
+        }
+        self.shared.sessions.fetch_add(1, Ordering::SeqCst);
         self.answer(Ask::Start, start)?;
         // The names of the prepared statements that are queries.
         let mut queries = HashSet::new();
@@ -169,7 +183,7 @@ impl Conversation {
                 continue;
             };
             let answer = match ask {
-                Ask::Start | Ask::Password => Vec::new(),
+                Ask::Start | Ask::Cancel | Ask::Password => Vec::new(),
                 Ask::Prepare => prepared(reads),
                 Ask::Run | Ask::Text | Ask::Simple => {
                     let number = self.shared.runs.fetch_add(1, Ordering::SeqCst) + 1;

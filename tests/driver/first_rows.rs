@@ -60,7 +60,7 @@ fn the_row_and_the_rest_of_the_response_share_one_timeout() {
     let cluster = pico_servers::start(1);
     // Each row fills the server's buffer and so arrives by itself: the first
     // after 0.2 s, the second 0.2 s later.
-    let slow = "SELECT repeat('x', 10000), pg_sleep(0.2)::text FROM generate_series(1, 2)";
+    let slow = "SELECT repeat('x', 10000), pg_sleep(0.2)::text FROM generate_series(1, 2) LIMIT 2";
     for (timeout, ends) in [("300ms", false), ("5s", true)] {
         let pool = Pool::open(&format!("{}?timeout={timeout}", cluster.url(0))).unwrap();
         let mut connection = pool.acquire().unwrap();

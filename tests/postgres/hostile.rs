@@ -239,10 +239,10 @@ fn fails(
     what: &str,
     within: Duration,
 ) -> Option<Error> {
-    let before = server.connections();
+    let before = server.sessions();
     let result = answered(server, pool, case, act, within);
     // No statement can have run, so the pool may retry on another connection of its own.
-    let repeated = case.ask == Ask::Prepare && server.connections() > before + 1;
+    let repeated = case.ask == Ask::Prepare && server.sessions() > before + 1;
     match result {
         Err(error) => {
             let told = format!("{}, {what}: {error}", case.name);
@@ -398,7 +398,7 @@ fn an_unrequested_message_is_no_response() {
             let result = insert(&pool.within(SOON));
             server.forget();
             assert!(
-                result.is_err() || server.runs() == runs + 1 && server.connections() > 1,
+                result.is_err() || server.runs() == runs + 1 && server.sessions() > 1,
                 "{ask:?}: {early:?} is taken for an answer"
             );
             drop(result);
@@ -744,8 +744,7 @@ fn a_server_that_floods_a_cancel_request_delays_no_call() {
     let pool = open(server.address(), "");
     assert_pool_works(&server, &pool);
     server.act(Ask::Run, Act::Send(vec![]));
-    // The cancel request is the start of a connection.
-    server.act(Ask::Start, Act::Flood(vec![], vec![b'x'; 1000]));
+    server.act(Ask::Cancel, Act::Flood(vec![], vec![b'x'; 1000]));
     let begin = Instant::now();
     let error = insert(&pool.within(SHORT)).unwrap_err();
     assert!(begin.elapsed() < SHORT + GRACE, "{:?}", begin.elapsed());
@@ -813,11 +812,11 @@ fn an_endless_chain_of_types_is_read_as_text() {
         ];
         server.act(Ask::Prepare, Act::Send(described.concat()));
         for oid in 70_001..=70_000 + TYPES {
-            let mut values = [&b"name"[..], b"public", b"d", b"0", b"0"].map(<[u8]>::to_vec);
+            let mut values = [&b"name"[..], b"public", b"d", b"0", b"0", b","].map(<[u8]>::to_vec);
             values[which] = oid.to_string().into_bytes();
             let values: Vec<&[u8]> = values.iter().map(Vec::as_slice).collect();
             let found = [
-                columns(&[25; 5]),
+                columns(&[25; 6]),
                 row(&values),
                 complete("SELECT 1"),
                 ready(b"I"),

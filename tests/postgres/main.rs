@@ -9,7 +9,9 @@ mod outcomes;
 mod pooler;
 mod schema_changes;
 mod sessions;
+mod stopping;
 mod transactions;
+mod unread_rows;
 mod values;
 
 use quorate_testing as common;

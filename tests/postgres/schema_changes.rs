@@ -1,7 +1,7 @@
 //! Prepared statements whose tables change.
 
 use crate::common::postgres::{PostgresCluster, PostgresOptions};
-use quorate::{Batch, ErrorKind, Outcome, Pool, TransactionMode};
+use quorate::{Batch, ErrorKind, Outcome, Pool, TransactionMode, Value};
 
 /// Starts a server with a table `note`, whose only column `n` is an integer.
 fn start() -> (PostgresCluster, Pool) {
@@ -120,6 +120,84 @@ fn a_fault_of_the_text_is_not_retried() {
             });
             let error = error.unwrap_err();
             assert_eq!((error.kind(), runs), (ErrorKind::Database, 1), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_value_is_not_cut_to_the_type_that_its_column_had() {
+    let (_cluster, pool) = start();
+    let moment = chrono::DateTime::parse_from_rfc3339("2024-01-01T10:30:00+03:00").unwrap();
+    let text = |text: &str| Value::Text(text.into());
+    let insert = "INSERT INTO wide VALUES ($1)";
+    for (old, new, value, stored) in [
+        (
+            "real",
+            "float8",
+            Value::Float(0.1234567891234),
+            "0.1234567891234",
+        ),
+        (
+            "real[]",
+            "float8[]",
+            Value::Json("[0.1234567891234]".into()),
+            "{0.1234567891234}",
+        ),
+        (
+            "float8",
+            "numeric",
+            text("0.12345678901234567891"),
+            "0.12345678901234567891",
+        ),
+        (
+            "timestamp",
+            "timestamptz",
+            Value::Timestamp(moment),
+            "2024-01-01 07:30:00+00",
+        ),
+        (
+            "timestamp",
+            "timestamptz",
+            text("2024-01-01 10:30+03"),
+            "2024-01-01 07:30:00+00",
+        ),
+        (
+            "date",
+            "timestamp",
+            text("2024-01-01 10:30"),
+            "2024-01-01 10:30:00",
+        ),
+        ("char(3)", "text", text("a  "), "a  "),
+    ] {
+        for way in ["exec", "batch", "many rows", "transaction"] {
+            pool.exec(
+                format!("DROP TABLE IF EXISTS wide; CREATE TABLE wide (a {old})"),
+                (),
+            )
+            .unwrap();
+            pool.reset();
+            let mut connection = pool.acquire().unwrap();
+            connection.exec(insert, [Value::Null]).unwrap();
+            pool.exec(
+                format!("TRUNCATE wide; ALTER TABLE wide ALTER a TYPE {new}"),
+                (),
+            )
+            .unwrap();
+            let mut batch = Batch::new();
+            batch.queue(insert, (&value,)).unwrap();
+            let done = match way {
+                "exec" => connection.exec(insert, (&value,)).map(drop),
+                "batch" => connection.send_batch(&batch).unwrap().close(),
+                "many rows" => connection.exec_many(insert, [(&value,)]).map(drop),
+                _ => connection.transaction(TransactionMode::Deferred, |one| {
+                    one.exec(insert, (&value,)).map(drop)
+                }),
+            };
+            done.unwrap();
+            let found: String = pool
+                .query_row(format!("SELECT format('%s', a) FROM wide -- {new}"), ())
+                .unwrap();
+            assert_eq!(found, stored, "{old} to {new}, {way}");
         }
     }
 }

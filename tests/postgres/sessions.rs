@@ -2,8 +2,11 @@
 //! are correct whatever a program has set.
 
 use crate::common::postgres::{Auth, DEADLINE, PostgresCluster, PostgresOptions};
+use crate::common::proxy::{Direction, Proxy};
 use crate::common::wait_for;
-use quorate::{Batch, Connection, ErrorField, ErrorKind, Outcome, Pool, TransactionMode};
+use quorate::{
+    Batch, CancelHandle, Config, Connection, ErrorField, ErrorKind, Outcome, Pool, TransactionMode,
+};
 
 /// Starts a server, and a pool with one connection.
 fn start() -> (PostgresCluster, Pool) {
@@ -112,8 +115,7 @@ fn configured_settings_are_kept() {
     assert!(first.starts_with("CET "), "{first}");
     assert_eq!(text(&pool, seen), first);
     pool.exec("SET TimeZone TO 'Japan'", ()).unwrap();
-    let second = text(&pool, seen);
-    assert!(second.starts_with("CET ") && second != first, "{second}");
+    assert_eq!(text(&pool, seen), first);
 }
 
 /// A statement that did not reach the server is retried on another
@@ -309,4 +311,96 @@ fn a_connection_that_the_server_has_closed_is_replaced_before_a_statement_is_sen
         (error.kind(), error.outcome()),
         (ErrorKind::Disconnected, Outcome::NotSent)
     );
+}
+
+/// Starts a server with a function and a view that change the session, and returns its URL, for one connection.
+fn start_with_hidden_changes() -> (PostgresCluster, String) {
+    let cluster = PostgresCluster::start(&PostgresOptions::new());
+    cluster.sql(
+        "CREATE FUNCTION enter() RETURNS text LANGUAGE sql AS \
+         $$ SELECT pg_advisory_lock(5); SELECT set_config('work_mem', '1MB', false) $$; \
+         CREATE VIEW entered AS SELECT enter()",
+    );
+    let url = format!(
+        "postgres://postgres@{}/postgres?pool_max_conns=1",
+        cluster.address()
+    );
+    (cluster, url)
+}
+
+#[test]
+fn the_option_says_after_which_statements_a_session_is_reset() {
+    let (cluster, url) = start_with_hidden_changes();
+    let statements = [
+        "SET work_mem = '1MB'",
+        "SELECT enter()",
+        "SELECT * FROM entered",
+    ];
+    for (option, resets) in [("explicit", 1), ("auto", 2), ("always", 3)] {
+        for (index, sql) in statements.into_iter().enumerate() {
+            let on_connect = "SET%20work_mem%20TO%20'2MB';CREATE%20TEMP%20TABLE%20own%20()";
+            let pool = Pool::open(&format!(
+                "{url}&session_reset={option}&on_connect={on_connect}"
+            ))
+            .unwrap();
+            let session = "SELECT current_setting('work_mem'), pg_backend_pid(), count(*) FROM own";
+            let (_, before, _): (String, i64, i64) = pool.query_row(session, ()).unwrap();
+            pool.exec(sql, ()).unwrap();
+            if index < resets {
+                // The lock is released without a next user.
+                cluster.sql("SET lock_timeout = '30s'; SELECT pg_advisory_lock(5)");
+            }
+            let (setting, after, _): (String, i64, i64) = pool.query_row(session, ()).unwrap();
+            let expected = if index < resets { "2MB" } else { "1MB" };
+            assert_eq!((&*setting, after), (expected, before), "{option}: {sql}");
+            pool.close().unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_next_statement_does_not_wait_for_the_reset() {
+    let (cluster, url) = start_with_hidden_changes();
+    let proxy = Proxy::start(&cluster.address());
+    let pool = Pool::open(&url.replace(&cluster.address(), proxy.address())).unwrap();
+    cluster.sql("CREATE TABLE note (setting text)");
+    let insert = "INSERT INTO note VALUES (current_setting('work_mem'))";
+    let mut connection = pool.acquire().unwrap();
+    connection.prepare(insert).unwrap();
+    connection.exec("SELECT enter()", ()).unwrap();
+    proxy.delay(Direction::ToClient, 2 * DEADLINE);
+    drop(connection);
+    let cancel = CancelHandle::new();
+    std::thread::scope(|scope| {
+        scope.spawn(|| pool.cancel_with(&cancel).exec(insert, ()));
+        let stored = || Some(cluster.sql("TABLE note")).filter(|row| !row.trim().is_empty());
+        assert_eq!(wait_for("the row", DEADLINE, stored).trim(), "4MB");
+        cancel.cancel();
+    });
+}
+
+#[test]
+fn a_statement_behind_a_failed_reset_runs_once_in_a_new_session() {
+    let (cluster, url) = start_with_hidden_changes();
+    cluster.sql("CREATE TABLE note (setting text); CREATE SEQUENCE runs");
+    // Its second run, in the reset, fails after the next statement was sent.
+    let on_connect = "SELECT 1 / (2 - nextval('runs')) FROM pg_sleep(0.1)";
+    let insert = "INSERT INTO note VALUES (current_setting('work_mem'))";
+    for sql in [insert.to_owned(), format!("ROLLBACK; {insert}")] {
+        cluster.sql("TRUNCATE note; ALTER SEQUENCE runs RESTART");
+        let mut config = Config::parse(&url).unwrap();
+        config.set_on_connect(on_connect);
+        let pool = Pool::with_config(config).unwrap();
+        pool.acquire().unwrap().prepare(insert).unwrap();
+        pool.exec("SELECT enter()", ()).unwrap();
+        pool.exec(&sql, ()).unwrap();
+        assert_eq!(
+            cluster
+                .sql("SELECT setting, last_value FROM note, runs")
+                .trim(),
+            "4MB|3",
+            "{sql}"
+        );
+        pool.close().unwrap();
+    }
 }

@@ -233,6 +233,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("role", "replica"),
     ("tier", "default,hot"),
     ("failure_domain", "dc=1,host=a"),
+    ("session_reset", "always"),
     ("sharding", "off"),
     ("sharding_delay", "0s"),
     ("topology_interval", "2s"),

@@ -154,6 +154,8 @@ fn a_batch_that_becomes_slow_gets_separate_responses() {
         "CREATE TEMP TABLE pace (seconds float8)",
         "INSERT INTO pace VALUES (0)",
         "CREATE TEMP VIEW paced AS SELECT 1 AS a FROM pace, LATERAL pg_sleep(seconds)",
+        // Only there do statements share a Sync.
+        "BEGIN",
     ] {
         session.exec(sql, ()).unwrap();
     }

@@ -26,6 +26,7 @@ use crate::pool::driver::{Attempt, Session};
 use crate::postgres::login::admission::{Admission, PasswordTurn};
 use crate::postgres::login::connect::{Encryption, connect};
 use crate::postgres::options::{ConnectOptions, PrepareObserver, Server};
+use crate::postgres::reset::Reset;
 use crate::postgres::session::PostgresSession;
 use crate::system;
 
@@ -91,9 +92,12 @@ impl Login {
                 channel_binding: own.channel_binding,
                 require_auth: own.require_auth.clone(),
                 allow_transactions: !own.transaction_guard,
+                has_several_hosts: config.hosts.len() > 1,
+                reads_topology: own.topology,
                 placeholders: config.placeholders,
                 statement_cache: config.statement_cache,
                 observer,
+                reset: Arc::new(Reset::new(config)),
                 logger: config.logger.clone(),
                 ..ConnectOptions::new(server, own.user.clone())
             },
@@ -227,6 +231,11 @@ impl Login {
     /// only a call tries again.
     pub(crate) fn check_ever_refused(&self) -> Result<()> {
         self.admission.check_any_refusal()
+    }
+
+    /// Waits for the cancellations of statements that are under way, for a second at most.
+    pub(crate) fn close(&self, deadline: Deadline) {
+        self.options.cancellations.close(deadline);
     }
 
     /// Forgets that the server has refused the user, and which server it is.

@@ -73,7 +73,7 @@ const REFUSALS: [&str; 13] = [
     "42P04", "42P07", "55006",
 ];
 
-const QUERY_CANCELLED: &str = "57014";
+pub(crate) const QUERY_CANCELLED: &str = "57014";
 
 impl Evidence {
     pub(crate) const NO_STATEMENT: Evidence = Evidence::of(Atomicity::NoStatement, 1);

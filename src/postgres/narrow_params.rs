@@ -1,0 +1,125 @@
+//! Parameters whose type drops a part of a value, so that it matters whether the type is still that of the column.
+//!
+//! A prepared statement keeps the types of its parameters when another session changes a column, and PostgreSQL casts from
+//! the old type without a word. Most values survive that. For one that does not, the statement is prepared again before it
+//! runs, which costs a round trip.
+
+use postgres_types::Type;
+
+use crate::pool::driver::Session;
+use crate::postgres::options::Server;
+use crate::postgres::session::PostgresSession;
+use crate::postgres::statements::Prepared;
+use crate::postgres::value::array::element_of;
+use crate::postgres::value::encode::base;
+use crate::sql::{self, Dialect, Role};
+use crate::value::ValueRef;
+use crate::value::params::{Params, ParamsRef};
+
+/// The length of `2024-01-31`.
+const DATE_LENGTH: usize = 10;
+
+/// The parameters of a statement that have a narrow type and no cast, each with its index.
+#[derive(Debug, Default)]
+pub(crate) struct NarrowParams {
+    params: Box<[(usize, Type)]>,
+    /// The transaction in which the statement was prepared, as the number of those that had ended before. It holds a lock
+    /// on the statement's tables.
+    pub(crate) transaction: Option<u64>,
+}
+
+impl NarrowParams {
+    /// Picodata refuses a statement that is older than its table.
+    pub(crate) fn of(text: &str, types: &[Type], server: Server) -> Self {
+        let types = types.iter().map(|kind| {
+            let kind = base(kind);
+            element_of(kind).map_or(kind, base).clone()
+        });
+        let is_narrow = |(_, kind): &(usize, Type)| {
+            use Type as T;
+            server == Server::Postgres
+                && matches!(
+                    *kind,
+                    T::FLOAT4 | T::FLOAT8 | T::TIMESTAMP | T::DATE | T::TIME | T::BPCHAR
+                )
+        };
+        let mut params: Vec<_> = types.enumerate().filter(is_narrow).collect();
+        if !params.is_empty() {
+            let operands = sql::operands(text, Dialect::Postgres).into_iter();
+            let casts = operands.filter(|operand| matches!(operand.role, Role::Cast));
+            let casts: std::collections::HashSet<_> = casts.map(|cast| cast.index).collect();
+            params.retain(|(index, _)| !casts.contains(index));
+        }
+        NarrowParams {
+            params: params.into(),
+            transaction: None,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.params.is_empty()
+    }
+
+    /// Reports whether a wider type would keep more of one of these values. `is_utc` is about the session's time zone.
+    pub(crate) fn narrows(&self, values: &[ValueRef<'_>], is_utc: bool) -> bool {
+        self.params.iter().any(|(index, kind)| {
+            let value = values.get(*index);
+            value.is_some_and(|value| narrows(*value, kind, is_utc))
+        })
+    }
+}
+
+fn narrows(value: ValueRef<'_>, kind: &Type, is_utc: bool) -> bool {
+    let is_single = |number: f64| f64::from(number as f32) == number || number.is_nan();
+    let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
+    // An offset, or the name of a zone.
+    let has_zone = |text: &str| text.contains(|c: char| !c.is_ascii_digit() && !" :.T".contains(c));
+    match (value, kind) {
+        (ValueRef::Null | ValueRef::Date(_), _) => false,
+        // A list. Python and Go write its doubles with no more digits than they have.
+        (ValueRef::Json(_), kind) => matches!(*kind, Type::FLOAT4 | Type::TIMESTAMP),
+        (ValueRef::Int(number), &Type::FLOAT4) => !is_single(number as f64),
+        (ValueRef::Float(number), &Type::FLOAT4) => !is_single(number),
+        (ValueRef::Text(text) | ValueRef::Decimal(text), &Type::FLOAT4) => {
+            digits(text) > f32::DIGITS as usize || !text.trim().parse().is_ok_and(is_single)
+        }
+        (ValueRef::Text(text) | ValueRef::Decimal(text), &Type::FLOAT8) => {
+            digits(text) > f64::DIGITS as usize
+        }
+        // The server would take the local time as one of the session's zone.
+        (ValueRef::Timestamp(time), &Type::TIMESTAMP | &Type::DATE | &Type::TIME) => {
+            !is_utc || time.offset().local_minus_utc() != 0
+        }
+        (ValueRef::Text(text), &Type::TIMESTAMP) => text.get(DATE_LENGTH..).is_some_and(has_zone),
+        (ValueRef::Text(text), &Type::TIME) => has_zone(text),
+        (ValueRef::Text(text), &Type::DATE) => text.len() > DATE_LENGTH,
+        (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' '),
+        _ => false,
+    }
+}
+
+impl PostgresSession {
+    /// Reports whether a statement that was prepared earlier has to be prepared again for these values.
+    #[inline]
+    pub(crate) fn must_check_types(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
+        if known.narrow.is_empty() {
+            return false;
+        }
+        let transaction = self.in_transaction().then(|| self.transactions_ended());
+        let is_locked = transaction.is_some() && transaction == known.narrow.transaction;
+        !is_locked && known.narrows(params, self.channel.settings.is_utc())
+    }
+
+    /// Forgets the statement of a text if it has to be prepared again for these values.
+    pub(crate) fn forget_if_narrow(&mut self, sql: &str, params: impl Params) {
+        let known = self.statements.get(sql);
+        let Some(known) = known.filter(|known| !known.narrow.is_empty()).cloned() else {
+            return;
+        };
+        // Sending the values reports what is wrong with them.
+        let must_check = params.with_values(|values| Ok(self.must_check_types(&known, values)));
+        if must_check.unwrap_or_default() {
+            self.statements.remove(sql);
+        }
+    }
+}
