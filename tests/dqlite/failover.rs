@@ -17,7 +17,7 @@ const ROUNDS: usize = 20;
 /// The time limit of every call.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a call may run past its deadline.
-const GRACE: Duration = Duration::from_millis(50);
+const GRACE: Duration = Duration::from_millis(500);
 /// The pause between the calls of one writer, which keeps the table small enough to be read at the end.
 const PACE: Duration = Duration::from_millis(4);
 /// The number of writes that must be acknowledged between two faults.

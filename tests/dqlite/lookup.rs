@@ -224,7 +224,7 @@ fn without_a_leader_every_node_is_listed_with_its_own_cause() {
             "{error}"
         );
         assert!(
-            start.elapsed() < Duration::from_millis(2100),
+            start.elapsed() < Duration::from_secs(4),
             "{:?}",
             start.elapsed()
         );

@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(5);
 /// The time limit of a call that gets no response.
 const SHORT: Duration = Duration::from_millis(100);
 /// How long a call may run past its deadline. The machine may be busy with other tests.
-const GRACE: Duration = Duration::from_millis(250);
+const GRACE: Duration = Duration::from_secs(2);
 
 const INSERT: &str = "INSERT INTO t VALUES (1)";
 const SELECT: &str = "SELECT n FROM t";

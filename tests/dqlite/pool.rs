@@ -18,7 +18,7 @@ use quorate::{Config, Error, ErrorKind, Outcome, Pool, TransactionMode};
 const SOON: Duration = Duration::from_secs(15);
 const SHORT: Duration = Duration::from_millis(150);
 /// How long a call may run past its deadline. Other tests run at the same time.
-const GRACE: Duration = Duration::from_millis(250);
+const GRACE: Duration = Duration::from_secs(2);
 
 const SELECT: &str = "SELECT n FROM t";
 

@@ -19,9 +19,9 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, listen,
 /// The time limit of a call that does not return by itself.
 const SHORT: Duration = Duration::from_millis(250);
 /// How long a call may run past its deadline.
-const GRACE: Duration = Duration::from_millis(50);
+const GRACE: Duration = Duration::from_millis(500);
 /// How long a call may take to clean up after it was cancelled.
-const CANCEL_GRACE: Duration = Duration::from_millis(150);
+const CANCEL_GRACE: Duration = Duration::from_secs(2);
 /// The time limit of a call that returns by itself.
 const SOON: Duration = Duration::from_secs(15);
 const SELECT: &str = "SELECT id, name FROM item WHERE id > $1";

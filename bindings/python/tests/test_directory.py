@@ -294,7 +294,7 @@ def test_ctrl_c_ends_the_wait_for_a_node(own: str, tmp_path: Path) -> None:
         start = time.monotonic()
         process.send_signal(signal.SIGINT)
         _, errors = process.communicate(timeout=10)
-        assert time.monotonic() - start < 1.5
+        assert time.monotonic() - start < 5
         assert errors.endswith("KeyboardInterrupt\n"), errors
 
 

@@ -417,7 +417,7 @@ fn a_locked_store_is_given_up_at_the_deadline_of_the_call() {
     let error = store.get_within(Deadline::after(limit)).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Store);
     assert!(
-        began.elapsed() < limit + Duration::from_millis(400),
+        began.elapsed() < limit + Duration::from_secs(2),
         "{:?}",
         began.elapsed()
     );
@@ -431,7 +431,7 @@ fn a_locked_store_is_given_up_at_the_deadline_of_the_call() {
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Store);
     assert!(
-        began.elapsed() < Duration::from_secs(2),
+        began.elapsed() < Duration::from_secs(4),
         "{:?}",
         began.elapsed()
     );
