@@ -63,6 +63,8 @@ need_pgbouncer() {
 }
 
 need_test_servers() {
+    # Unpacks the stored data of a release.
+    has xz || need xz xz-utils
     need_pkg_config
     has dqlite-demo && has dqlite ||
         need "go-dqlite's programs dqlite-demo and dqlite" go-dqlite

@@ -1,16 +1,18 @@
-//! Compatibility with the first release: a program that was written for it compiles and runs, and files
-//! that it wrote open with all their data.
+//! Compatibility with the releases: a program that was written for the first one compiles and runs, and files
+//! that they wrote open with all their data.
 //!
 //! The function `program` is such a program. A change that needs it edited breaks its users.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
 use chrono::DateTime;
 use quorate::dqlite::ClusterClient;
+use quorate::dqlite::app::App;
 use quorate::dqlite::node::Node;
 use quorate::dqlite::store::{MemoryNodeStore, NodeInfo, NodeRole, NodeStore};
 use quorate::{
@@ -194,4 +196,75 @@ fn a_node_directory_of_the_first_release_opens_whole() {
     assert_eq!(rows, [row(1), row(2)]);
     pool.close().unwrap();
     node.stop().unwrap();
+}
+
+/// Unpacks the directories of format version 2.
+fn directories() -> TempDir {
+    let directory = TempDir::new();
+    let status = Command::new("tar")
+        .args(["--extract", "--no-same-owner", "--file"])
+        .arg(stored().join("directories.tar.xz"))
+        .current_dir(directory.path())
+        .status();
+    assert!(status.unwrap().success(), "tar and xz unpack the archive");
+    directory
+}
+
+/// Checks that `fruit` has its two rows, and that the values with which each was written find it.
+fn assert_has_fruit(pool: &Pool) {
+    let count: i64 = pool.query_row("SELECT count(*) FROM fruit", ()).unwrap();
+    assert_eq!(count, 2);
+    let sql = "SELECT id, at FROM fruit
+               WHERE name = ? AND at = ? AND day = ? AND ok = ? AND price = ? AND tags = ? AND data = ?";
+    for (id, at) in [
+        (1, "2026-12-25T10:00:00+02:00"),
+        (2, "2026-12-25T10:00:00.25Z"),
+    ] {
+        let at = DateTime::parse_from_rfc3339(at).unwrap();
+        let values = params![
+            "Äpfel 🍎",
+            at,
+            at.date_naive(),
+            true,
+            ValueRef::Decimal("1.50"),
+            ValueRef::Json(r#"["a",1]"#),
+            ValueRef::Blob(&[0x00, 0xff])
+        ];
+        let found: (i64, Value) = pool.query_row(sql, values).unwrap();
+        assert_eq!(found, (id, Value::Timestamp(at)));
+    }
+}
+
+#[test]
+fn a_released_directory_with_a_snapshot_opens_whole() {
+    let directory = directories();
+    let url = format!("dqlite://{}/alone/main", directory.path().display());
+    let pool = Pool::open(&url).unwrap();
+    assert_has_fruit(&pool);
+    let counts: (i64, i64) = pool
+        .query_row("SELECT count(*), count(DISTINCT n) FROM counted", ())
+        .unwrap();
+    assert_eq!(counts, (1100, 1100));
+    pool.close().unwrap();
+}
+
+#[test]
+fn a_released_cluster_that_was_not_closed_opens_whole() {
+    let directory = directories();
+    let apps = [1, 2, 3].map(|member| {
+        App::builder(directory.path().join(format!("cluster/{member}")))
+            .address(&format!("127.9.8.1{member}:9001"))
+            .start()
+            .unwrap()
+    });
+    for app in &apps {
+        app.ready(Duration::from_secs(60)).unwrap();
+        let pool = app.open("main").unwrap();
+        assert_has_fruit(&pool);
+        pool.close().unwrap();
+    }
+    assert_eq!(apps[0].cluster().unwrap().nodes().unwrap().len(), 3);
+    for app in apps {
+        app.close().unwrap();
+    }
 }
