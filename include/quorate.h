@@ -65,8 +65,8 @@
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed.
  *
- * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. All
- * functions exist since 0.1.0 unless they say otherwise.
+ * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
+ * function that 0.1.0 does not have names the version that added it.
  */
 
 #ifndef QUORATE_H
@@ -136,6 +136,21 @@ struct ArrowArrayStream {
  */
 #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED
 
+/**
+ * The major version of this header.
+ */
+#define QUORATE_VERSION_MAJOR 0
+
+/**
+ * The minor version of this header.
+ */
+#define QUORATE_VERSION_MINOR 2
+
+/**
+ * The patch version of this header.
+ */
+#define QUORATE_VERSION_PATCH 0
+
 
 
 /**
@@ -147,21 +162,6 @@ struct ArrowArrayStream {
  * No timeout: the call runs until it ends or is cancelled.
  */
 #define QUORATE_TIMEOUT_NONE INT64_MAX
-
-/**
- * The major version of this header.
- */
-#define QUORATE_VERSION_MAJOR 0
-
-/**
- * The minor version of this header.
- */
-#define QUORATE_VERSION_MINOR 1
-
-/**
- * The patch version of this header.
- */
-#define QUORATE_VERSION_PATCH 0
 
 /**
  * The result of a function: `QUORATE_STATUS_OK`, or what went wrong.
@@ -2041,7 +2041,9 @@ quorate_status quorate_pool_ping(const struct quorate_pool *pool,
  *
  * While buckets move, after an instance has joined or left, a newly written row may end up where a lookup by its
  * key does not go, with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout passes first; the error says
- * what the call waited for. Since 0.1.1.
+ * what the call waited for.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_pool_wait_balanced(const struct quorate_pool *pool,
                                           int64_t timeout_ms,
@@ -2242,6 +2244,8 @@ quorate_status quorate_connection_close(const struct quorate_connection *connect
  * Closes the connection and its session on the server, where `quorate_connection_close` returns it to its
  * pool. A transaction on it is rolled back, and its temporary tables, settings and advisory locks end.
  * Otherwise as `quorate_connection_close`.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_discard(const struct quorate_connection *connection,
                                           struct quorate_error **out_error);
@@ -2264,8 +2268,7 @@ void quorate_connection_free(struct quorate_connection *connection);
  * For a host that schedules its own threads, such as Go, and would lose a thread of the system to each call
  * that waits for a server. The host sends a statement (`quorate_connection_submit`), waits until the socket
  * is readable, and then makes the call that runs the statement, which finds the reply there. It must make
- * that call in any case, even if it gave up waiting: the call reports what became of the statement. All
- * functions since 0.1.1.
+ * that call in any case, even if it gave up waiting: the call reports what became of the statement.
  */
 
 /**
@@ -2279,6 +2282,8 @@ void quorate_connection_free(struct quorate_connection *connection);
  * `timeout_ms` also limits that call, counted from now.
  *
  * `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_submit(const struct quorate_connection *connection,
                                          const char *sql,
@@ -2292,6 +2297,8 @@ quorate_status quorate_connection_submit(const struct quorate_connection *connec
 
 /**
  * Gets the socket of the connection. Its descriptor is -1 after a failure, while there is no socket.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_socket(const struct quorate_connection *connection,
                                          struct quorate_socket *out_socket,
@@ -2300,6 +2307,8 @@ quorate_status quorate_connection_socket(const struct quorate_connection *connec
 /**
  * Stores `user_data` with the socket of the connection, where it stays when another connection of the pool
  * gets the socket. `destroy` is called after the socket is closed, from any thread. Both may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_set_socket_data(const struct quorate_connection *connection,
                                                   void *user_data,
@@ -2310,6 +2319,8 @@ quorate_status quorate_connection_set_socket_data(const struct quorate_connectio
  * Checks out a connection of the pool for one statement, as `quorate_pool_query` does: of several instances,
  * the one closest to the statement's rows. The time that this takes counts towards the timeout of the
  * statement. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_pool_acquire_for(const struct quorate_pool *pool,
                                         const char *sql,
@@ -2557,6 +2568,8 @@ void quorate_transaction_free(struct quorate_transaction *transaction);
  * transaction itself. `mode` is a `quorate_transaction_mode`. `user_data` and `cancel` may be NULL. If `body`
  * returns a number that is not a status, the result is `QUORATE_STATUS_MISUSE`, with the number as
  * `quorate_error_code`.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_pool_transaction(const struct quorate_pool *pool,
                                         int32_t mode,
@@ -2589,6 +2602,8 @@ size_t quorate_statement_parameters(const struct quorate_statement *statement);
 /**
  * Returns the server's number for the type of a parameter, which is counted from 0: the `oid` in PostgreSQL's
  * `pg_type`. Returns 0 if there is none, as with dqlite, and for NULL.
+ *
+ * Since 0.2.0.
  */
 uint32_t quorate_statement_parameter_type(const struct quorate_statement *statement,
                                           size_t parameter);
@@ -2641,6 +2656,8 @@ void quorate_statement_free(struct quorate_statement *statement);
 
 /**
  * Gets the properties of a text. `dialect` is a `quorate_dialect`.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_sql_read(const char *sql,
                                 size_t sql_len,
@@ -2657,6 +2674,8 @@ quorate_status quorate_sql_read(const char *sql,
  * for `spans_len` and may be NULL if that is 0.
  *
  * Returns `QUORATE_STATUS_MISUSE` if there are parameters of another style.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_sql_parameters(const char *sql,
                                       size_t sql_len,
@@ -2874,6 +2893,8 @@ quorate_status quorate_rows_column_type(const struct quorate_rows *rows,
  * Returns the server's name for the type of a column: `int4`, `timestamptz`, `text[]`, or the name of a user-defined
  * type. It ends with a NUL and is valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns
  * NULL if there is no such column, or no name, as with dqlite.
+ *
+ * Since 0.2.0.
  */
 const char *quorate_rows_column_type_name(const struct quorate_rows *rows,
                                           size_t column,
@@ -2882,6 +2903,8 @@ const char *quorate_rows_column_type_name(const struct quorate_rows *rows,
 /**
  * Gets a detail of a column's type; `detail` is a `quorate_column_detail`. 0 means that it does not apply or is not
  * known, as always with dqlite.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_rows_column_detail(const struct quorate_rows *rows,
                                           size_t column,
@@ -3038,18 +3061,22 @@ void quorate_rows_free(struct quorate_rows *rows);
  *
  * Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
  * serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
- * known early, or so that the connection is free for another statement. All functions since 0.1.1.
+ * known early, or so that the connection is free for another statement.
  */
 
 /**
  * Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
  * fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
  * `QUORATE_OUTCOME_UNKNOWN`.
+ *
+ * Since 0.2.0.
  */
 quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
 
 /**
  * As `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+ *
+ * Since 0.2.0.
  */
 quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection *connection);
 
@@ -3059,6 +3086,8 @@ quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection 
  *
  * Returns the error that ends the rows, which the call that reads past the last of them returns again. The timeout of
  * the query applies too. `cancel` may be NULL for that of the query.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
                                        size_t max_bytes,
@@ -3073,6 +3102,8 @@ quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
  *
  * An error that ends the rows is returned by the call that reads past the last of them, or by `quorate_rows_close`.
  * The timeout of the query applies too. `cancel` may be NULL for that of the query.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_rows_keep(const struct quorate_rows *rows,
                                  int64_t timeout_ms,
@@ -3083,6 +3114,8 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
  * Acknowledges the last query of the connection, for a caller that has given its rows away, as to an Arrow stream.
  * Lets it run to its end within its own timeout, and returns the error that its rows have not returned, also if they
  * were freed. Rows that have not all been received end. Call it before the next statement.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_finish_query(const struct quorate_connection *connection,
                                                struct quorate_error **out_error);
@@ -3091,6 +3124,8 @@ quorate_status quorate_connection_finish_query(const struct quorate_connection *
  * As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
  * statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
  * be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_pool_query_first(const struct quorate_pool *pool,
                                         const char *sql,
@@ -3229,6 +3264,8 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
  * none. Ends rows and results that are being read on the connection.
  *
  * Returns `QUORATE_STATUS_MISUSE` also if the buffer is too small for any result. In that case nothing was run.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_query_pickle(const struct quorate_connection *connection,
                                                const struct quorate_pickled_query *query,
@@ -3241,6 +3278,8 @@ quorate_status quorate_connection_query_pickle(const struct quorate_connection *
  *
  * Returns `QUORATE_STATUS_MISUSE` if the connection has been used for something else since, or if more rows
  * were read.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_rows_again(const struct quorate_connection *connection,
                                              struct quorate_rows **out_rows,
@@ -3251,6 +3290,8 @@ quorate_status quorate_connection_rows_again(const struct quorate_connection *co
  * Blocks until they have arrived.
  *
  * Returns `QUORATE_STATUS_MISUSE` if `buffer_len` is less than 256.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows,
                                          size_t max_rows,
@@ -3268,6 +3309,8 @@ quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows,
  * everything before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
  *
  * Returns `QUORATE_STATUS_CONVERSION` if a value cannot be sent. In that case nothing was run.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_exec_pickle(const struct quorate_connection *connection,
                                               const char *sql,
@@ -3336,12 +3379,16 @@ quorate_status quorate_rows_export_arrow(const struct quorate_rows *rows,
 /**
  * Allocates an empty stream, in the released state, for `quorate_rows_export_arrow` to fill. Free it with
  * `quorate_arrow_stream_free`, or put it into a capsule, which then frees it.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_arrow_stream_new(struct ArrowArrayStream **out_stream,
                                         struct quorate_error **out_error);
 
 /**
  * Frees a stream made by `quorate_arrow_stream_new`, and releases it if that has not been done. NULL is allowed.
+ *
+ * Since 0.2.0.
  */
 void quorate_arrow_stream_free(struct ArrowArrayStream *stream);
 
@@ -3349,6 +3396,8 @@ void quorate_arrow_stream_free(struct ArrowArrayStream *stream);
  * Gets the schema of a stream that `quorate_rows_export_arrow` has filled, and that has not been moved or
  * released. The rows can still be read, and the schema can be requested again. Blocks until the first batch has
  * arrived, unless all types are declared. The capsule that the schema is put into frees it.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_arrow_schema_new(struct ArrowArrayStream *stream,
                                         struct ArrowSchema **out_schema,
@@ -3359,6 +3408,8 @@ quorate_status quorate_arrow_schema_new(struct ArrowArrayStream *stream,
  * `quorate_arrow_stream_new` in the capsule or, if the capsule's name is `arrow_schema`, the schema of
  * `quorate_arrow_schema_new`. Must be called with the interpreter's lock, which is released while a stream is
  * freed. NULL is allowed.
+ *
+ * Since 0.2.0.
  */
 void quorate_arrow_capsule_free(void *capsule);
 
@@ -3437,7 +3488,9 @@ quorate_status quorate_results_close(const struct quorate_results *results,
 
 /**
  * Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
- * read, after they have ended, and for NULL. Since 0.1.1.
+ * read, after they have ended, and for NULL.
+ *
+ * Since 0.2.0.
  */
 bool quorate_results_applied(const struct quorate_results *results);
 
@@ -3451,13 +3504,15 @@ void quorate_results_free(struct quorate_results *results);
  * ===========================
  *
  * For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
- * the decisions of such a loop, and call nothing back. All functions since 0.1.1.
+ * the decisions of such a loop, and call nothing back.
  */
 
 /**
  * Decides as `quorate_pool_transaction` does. `status` and `outcome` are the `quorate_status` and the
  * `quorate_outcome` of a whole attempt; see `quorate_connection_can_roll_back`. `retries` is the number of attempts
  * before it. A number that is not known means `QUORATE_RETRY_STOP`.
+ *
+ * Since 0.2.0.
  */
 quorate_retry quorate_retry_next(int32_t status,
                                  int32_t outcome,
@@ -3466,11 +3521,15 @@ quorate_retry quorate_retry_next(int32_t status,
 /**
  * Returns the pause, in microseconds, after an attempt that had `retries` others before it. It grows with them, and
  * has a random part, so that transactions that have conflicted do not meet again.
+ *
+ * Since 0.2.0.
  */
 uint64_t quorate_retry_pause(uint32_t retries);
 
 /**
  * Reports whether an error with this `quorate_status` is retryable if nothing was applied.
+ *
+ * Since 0.2.0.
  */
 bool quorate_status_is_transient(int32_t status);
 
@@ -3481,6 +3540,8 @@ bool quorate_status_is_transient(int32_t status);
  *
  * Ends rows and results that are being read on the connection. After an error in a batch it may ask the server.
  * `cancel` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_can_roll_back(const struct quorate_connection *connection,
                                                 int64_t timeout_ms,
@@ -3494,6 +3555,8 @@ quorate_status quorate_connection_can_roll_back(const struct quorate_connection 
  *
  * Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
  * was applied. The statements after it in the batch have run too, and are counted.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_connection_exec_many(const struct quorate_connection *connection,
                                             const struct quorate_batch *batch,
@@ -3565,10 +3628,12 @@ void quorate_cancel_free(struct quorate_cancel *cancel);
 /**
  * Revokes all callbacks that this process has set with the function `destroy` so far, and waits for those
  * that are running. The library never calls them again, nor `destroy` for them. Messages and events are
- * dropped from then on, dialling and node stores fail, and the first instance is chosen. Since 0.1.1.
+ * dropped from then on, dialling and node stores fail, and the first instance is chosen.
  *
  * Returns `QUORATE_STATUS_TIMEOUT` if a callback still runs after `timeout_ms`; all are revoked nevertheless.
  * `QUORATE_TIMEOUT_DEFAULT` means no limit. Do not call it from one of these callbacks.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy,
                                         int64_t timeout_ms,
@@ -3836,6 +3901,8 @@ quorate_status quorate_cluster_dump_from(const struct quorate_cluster *cluster,
  *
  * Returns `QUORATE_STATUS_STORE` if the file is not an SQLite database or is damaged, and `QUORATE_STATUS_MISUSE` if
  * the database `name` is not empty.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_cluster_restore(const struct quorate_cluster *cluster,
                                        const char *path,
@@ -3938,7 +4005,9 @@ quorate_status quorate_node_config_set(const struct quorate_node_config *config,
 /**
  * Sets the callback that connects the node to other nodes. The connections that it returns carry plain text. It
  * is called on threads of libdqlite, and should keep its timeout of 5 seconds, because stopping the node waits
- * for it. `user_data` and `destroy` may be NULL. Since 0.1.1.
+ * for it. `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_node_config_set_dial(const struct quorate_node_config *config,
                                             quorate_dial_fn dial,
@@ -3962,7 +4031,9 @@ quorate_status quorate_node_start(const struct quorate_node_config *config,
 /**
  * As `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If
  * the node is still starting when the call ends, it is stopped once it has started, and uses its directory until
- * then. Since 0.1.1.
+ * then.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_node_start_within(const struct quorate_node_config *config,
                                          int64_t timeout_ms,
@@ -3991,7 +4062,9 @@ const char *quorate_node_bind_address(const struct quorate_node *node,
 
 /**
  * Returns the address at which only this process reaches a node, in plain text: the address that the node listens
- * on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`. Since 0.1.1.
+ * on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`.
+ *
+ * Since 0.2.0.
  */
 const char *quorate_node_local_address(const struct quorate_node *node,
                                        size_t *out_len);
@@ -4028,7 +4101,7 @@ quorate_status quorate_node_generate_id(const char *address,
 
 /**
  * Replaces the members of the cluster in a data directory by force, for a cluster that has lost the majority of
- * its voters. Data that other nodes have and this one does not have is lost. Since 0.1.1.
+ * its voters. Data that other nodes have and this one does not have is lost.
  *
  * 1. Stop all nodes of the cluster.
  * 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
@@ -4037,6 +4110,8 @@ quorate_status quorate_node_generate_id(const char *address,
  * 4. Copy the directory to each of the other nodes in place of their own, without `quorate-node.yaml` and
  *    `info.yaml`.
  * 5. Start the nodes.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_node_reconfigure(const char *directory,
                                         size_t directory_len,
@@ -4045,7 +4120,9 @@ quorate_status quorate_node_reconfigure(const char *directory,
 
 /**
  * Gets the term and the index of the last log entry in a data directory whose node is not running. Reading it may
- * rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0. Since 0.1.1.
+ * rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_node_last_entry(const char *directory,
                                        size_t directory_len,
@@ -4068,12 +4145,12 @@ quorate_status quorate_node_library_version(uint32_t *out_version,
  * is gone. Describe an app with a `quorate_app_config`, then start it. Its directory has the files of go-dqlite's
  * `app`, and programs of both kinds can be in one cluster. Everything that applies to nodes applies to the node of
  * an app too. Any thread may use an app, and several threads at once.
- *
- * All functions since 0.1.1.
  */
 
 /**
  * Describes an app that keeps its data in `directory`, which is created if it is missing.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_config_new(const char *directory,
                                       size_t directory_len,
@@ -4102,6 +4179,8 @@ quorate_status quorate_app_config_new(const char *directory,
  * - `sslservername`: the name to expect in those certificates instead of the host
  *
  * All options of `quorate_node_config_set` except `moved` are allowed too.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_config_set(const struct quorate_app_config *config,
                                       const char *option,
@@ -4115,6 +4194,8 @@ quorate_status quorate_app_config_set(const struct quorate_app_config *config,
  * returns carry plain text. The node then listens only on an abstract Unix socket (`quorate_app_local_address`),
  * and the caller forwards the connections of other nodes to it. For programs that do TLS themselves. `user_data`
  * and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_config_set_dial(const struct quorate_app_config *config,
                                            quorate_dial_fn dial,
@@ -4124,6 +4205,8 @@ quorate_status quorate_app_config_set_dial(const struct quorate_app_config *conf
 
 /**
  * Sets the callback that receives the roles. `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_config_set_roles(const struct quorate_app_config *config,
                                             quorate_roles_fn roles,
@@ -4134,6 +4217,8 @@ quorate_status quorate_app_config_set_roles(const struct quorate_app_config *con
 /**
  * Sets the callback that receives the app's messages. Without one there are no messages. `user_data` and `destroy`
  * may be NULL.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_config_set_log(const struct quorate_app_config *config,
                                           quorate_log_fn log,
@@ -4143,6 +4228,8 @@ quorate_status quorate_app_config_set_log(const struct quorate_app_config *confi
 
 /**
  * Frees a description. Apps that were started from it continue to run. NULL is allowed.
+ *
+ * Since 0.2.0.
  */
 void quorate_app_config_free(struct quorate_app_config *config);
 
@@ -4150,6 +4237,8 @@ void quorate_app_config_free(struct quorate_app_config *config);
  * Starts an app. Blocks without a timeout until its node accepts connections, which includes reading its log.
  * `quorate_app_ready` waits for the rest. Returns `QUORATE_STATUS_CONFIG` if an option is invalid or contradicts
  * the data directory.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_start(const struct quorate_app_config *config,
                                  struct quorate_app **out_app,
@@ -4158,6 +4247,8 @@ quorate_status quorate_app_start(const struct quorate_app_config *config,
 /**
  * As `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
  * app is still starting when the call ends, it is closed once it has started, and uses its directory until then.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_start_within(const struct quorate_app_config *config,
                                         int64_t timeout_ms,
@@ -4167,18 +4258,24 @@ quorate_status quorate_app_start_within(const struct quorate_app_config *config,
 
 /**
  * Returns the id of an app's node. Returns 0 for NULL.
+ *
+ * Since 0.2.0.
  */
 uint64_t quorate_app_id(const struct quorate_app *app);
 
 /**
  * Returns the address at which clients and other nodes reach an app's node. It ends with a NUL and is valid until
  * the app is freed. `out_len` may be NULL. Returns NULL for NULL.
+ *
+ * Since 0.2.0.
  */
 const char *quorate_app_address(const struct quorate_app *app,
                                 size_t *out_len);
 
 /**
  * Returns the address that an app's node listens on, with host names resolved. Otherwise as `quorate_app_address`.
+ *
+ * Since 0.2.0.
  */
 const char *quorate_app_bind_address(const struct quorate_app *app,
                                      size_t *out_len);
@@ -4186,6 +4283,8 @@ const char *quorate_app_bind_address(const struct quorate_app *app,
 /**
  * Returns the address at which only this process reaches an app's node, in plain text: `@name` for an abstract Unix
  * socket, or `host:port`. Otherwise as `quorate_app_address`.
+ *
+ * Since 0.2.0.
  */
 const char *quorate_app_local_address(const struct quorate_app *app,
                                       size_t *out_len);
@@ -4193,6 +4292,8 @@ const char *quorate_app_local_address(const struct quorate_app *app,
 /**
  * Waits until the node is a member of its cluster and has its role. The default timeout is 30 seconds. `cancel` may
  * be NULL. After `QUORATE_STATUS_TIMEOUT` the error says why the app is not ready.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_ready(const struct quorate_app *app,
                                  int64_t timeout_ms,
@@ -4203,6 +4304,8 @@ quorate_status quorate_app_ready(const struct quorate_app *app,
  * Gets the configuration of a client for the database `name`. It knows the nodes of the cluster and how to reach
  * them. Set more options if necessary, and then use it for a pool (`quorate_pool_open_config`) or a client that
  * administers the cluster (`quorate_cluster_new`). The configuration must be freed.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_client(const struct quorate_app *app,
                                   const char *name,
@@ -4214,6 +4317,8 @@ quorate_status quorate_app_client(const struct quorate_app *app,
  * Hands over the node's duties before the app is closed: its role to a node with a lesser one, and leadership to
  * another voter. The default timeout is 30 seconds. `cancel` may be NULL. After an error the app may be closed even
  * so.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_handover(const struct quorate_app *app,
                                     int64_t timeout_ms,
@@ -4224,6 +4329,8 @@ quorate_status quorate_app_handover(const struct quorate_app *app,
  * Hands over the node's duties, and removes the node from the cluster. Close the app afterwards. If an app is
  * started in its directory again, the node joins again. The default timeout is 30 seconds. `cancel` may be NULL.
  * Returns `QUORATE_STATUS_CONFIG` if the node is the only one.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_leave(const struct quorate_app *app,
                                  int64_t timeout_ms,
@@ -4234,12 +4341,16 @@ quorate_status quorate_app_leave(const struct quorate_app *app,
  * Stops an app and its node, whose data is on disk when this call returns. Blocks as `quorate_node_stop` does, and
  * up to 5 seconds longer if the callback that receives the roles does not return. Closing a second time does
  * nothing. The handle must still be freed.
+ *
+ * Since 0.2.0.
  */
 quorate_status quorate_app_close(const struct quorate_app *app,
                                  struct quorate_error **out_error);
 
 /**
  * Frees an app, after closing it if it is running. NULL is allowed.
+ *
+ * Since 0.2.0.
  */
 void quorate_app_free(struct quorate_app *app);
 
@@ -4248,7 +4359,7 @@ void quorate_app_free(struct quorate_app *app);
  * =======
  *
  * The macros are the version of the header, and the functions return that of the library. If their first
- * numbers differ, the program was compiled for another interface.
+ * numbers differ, the program was compiled for another interface. Otherwise a newer library serves it.
  */
 
 /**

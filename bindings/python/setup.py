@@ -61,6 +61,12 @@ class WithLibrary(Distribution):
         return PACKED or BUILT
 
 
+def version() -> str:
+    """Return the version of the crate, which reaches the declarations through the header."""
+    declarations = (HERE / "src/quorate/_declarations.py").read_text("utf-8")
+    return ".".join(re.findall(r"^VERSION_(?:MAJOR|MINOR|PATCH) = (\d+)$", declarations, re.MULTILINE))
+
+
 def extensions() -> list[object]:
     if not BUILT:
         return []
@@ -88,4 +94,9 @@ def extensions() -> list[object]:
     return [library]
 
 
-setup(cmdclass={"bdist_wheel": Wheel, "sdist": WithCrate}, distclass=WithLibrary, rust_extensions=extensions())
+setup(
+    version=version(),
+    cmdclass={"bdist_wheel": Wheel, "sdist": WithCrate},
+    distclass=WithLibrary,
+    rust_extensions=extensions(),
+)

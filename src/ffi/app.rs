@@ -4,8 +4,6 @@
 //! is gone. Describe an app with a `quorate_app_config`, then start it. Its directory has the files of go-dqlite's
 //! `app`, and programs of both kinds can be in one cluster. Everything that applies to nodes applies to the node of
 //! an app too. Any thread may use an app, and several threads at once.
-//!
-//! All functions since 0.1.1.
 
 use std::ffi::{c_char, c_void};
 use std::path::PathBuf;

@@ -174,7 +174,7 @@ pub unsafe extern "C" fn quorate_results_close(
 }
 
 /// Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
-/// read, after they have ended, and for NULL. Since 0.1.1.
+/// read, after they have ended, and for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_results_applied(results: *const quorate_results) -> bool {
     answer(true, || {

@@ -96,7 +96,7 @@ impl Drop for UserData {
 
 /// Revokes all callbacks that this process has set with the function `destroy` so far, and waits for those
 /// that are running. The library never calls them again, nor `destroy` for them. Messages and events are
-/// dropped from then on, dialling and node stores fail, and the first instance is chosen. Since 0.1.1.
+/// dropped from then on, dialling and node stores fail, and the first instance is chosen.
 ///
 /// Returns `QUORATE_STATUS_TIMEOUT` if a callback still runs after `timeout_ms`; all are revoked nevertheless.
 /// `QUORATE_TIMEOUT_DEFAULT` means no limit. Do not call it from one of these callbacks.

@@ -308,8 +308,7 @@ pub unsafe extern "C" fn quorate_connection_free(connection: *mut quorate_connec
 // For a host that schedules its own threads, such as Go, and would lose a thread of the system to each call
 // that waits for a server. The host sends a statement (`quorate_connection_submit`), waits until the socket
 // is readable, and then makes the call that runs the statement, which finds the reply there. It must make
-// that call in any case, even if it gave up waiting: the call reports what became of the statement. All
-// functions since 0.1.1.
+// that call in any case, even if it gave up waiting: the call reports what became of the statement.
 
 /// The socket of a connection. It belongs to the library: register a duplicate to wait for it in an event
 /// loop.

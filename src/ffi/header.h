@@ -65,6 +65,6 @@
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed.
  *
- * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. All
- * functions exist since 0.1.0 unless they say otherwise.
+ * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
+ * function that 0.1.0 does not have names the version that added it.
  */

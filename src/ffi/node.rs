@@ -120,7 +120,7 @@ pub unsafe extern "C" fn quorate_node_config_set(
 
 /// Sets the callback that connects the node to other nodes. The connections that it returns carry plain text. It
 /// is called on threads of libdqlite, and should keep its timeout of 5 seconds, because stopping the node waits
-/// for it. `user_data` and `destroy` may be NULL. Since 0.1.1.
+/// for it. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_set_dial(
     config: *const quorate_node_config,
@@ -162,7 +162,7 @@ pub unsafe extern "C" fn quorate_node_start(
 
 /// As `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If
 /// the node is still starting when the call ends, it is stopped once it has started, and uses its directory until
-/// then. Since 0.1.1.
+/// then.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_start_within(
     config: *const quorate_node_config,
@@ -206,7 +206,7 @@ pub unsafe extern "C" fn quorate_node_bind_address(
 }
 
 /// Returns the address at which only this process reaches a node, in plain text: the address that the node listens
-/// on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`. Since 0.1.1.
+/// on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_local_address(
     node: *const quorate_node,
@@ -274,7 +274,7 @@ pub unsafe extern "C" fn quorate_node_generate_id(
 }
 
 /// Replaces the members of the cluster in a data directory by force, for a cluster that has lost the majority of
-/// its voters. Data that other nodes have and this one does not have is lost. Since 0.1.1.
+/// its voters. Data that other nodes have and this one does not have is lost.
 ///
 /// 1. Stop all nodes of the cluster.
 /// 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
@@ -297,7 +297,7 @@ pub unsafe extern "C" fn quorate_node_reconfigure(
 }
 
 /// Gets the term and the index of the last log entry in a data directory whose node is not running. Reading it may
-/// rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0. Since 0.1.1.
+/// rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_last_entry(
     directory: *const c_char,

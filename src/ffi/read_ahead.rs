@@ -2,7 +2,7 @@
 //!
 //! Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
 //! serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
-//! known early, or so that the connection is free for another statement. All functions since 0.1.1.
+//! known early, or so that the connection is free for another statement.
 
 use std::ffi::c_char;
 use std::ptr::null_mut;

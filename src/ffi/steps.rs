@@ -1,7 +1,7 @@
 //! Steps for loops of your own
 //!
 //! For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
-//! the decisions of such a loop, and call nothing back. All functions since 0.1.1.
+//! the decisions of such a loop, and call nothing back.
 
 use crate::connection::many::Many;
 use crate::connection::retry::{self, Next};

@@ -85,6 +85,7 @@ fn header() -> String {
             text = with_heading(&text, group);
         }
     }
+    let text = with_versions(&text);
     // The inline functions belong between the types and the functions.
     let inline = fs::read_to_string(root().join("src/ffi/inline.h")).unwrap();
     let heading = heading(&fs::read_to_string(source("value")).unwrap());
@@ -136,11 +137,71 @@ fn with_heading(header: &str, group: &str) -> String {
     format!("{}{heading}{}", &header[..start], &header[start..])
 }
 
+/// Returns the functions of each release, the oldest first. The current version is not among them until it is released.
+fn released() -> Vec<(String, String)> {
+    let files = fs::read_dir(root().join("tests/released/symbols")).unwrap();
+    let mut releases: Vec<_> = files
+        .map(|file| {
+            let path = file.unwrap().path();
+            let version = path.file_stem().unwrap().to_str().unwrap().to_owned();
+            (version, fs::read_to_string(path).unwrap())
+        })
+        .collect();
+    // No release loses a function.
+    releases.sort_by_key(|(_, names)| names.lines().count());
+    releases
+}
+
+/// Ends the comment of each function that the first release lacks with the version that added it.
+fn with_versions(header: &str) -> String {
+    let releases = released();
+    let mut text = header.to_owned();
+    for name in functions(header) {
+        let since = releases
+            .iter()
+            .find(|(_, names)| names.lines().any(|released| released == name))
+            .map_or(env!("CARGO_PKG_VERSION"), |(version, _)| version);
+        if since != releases[0].0 {
+            let end = text[..declaration(&text, name)].rfind(" */\n").unwrap();
+            text.insert_str(end, &format!(" *\n * Since {since}.\n"));
+        }
+    }
+    text
+}
+
+/// Returns the offset of the line that declares a function.
+fn declaration(header: &str, name: &str) -> usize {
+    let mut offset = 0;
+    for line in header.split_inclusive('\n') {
+        if line.contains(name) && functions(line) == [name] {
+            return offset;
+        }
+        offset += line.len();
+    }
+    panic!("{name} is not in the header")
+}
+
+fn version_macros() -> String {
+    let parts = [
+        ("major", env!("CARGO_PKG_VERSION_MAJOR")),
+        ("minor", env!("CARGO_PKG_VERSION_MINOR")),
+        ("patch", env!("CARGO_PKG_VERSION_PATCH")),
+    ];
+    let define = |(part, number): (&str, &str)| {
+        let name = part.to_uppercase();
+        format!(
+            "\n\n/**\n * The {part} version of this header.\n */\n#define QUORATE_VERSION_{name} {number}"
+        )
+    };
+    parts.map(define).concat()
+}
+
 fn after_includes() -> String {
     let arrow = fs::read_to_string(root().join("src/ffi/arrow/arrow.h")).unwrap();
     format!(
-        "#include <stdbool.h>\n#include <stddef.h>\n#include <stdint.h>\n\n{}\n\n{NUL_TERMINATED}",
-        arrow.trim_end()
+        "#include <stdbool.h>\n#include <stddef.h>\n#include <stdint.h>\n\n{}\n\n{NUL_TERMINATED}{}",
+        arrow.trim_end(),
+        version_macros()
     )
 }
 
@@ -191,6 +252,28 @@ fn the_header_and_the_symbols_are_those_of_the_sources() {
         exported,
         "every exported function is in the header"
     );
+}
+
+#[test]
+fn released_functions_stay_and_later_ones_name_their_version() {
+    let header = header();
+    let (today, releases) = (functions(&header), released());
+    for (version, names) in &releases {
+        for name in names.lines() {
+            assert!(today.contains(&name), "{name} of {version} is gone");
+        }
+    }
+    for name in today {
+        let before = &header[..declaration(&header, name)];
+        let comment = &before[before.rfind("/**").unwrap()..];
+        let is_later = !releases[0].1.lines().any(|released| released == name);
+        let versions = comment.to_lowercase().matches("since 0.").count();
+        assert_eq!(
+            versions,
+            usize::from(is_later),
+            "{name}: the version is generated, and is not written in its comment"
+        );
+    }
 }
 
 /// Returns the names and the texts of all sources of the C ABI.

@@ -7,11 +7,11 @@ from ctypes import CFUNCTYPE, POINTER, c_bool, c_char, c_char_p, c_double, c_int
 from ctypes import c_uint64, c_void_p
 from typing import Any
 
+VERSION_MAJOR = 0
+VERSION_MINOR = 2
+VERSION_PATCH = 0
 TIMEOUT_DEFAULT = -1
 TIMEOUT_NONE = 2**63 - 1
-VERSION_MAJOR = 0
-VERSION_MINOR = 1
-VERSION_PATCH = 0
 NUL_TERMINATED = 2 ** (8 * ctypes.sizeof(c_size_t)) - 1
 
 COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0

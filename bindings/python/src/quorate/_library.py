@@ -45,7 +45,8 @@ def _load(path: str) -> Any:
         function.restype = answer
         function.argtypes = arguments
     version = library.quorate_version()
-    if version // 1_000_000 != VERSION_MAJOR or (VERSION_MAJOR == 0 and version // 1_000 != VERSION_MINOR):
+    # A newer library with the same soname has everything that an older one had.
+    if version // 1_000_000 != VERSION_MAJOR or version // 1_000 % 1_000 < VERSION_MINOR:
         raise ImportError(f"{path} is version {version}, of another interface than this package")
     return library
 
