@@ -13,15 +13,17 @@ DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo test check check-released test-released bench fuzz install-deps
+.PHONY: help demo check check-released test-released bench fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"
-	@echo "make test          everything: check, and all tests with real servers"
+	@echo "make quick         the lints and the tests of the core"
+	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
+	@echo "make rust-test     the tests of the crate and the program, with real servers"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
-	@echo "make check-released  whether the public interface has all that the first release had, in each language"
-	@echo "make test-released   the tests of the first release, against today's library and bindings"
+	@echo "make check-released  whether the public interface has all that the releases had, in each language"
+	@echo "make test-released   the tests of the last release, against today's library and bindings"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
@@ -30,7 +32,7 @@ help:
 	@echo "make header        write include/quorate.h and include/symbols.txt anew"
 	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set: C, and the program"
 	@echo "make uninstall     remove what install has installed"
-	@echo "make ffi-test      the C programs: plainly, under the sanitizers, under valgrind"
+	@echo "make c-test        the C programs: plainly, under the sanitizers, under valgrind; also named ffi-test"
 	@echo "make ffi-bench     what the C interface costs, beside the Rust one"
 	@echo "make python-test   the Python package: its tests, SQLAlchemy's suite, the wheel in a clean environment"
 	@echo "make python-test-on INTERPRETER=python3.9    its tests with another Python"
@@ -45,16 +47,6 @@ help:
 demo:
 	@scripts/install-deps.sh demo
 	@cargo run --bin quorate -- demo
-
-# The tests do without the optimisations that take most of a release build.
-test: export CARGO_PROFILE_RELEASE_LTO = off
-test: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
-test: install-deps check
-	cargo test --all-features
-	$(MAKE) --no-print-directory ffi-test
-	$(MAKE) --no-print-directory python-test
-	$(MAKE) --no-print-directory go-test
-	$(MAKE) --no-print-directory faults-quick
 
 check:
 	@scripts/install-deps.sh check
@@ -86,9 +78,10 @@ fuzz:
 install-deps:
 	@scripts/install-deps.sh all
 
-include ffi.mk
-include bindings.mk
+include scripts/make/test.mk
+include scripts/make/ffi.mk
+include scripts/make/bindings.mk
 include tests/faults/faults.mk
 include benches/peers/peers.mk
-include packages.mk
-include simulation.mk
+include scripts/make/packages.mk
+include scripts/make/simulation.mk

@@ -169,7 +169,7 @@ for mode in $modes; do
             # A forked child has lost its parent's threads, and with them what they alone knew of.
             leaks=full
             [ "$program" = fork ] && leaks=no
-            build "$program" "$work/$program"
+            [ -e "$work/$program" ] || build "$program" "$work/$program"
             on_databases "$program" ", valgrind" env QUORATE_TEST_VALGRIND=1 valgrind -q --error-exitcode=1 --leak-check=$leaks \
                 --show-leak-kinds=definite,indirect --errors-for-leak-kinds=definite,indirect \
                 "$work/$program"
@@ -178,26 +178,17 @@ for mode in $modes; do
     threads)
         # ThreadSanitizer wants the library built for it, which takes a nightly compiler. (helgrind is no way out: it
         # does not know locks that are made of atomics and futexes, and calls every use of one a race.)
-        machine=$(rustc -vV | sed -n 's/^host: //p')
-        # A toolchain that is not there must not be fetched.
-        export RUSTUP_AUTO_INSTALL=0
-        runtime=$(rustc +nightly --print sysroot 2>/dev/null || true)/lib/rustlib/$machine/lib/librustc-nightly_rt.tsan.a
-        flags="-Zsanitizer=thread -Cunsafe-allow-abi-mismatch=sanitizer"
-        # shellcheck disable=SC2086
-        if [ ! -f "$runtime" ] || ! rustc +nightly $flags --print cfg >"$work/out" 2>&1; then
+        library=$(sh ffi-tests/threads-library.sh)
+        if [ -z "$library" ]; then
             echo "SKIPPED: threads under ThreadSanitizer: there is no nightly toolchain that can build for it" >&2
             skipped="$skipped threads-under-ThreadSanitizer"
             continue
         fi
-        RUSTFLAGS="$flags --cfg thread_sanitizer" CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
-            CARGO_PROFILE_RELEASE_OPT_LEVEL=1 \
-            cargo +nightly build --release --lib --no-default-features --target "$machine" --target-dir target/tsan
         for program in threads random; do
             # shellcheck disable=SC2086
             "$CC" -std=c11 -D_GNU_SOURCE $cflags -fsanitize=thread -c -o "$work/$program.o" "ffi-tests/$program.c"
-            # shellcheck disable=SC2046
-            "$CC" -rdynamic -o "$work/$program-tsan" "$work/$program.o" \
-                -Wl,--whole-archive "$runtime" -Wl,--no-whole-archive "target/tsan/$machine/release/libquorate.a" \
+            # shellcheck disable=SC2046,SC2086
+            "$CC" -rdynamic -o "$work/$program-tsan" "$work/$program.o" $library \
                 $(pkg-config --static --libs-only-l quorate | sed 's/-lquorate//')
         done
         # The sanitizer's map of memory does not go with every layout that the kernel chooses.

@@ -282,6 +282,13 @@ deb)
 go)
     need_go
     ;;
+rust)
+    need_compiler
+    need_libdqlite
+    need_test_servers
+    need_component fmt rustfmt
+    need_component clippy clippy
+    ;;
 simulation)
     need_compiler
     ;;
@@ -307,7 +314,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|check|test|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|all" >&2
+    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|all" >&2
     exit 2
     ;;
 esac
@@ -328,6 +335,7 @@ after_packages() {
         make_go
         make_python_environment python-venv requirements.txt
         make_cargo_deny
+        make_wheel_tools
         ;;
     esac
 }

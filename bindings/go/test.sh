@@ -1,24 +1,16 @@
 #!/bin/sh
-# Checks and tests the Go packages against real servers. The library is found by pkg-config; the nodes of dqlite are run
-# by target/debug/quorate.
+# Tests the Go packages against real servers. The library is found by pkg-config; the nodes of dqlite are run by
+# target/debug/quorate.
 set -eu
 cd "$(dirname "$0")"
 
-unformatted=$(gofmt -l .)
-if [ -n "$unformatted" ]; then
-    echo "gofmt would change: $unformatted" >&2
-    exit 1
-fi
 # The tests also cover the code that Go 1.27 and later versions read rows with.
 installed=${GOTOOLCHAIN:-auto}
 export GOTOOLCHAIN=go1.27.5+auto
-go vet ./...
-go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 # A result that was cached says nothing about the library, which Go does not look at.
 go test -race -count=1 -timeout 300s ./...
 # The same linked with the static library, and built by the installed version of Go.
 GOTOOLCHAIN=$installed go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
 # Beside pgx and the libraries that stand on database/sql, which are a module of their own.
 cd compat
-go vet ./...
 go test -race -count=1 -timeout 120s ./...

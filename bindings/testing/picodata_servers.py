@@ -31,9 +31,7 @@ class PicodataServers(Processes):
 
     def start(self):
         first = self.directory / "0"
-        first.mkdir()
-        self.give_away(first)
-        self.run("initdb", "--no-sync", "--encoding=UTF8", "--locale=C", "--auth=trust", "--username=postgres", "-D", first)
+        self.create_data(first)
         with open(first / "pg_hba.conf", "a") as rules:
             rules.write("host all all samenet trust\n")
         for index in range(1, self.count):
@@ -49,6 +47,24 @@ class PicodataServers(Processes):
             self.psql(index, SCHEMA.read_text())
         self.started = True
         self.write()
+
+    def create_data(self, data):
+        """Make a data directory. A copy of an earlier one takes a tenth of the time of initdb."""
+        server = (self.programs() / "postgres").stat()
+        template = ROOT / f"target/tmp/postgres-bindings-{server.st_size}-{int(server.st_mtime)}-{os.geteuid()}"
+        if template.exists():
+            shutil.copytree(template, data)
+            return
+        data.mkdir()
+        self.give_away(data)
+        self.run("initdb", "--no-sync", "--encoding=UTF8", "--locale=C", "--auth=trust", "--username=postgres", "-D", data)
+        draft = template.with_suffix(f".{os.getpid()}")
+        try:
+            shutil.copytree(data, draft)
+            draft.rename(template)
+        except OSError:
+            # Another test was quicker, or target/ is not this user's.
+            shutil.rmtree(draft, ignore_errors=True)
 
     def url(self):
         # PostgreSQL refuses the parameters that the driver sends at startup with Picodata's own scheme.

@@ -7,7 +7,7 @@ DESTDIR ?=
 .PHONY: header build install uninstall ffi-test ffi-bench
 
 header:
-	QUORATE_UPDATE_HEADER=1 cargo test --quiet --test source header
+	QUORATE_UPDATE_HEADER=1 cargo test --quiet --all-features --test source header
 	python3 bindings/python/tools/declare.py
 
 # What install copies.

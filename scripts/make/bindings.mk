@@ -6,16 +6,18 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-test python-test-on python-suite python-bench wheel
+.PHONY: python-check python-test python-test-on python-suite python-bench wheel
 
-# Against real servers: the tests, the types, the wheel in a clean environment, and SQLAlchemy's suite.
-python-test:
+python-check:
 	@scripts/install-deps.sh python
-	$(DEBUG_BUILD)
 	$(PYTHON) bindings/python/tools/declare.py --check
 	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
+
+# Against real servers: the tests, the wheel in a clean environment, and SQLAlchemy's suite.
+python-test: python-check
+	$(DEBUG_BUILD)
 	$(MAKE) --no-print-directory wheel
 	cd bindings/python && ../../$(PYTHON) -m pytest -q
 	$(MAKE) --no-print-directory python-suite
@@ -49,10 +51,11 @@ wheel:
 	sh scripts/stage.sh
 	sh bindings/python/tools/wheel.sh target/release/stage/libquorate.so
 
-.PHONY: bindings-prefix go-test
+.PHONY: bindings-prefix go-check go-test
 
 # The library installed as a user has it, for the tests of the bindings.
 BINDINGS_PREFIX := $(CURDIR)/target/prefix
+WITH_LIBRARY := PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib'
 
 bindings-prefix:
 	@scripts/install-deps.sh install
@@ -60,10 +63,12 @@ bindings-prefix:
 	$(DEBUG_BUILD)
 	PREFIX='$(BINDINGS_PREFIX)' DESTDIR= sh scripts/install.sh
 
-go-test: bindings-prefix
+go-check: bindings-prefix
 	@scripts/install-deps.sh go
-	cd bindings/go && PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib' \
-		sh test.sh
+	$(WITH_LIBRARY) sh bindings/go/check.sh
+
+go-test: go-check
+	$(WITH_LIBRARY) sh bindings/go/test.sh
 	sh scripts/check-go-package.sh
 	$(MAKE) --no-print-directory libraries-quick-go
 
@@ -71,7 +76,6 @@ go-test: bindings-prefix
 # they run on another dqlite than the system's.
 .PHONY: libraries libraries-quick libraries-quick-go libraries-quick-python
 
-WITH_LIBRARY := PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib'
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log
 LIBRARIES_PYTHON := ../../../target/libraries-venv/bin/python
 

@@ -1,0 +1,63 @@
+# `make test`, its stages and their order, and `make quick`. Included by the Makefile.
+#
+# Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
+# priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
+#
+#     test-programs - rust-test - faults-quick -+- ffi-test ----+- go-test
+#                   |                           +- python-test -+
+#                   +- test-libraries - go-check - check
+
+# How many tests of Rust run at a time.
+RUST_TEST_THREADS ?= 4
+# How many stages run at a time. With 1, each has the machine alone.
+STAGES ?= 3
+
+.PHONY: test quick rust-test c-test test-programs test-libraries
+
+# The tests do without the optimisations that take most of a release build.
+test: export CARGO_PROFILE_RELEASE_LTO = off
+test: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
+test: install-deps
+	@rm -rf target/stages
+	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/check; status=$$?; \
+		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
+
+stage/rust-test stage/test-libraries: stage/test-programs
+stage/faults-quick: stage/rust-test
+stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
+stage/go-test: stage/ffi-test stage/python-test stage/go-check
+stage/go-check: stage/test-libraries
+stage/check: stage/go-check
+
+stage/test-programs stage/rust-test stage/faults-quick stage/python-test stage/go-test: HOW = shown
+stage/ffi-test: HOW = logged
+stage/test-libraries stage/go-check stage/check: HOW = idle
+
+# After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
+# repeating an earlier one.
+stage/%:
+	@scripts/run-stage.sh $(HOW) $* $(if $(filter test-programs,$*),,DEBUG_BUILD=true) \
+		$(if $(filter go-test,$*),--assume-old=go-check)
+
+test-programs:
+	cargo test --all-features --no-run
+	$(DEBUG_BUILD)
+
+# The optimised library, and the one for ThreadSanitizer.
+test-libraries: build
+	sh ffi-tests/threads-library.sh
+
+rust-test:
+	@scripts/install-deps.sh rust
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
+
+c-test: ffi-test
+
+quick: python-check
+	@scripts/install-deps.sh rust
+	cargo fmt --check
+	@scripts/install-deps.sh go
+	! gofmt -l bindings/go | grep .
+	scripts/check-links.sh
+	cargo clippy --all-targets --all-features -- -D warnings
+	SIMULATION_RUNS=200 RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib --test source

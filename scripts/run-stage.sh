@@ -1,0 +1,32 @@
+#!/bin/sh
+# Runs a target of the Makefile as a stage of `make test`, and notes its time in target/stages/times.
+#
+#     run-stage.sh shown|logged|idle TARGET [ARGUMENT]...
+#
+# The output of a stage that runs beside another one is printed when it ends: `logged`, or `idle` for the lowest priority.
+set -u
+cd "$(dirname "$0")/.." || exit
+how=$1 stage=$2
+shift
+mkdir -p target/stages
+log=target/stages/$stage.log
+# The steps of a stage run in their order, and cargo must not take the number of stages for that of the processors.
+unset MAKEFLAGS MFLAGS MAKELEVEL
+
+echo "== $stage begins"
+start=$(date +%s)
+case $how in
+shown) make "$@" ;;
+logged) make "$@" >"$log" 2>&1 ;;
+idle) nice -n 19 make "$@" >"$log" 2>&1 ;;
+*)
+    echo "usage: $0 shown|logged|idle TARGET [ARGUMENT]..." >&2
+    exit 2
+    ;;
+esac
+status=$?
+[ "$how" = shown ] || cat "$log"
+result=ok
+[ $status = 0 ] || result=FAILED
+printf '== %-15s %5d s  %s\n' "$stage" $(($(date +%s) - start)) $result | tee -a target/stages/times
+exit $status
