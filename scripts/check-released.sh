@@ -1,50 +1,56 @@
 #!/bin/sh
-# Compares the public interface of each language with that of the first release, by the tools that the languages have for it.
-# It takes a quarter of an hour the first time, most of it to compile cargo-semver-checks, so it is no part of `make test`.
+# Compares the public interface of each language with that of the releases, by the tools that the languages have for it.
+# Those are large and needed nowhere else, so it is no part of `make test`.
 #
 #     scripts/check-released.sh [rust|c|go|python]...      all of them where none is named
 set -eu
 
 cd "$(dirname "$0")/.."
 root=$PWD
-released=b44d805
-git cat-file -e "$released^{commit}" 2>/dev/null || {
-    echo "the commit $released of the first release is not in this clone; fetch the whole history" >&2
-    exit 1
-}
+# The last release first.
+releases="c965487 b44d805"
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-released-XXXXXX")
 trap 'rm -rf "$work"' EXIT
-git archive "$released" | tar -x -C "$work"
+for released in $releases; do
+    git cat-file -e "$released^{commit}" 2>/dev/null || {
+        echo "the released commit $released is not in this clone; fetch the whole history" >&2
+        exit 1
+    }
+    mkdir "$work/$released"
+    git archive "$released" | tar -x -C "$work/$released"
+done
+
+# Each check compares today's interface with the commit $released, whose files are in $old.
 
 check_rust() {
-    cargo semver-checks --version >/dev/null 2>&1 || cargo install --locked cargo-semver-checks
-    cargo semver-checks --baseline-root "$work" --release-type minor
+    # Each comparison compiles all dependencies. The last release has passed it against those before.
+    [ "$released" = "${releases%% *}" ] || return 0
+    sh scripts/install-deps.sh semver
+    PATH=$root/target/cargo-semver-checks/bin:$PATH \
+        cargo semver-checks --package quorate --baseline-root "$old" --release-type minor
 }
 
 # Every function is still there, and the C programs of the release compile against the header of today without a warning.
 check_c() {
-    gone=$(sort include/symbols.txt | comm -13 - "$work/include/symbols.txt")
+    gone=$(sort include/symbols.txt | comm -13 - "$old/include/symbols.txt")
     if [ -n "$gone" ]; then
         printf 'the library has lost these functions:\n%s\n' "$gone" >&2
         exit 1
     fi
-    python3 "$work/ffi-tests/null.py" "$work/include/quorate.h" "$work/include/symbols.txt" >"$work/null_calls.h"
-    for program in "$work"/ffi-tests/*.c "$work"/examples/c/*.c; do
-        "${CC:-cc}" -std=c11 -D_GNU_SOURCE -Wall -Wextra -Werror -fsyntax-only -Iinclude -I"$work" -I"$work/ffi-tests" "$program"
+    python3 "$old/ffi-tests/null.py" "$old/include/quorate.h" "$old/include/symbols.txt" >"$work/null_calls.h"
+    for program in "$old"/ffi-tests/*.c "$old"/examples/c/*.c; do
+        "${CC:-cc}" -std=c11 -D_GNU_SOURCE -Wall -Wextra -Werror -fsyntax-only -Iinclude -I"$work" -I"$old/ffi-tests" "$program"
     done
 }
 
 check_go() {
     sh scripts/install-deps.sh go
-    prefix=${QUORATE_PREFIX:-$work/prefix}
-    if [ -z "${QUORATE_PREFIX:-}" ]; then
-        cargo build --release --lib
-        PREFIX=$prefix DESTDIR='' sh scripts/install.sh
-    fi
-    export PKG_CONFIG_PATH="$prefix/lib/pkgconfig"
-    GOBIN=$work/bin go install golang.org/x/exp/cmd/apidiff@latest
+    # Nothing is linked, so the header is enough. Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
+    sed -e "s|@PREFIX@|$root|" -e "s|@LIBDIR@|$work|" -e 's|@VERSION@|0|' scripts/quorate.pc.in >"$work/quorate.pc"
+    export PKG_CONFIG_PATH="$work" CGO_CFLAGS="-I$root/include"
+    [ -e "$work/bin/apidiff" ] || GOBIN=$work/bin go install golang.org/x/exp/cmd/apidiff@latest
     module=$(sed -n 's/^module //p' bindings/go/go.mod)
-    (cd "$work/bindings/go" && "$work/bin/apidiff" -m -w "$work/released.api" "$module")
+    (cd "$old/bindings/go" && "$work/bin/apidiff" -m -w "$work/released.api" "$module")
     # A type that was an alias of an internal one may get a definition of its own: no program could name the other. BootstrapID
     # has go-dqlite's value; a directory with the old one goes on.
     (cd bindings/go && "$work/bin/apidiff" -m -incompatible "$work/released.api" "$module") |
@@ -56,8 +62,10 @@ check_go() {
 }
 
 check_python() {
-    python3 -m venv "$work/venv"
-    "$work/venv/bin/pip" install --quiet --disable-pip-version-check griffe
+    if [ ! -e "$work/venv" ]; then
+        python3 -m venv "$work/venv"
+        "$work/venv/bin/pip" install --quiet --disable-pip-version-check griffe
+    fi
     (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src) 2>"$work/griffe.txt" &&
         return
     # The default of a transaction's mode is None, for the option of the pool, whose default is still "immediate".
@@ -67,6 +75,9 @@ check_python() {
 }
 
 for language in ${*:-c python go rust}; do
-    "check_$language"
+    for released in $releases; do
+        old=$work/$released
+        "check_$language"
+    done
     echo "ok: $language"
 done

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the tests of the first release against today's library, program and bindings. They show whether a program of that
+# Runs the tests of the last release against today's library, program and bindings. They show whether a program of that
 # time still gets the same results, which a comparison of names and types cannot. changes.patch has every expectation
 # that differs, with its reason.
 #
@@ -8,9 +8,9 @@ set -eu
 
 cd "$(dirname "$0")/../.."
 root=$PWD
-released=b44d805
+released=c965487
 git cat-file -e "$released^{commit}" 2>/dev/null || {
-    echo "the commit $released of the first release is not in this clone; fetch the whole history" >&2
+    echo "the released commit $released is not in this clone; fetch the whole history" >&2
     exit 1
 }
 
@@ -19,8 +19,8 @@ work=$root/target/released
 mkdir -p "$work"
 find "$work" -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
 of_tests='^(tests|examples|benches|ffi-tests|bindings/testing|bindings/python/tests)/|_test\.go$|/testcluster/|README\.md$'
-# These test private parts: how the header and the wheel are made, and an internal package of Go.
-private='^benches/|^tests/header\.rs$|/test_package\.py$|/internal/scan/.*_test\.go$'
+# These test private parts: the sources, how the header and the wheel are made, and internal packages of Go.
+private='^benches/|^tests/(header|rooms)\.rs$|/test_package\.py$|/internal/(scan|sqldriver)/.*_test\.go$'
 git ls-files | grep -Ev "$of_tests" | xargs cp --parents --target-directory "$work"
 git ls-tree -r --name-only "$released" | grep -E "$of_tests" | grep -Ev "$private" |
     xargs git archive "$released" | tar -x --touch -C "$work"
@@ -28,7 +28,10 @@ mkdir "$work/released"
 git archive "$released" include | tar -x -C "$work/released"
 cd "$work"
 patch --quiet --strip 1 <"$root/tests/released/changes.patch"
-sed -i '/^\[\[\(bench\|example\)\]\]/,/^$/d' Cargo.toml
+# The manifest has today's library, and what the tests of then need.
+sed -i -E '/^\[(\[(bench|example|test)\]|workspace|dev-dependencies)\]/,/^$/d' Cargo.toml
+git -C "$root" show "$released:Cargo.toml" | sed -n '/^\[dev-dependencies\]/,/^$/p' >>Cargo.toml
+printf '[workspace]\n' >>Cargo.toml
 export CARGO_TARGET_DIR="$work/target"
 cargo build --all-features --lib --bins --examples
 
