@@ -1,6 +1,6 @@
 #!/bin/sh
 # Compares the public interface of each language with that of the releases, by the tools that the languages have for it.
-# Those are large and needed nowhere else, so it is no part of `make test`.
+# It takes a quarter of an hour the first time, most of it to compile cargo-semver-checks, so it is no part of `make test`.
 #
 #     scripts/check-released.sh [rust|c|go|python]...      all of them where none is named
 set -eu
@@ -25,9 +25,8 @@ done
 check_rust() {
     # Each comparison compiles all dependencies. The last release has passed it against those before.
     [ "$released" = "${releases%% *}" ] || return 0
-    sh scripts/install-deps.sh semver
-    PATH=$root/target/cargo-semver-checks/bin:$PATH \
-        cargo semver-checks --package quorate --baseline-root "$old" --release-type minor
+    cargo semver-checks --version >/dev/null 2>&1 || cargo install --locked cargo-semver-checks
+    cargo semver-checks --package quorate --baseline-root "$old" --release-type minor
 }
 
 # Every function is still there, and the C programs of the release compile against the header of today without a warning.

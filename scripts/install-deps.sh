@@ -176,14 +176,13 @@ make_tools() {
     echo "$2" >"$environment/installed.txt"
 }
 
-# make_cargo_tool NAME: a command for cargo, ready from conda-forge where that is possible.
-make_cargo_tool() {
-    has "$1" && return
+make_cargo_deny() {
+    has cargo-deny && return
     if find_conda; then
-        make_conda "$1" "$1"
+        make_conda cargo-deny cargo-deny
     else
-        echo "installing with cargo: $1"
-        cargo install --quiet --locked "$1"
+        echo "installing with cargo: cargo-deny"
+        cargo install --quiet --locked cargo-deny
     fi
 }
 
@@ -290,7 +289,7 @@ rust)
     need_component fmt rustfmt
     need_component clippy clippy
     ;;
-simulation | semver)
+simulation)
     need_compiler
     ;;
 faults)
@@ -315,7 +314,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|semver|all" >&2
+    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|all" >&2
     exit 2
     ;;
 esac
@@ -323,8 +322,7 @@ esac
 after_packages() {
     case $purpose in
     fuzz) make_cargo_fuzz ;;
-    check) make_cargo_tool cargo-deny ;;
-    semver) make_cargo_tool cargo-semver-checks ;;
+    check) make_cargo_deny ;;
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;
@@ -336,7 +334,7 @@ after_packages() {
     test | all)
         make_go
         make_python_environment python-venv requirements.txt
-        make_cargo_tool cargo-deny
+        make_cargo_deny
         make_wheel_tools
         ;;
     esac
