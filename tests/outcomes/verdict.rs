@@ -78,7 +78,10 @@ impl Evidence<'_> {
         if distinct.len() < rows.len() {
             verdict.faults.push(("applied twice", shown(rows)));
         }
-        let waits = matches!(statement.code, Code::Wait | Code::WaitAtCommit);
+        // Only the first was seen to wait. A later one of its batch may begin just when the test releases the lock.
+        let mut statements = self.program.statements();
+        let waiter = statements.find(|one| matches!(one.code, Code::Wait | Code::WaitAtCommit));
+        let waits = waiter.is_some_and(|waiter| waiter.id == statement.id);
         if self.ended_in_wait && waits && rows.contains(&statement.at) {
             verdict
                 .faults
