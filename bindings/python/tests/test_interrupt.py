@@ -396,7 +396,8 @@ def test_interrupted_rows_do_not_look_complete(picodata: str, by_signal: bool) -
 
     with quorate.connect(picodata, autocommit=True) as connection:
         cursor = connection.execute("SELECT i, repeat('x', 9000), pg_sleep(0.02) FROM generate_series(1, 500) i")
-        assert cursor.fetchone()[0] == 1
+        # More than were received ahead, so that the signal meets a wait for the server.
+        assert cursor.fetchmany(130)[0][0] == 1
         before = signal.signal(signal.SIGALRM, raise_it if by_signal else lambda *_: connection.cancel())
         signal.setitimer(signal.ITIMER_REAL, 0.3)
         try:

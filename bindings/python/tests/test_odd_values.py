@@ -127,7 +127,8 @@ def test_an_error_of_the_server_ends_the_rows(picodata: str) -> None:
 FAILING = "SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i"
 
 
-@pytest.mark.parametrize("autocommit", [True, False])
+# Outside of a transaction the query may have written, so its error is not left to the cursor: see test_commit.py.
+@pytest.mark.parametrize("autocommit", [False])
 def test_an_error_of_unread_rows_belongs_to_their_cursor(picodata: str, table: str, autocommit: bool) -> None:
     with quorate.connect(picodata, autocommit=autocommit) as connection:
         connection.execute(f"CREATE TABLE {table} (id int)")
