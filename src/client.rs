@@ -30,9 +30,11 @@ use std::sync::Arc;
 
 use postgres_types::{FromSql, Kind, ToSql, Type};
 
+use crate::api::pool::Pool;
 use crate::connection::{Connection, Statement, transaction};
 use crate::error::{Error, ErrorKind, Result};
-use crate::pool::Pool;
+use crate::pool::capabilities::TypedParams;
+use crate::pool::driver::Session;
 use crate::sql::TransactionMode;
 use crate::value::row::{self, Cell, ColumnIndex, Columns};
 
@@ -161,7 +163,9 @@ impl<C: AsMut<Connection>> Client<C> {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<u64> {
         let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
-        let done = connection.run(sql, |session, call| session.exec_own(sql, params, call))?;
+        let done = connection.run(sql, |session, call| {
+            typed(session)?.exec_own(sql, params, call)
+        })?;
         Ok(done.rows_affected)
     }
 
@@ -177,8 +181,9 @@ impl<C: AsMut<Connection>> Client<C> {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>> {
         let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
-        let types =
-            connection.start_reading(sql, |session, call| session.query_own(sql, params, call))?;
+        let types = connection.start_reading(sql, |session, call| {
+            typed(session)?.query_own(sql, params, call)
+        })?;
         let mut all = Vec::new();
         while connection.advance()? {
             all.push(Row::copy(connection.row(), &types));
@@ -345,4 +350,11 @@ impl fmt::Debug for Row {
             .field("columns", &names.collect::<Vec<_>>())
             .finish_non_exhaustive()
     }
+}
+
+fn typed(session: &mut dyn Session) -> Result<&mut dyn TypedParams> {
+    session.typed_params().ok_or_else(|| {
+        let text = "values of the crate postgres work only with PostgreSQL and Picodata; use the methods of Connection instead";
+        Error::new(ErrorKind::Unsupported, text)
+    })
 }

@@ -9,7 +9,7 @@ use rustix::net::{
 };
 
 use crate::config::Config;
-use crate::config::picodata::Secret;
+use crate::config::postgres::Secret;
 use crate::connection::batch::Batch;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::session::DqliteSession;
@@ -31,7 +31,8 @@ use crate::pool::driver::{Attempt, BatchStep, NextRow, Session};
 use crate::postgres::login::admission::Admission;
 use crate::postgres::login::connect;
 use crate::postgres::message;
-use crate::postgres::options::{ConnectOptions, Server};
+use crate::postgres::options::ConnectOptions;
+use crate::postgres::server::Server;
 use crate::postgres::server_error::ServerError;
 use crate::postgres::value::decode::{Form, read_row};
 use crate::postgres::value::numeric;

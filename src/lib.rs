@@ -77,11 +77,13 @@
 //! with the pool. The library installs no signal handler, and none of its writes raises SIGPIPE. After a fork, the
 //! child's calls fail with [`ErrorKind::Forked`]; the child must open a pool of its own.
 
+mod api;
 #[cfg(feature = "postgres")]
 pub mod client;
 mod config;
 mod connection;
 pub mod dqlite;
+mod embedded;
 mod error;
 #[allow(
     unsafe_code,
@@ -98,7 +100,6 @@ mod lock;
 mod logging;
 mod net;
 pub mod node_store;
-mod open;
 mod picodata;
 mod pool;
 mod postgres;
@@ -113,11 +114,12 @@ mod thread;
 mod topology;
 mod value;
 
+pub use crate::api::pool::Pool;
+pub use crate::api::sharding_key::ShardingKey;
 pub use crate::config::builder::PoolBuilder;
 pub use crate::config::{Config, Database};
 pub use crate::connection::batch::{Batch, BatchResults, BatchRows};
 pub use crate::connection::rows::{MappedRows, OptionalRow, Rows, TypedRows};
-pub use crate::connection::sharding_key::ShardingKey;
 pub use crate::connection::transaction::{Savepoint, Transaction};
 pub use crate::connection::{Connection, Statement};
 pub use crate::error::{Error, ErrorField, ErrorKind, NodeCause, Outcome, Result};
@@ -126,7 +128,6 @@ pub use crate::net::cancel::CancelHandle;
 pub use crate::net::deadline::Deadline;
 pub use crate::net::dial::DialFn;
 pub use crate::net::tls::{TlsConfig, TlsMode};
-pub use crate::pool::Pool;
 pub use crate::pool::driver::ExecResult;
 pub use crate::pool::stats::{EndpointStats, Stats};
 pub use crate::sql::TransactionMode;

@@ -21,11 +21,11 @@ use std::time::Duration;
 
 use ::r2d2::ManageConnection;
 
+use crate::api::pool::Pool;
 use crate::config::Config;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::net::deadline::Deadline;
-use crate::pool::Pool;
 
 /// How long an idle connection may take to respond to a ping before it is replaced. Idle connections are pinged one
 /// after another until one responds, while the program waits for a connection.

@@ -9,8 +9,8 @@ use ::postgres::config::{
 use crate::config::Config;
 use crate::config::duration::format_duration;
 use crate::config::options::OptionText;
-use crate::config::picodata::settings::{Origin, Settings, resolve};
-use crate::config::picodata::{Environment, Scheme};
+use crate::config::postgres::settings::{Origin, Settings, resolve};
+use crate::config::postgres::{Environment, Scheme};
 use crate::error::{Error, ErrorKind, Result};
 
 fn refuse(text: impl Into<String>) -> Error {

@@ -6,7 +6,7 @@ mod duration;
 #[cfg(feature = "postgres")]
 mod from_postgres;
 mod options;
-pub(crate) mod picodata;
+pub(crate) mod postgres;
 #[cfg(test)]
 mod tests;
 mod url;
@@ -20,7 +20,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::picodata::{Balance, Environment, PicodataConfig};
+use crate::config::postgres::{Balance, Environment, PostgresConfig};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Event, LogLevel, Logger};
 use crate::net::deadline::Deadline;
@@ -188,7 +188,7 @@ impl fmt::Debug for OnConnect {
 ///
 /// Without a host and a store, `dqlite:///var/lib/app/main` is the database `main` in the directory `/var/lib/app`,
 /// whose node runs in this process. Only processes on this machine that name the same directory can reach it. With
-/// the option `address`, the node is a member of a cluster; see [`App`](crate::dqlite::app::App).
+/// the option `address`, the node is a member of a cluster; see [`App`](crate::embedded::app::App).
 ///
 /// | option | default | meaning |
 /// | --- | --- | --- |
@@ -273,7 +273,7 @@ pub struct Config {
     /// Not used for Picodata.
     pub(crate) dqlite: DqliteConfig,
     /// Not used for dqlite.
-    pub(crate) picodata: PicodataConfig,
+    pub(crate) postgres: PostgresConfig,
     pub(crate) logger: Logger,
 }
 
@@ -324,7 +324,7 @@ impl Config {
                     retry_limit: 0,
                 },
             },
-            picodata: PicodataConfig::default(),
+            postgres: PostgresConfig::default(),
             logger: Logger::default(),
         }
     }
@@ -414,7 +414,7 @@ impl Config {
     /// Sets the strategy that chooses among the instances of Picodata. It replaces the option `balance`. All pools
     /// that are opened with this configuration or its copies share the strategy.
     pub fn set_balance(&mut self, strategy: impl BalanceStrategy + 'static) -> &mut Self {
-        self.picodata.balance = Balance::Own(Arc::new(strategy));
+        self.postgres.balance = Balance::Own(Arc::new(strategy));
         self
     }
 
@@ -455,7 +455,7 @@ impl Config {
     /// Returns the name of the database. For Picodata, this is the user's name if none was given.
     pub fn name(&self) -> &str {
         if self.name.is_empty() && self.database == Database::Picodata {
-            return &self.picodata.user;
+            return &self.postgres.user;
         }
         &self.name
     }
@@ -507,7 +507,7 @@ impl Config {
                 dqlite::check_name(&self.name)?;
                 self.dqlite.check_node()
             }
-            Database::Picodata => self.picodata.validate(&self.hosts),
+            Database::Picodata => self.postgres.validate(&self.hosts),
         }
     }
 }
@@ -538,7 +538,7 @@ impl fmt::Debug for Config {
             .field("keepalive", &self.keepalive);
         match self.database {
             Database::Dqlite => out.field("dqlite", &self.dqlite),
-            Database::Picodata => out.field("picodata", &self.picodata),
+            Database::Picodata => out.field("picodata", &self.postgres),
         };
         out.finish()
     }

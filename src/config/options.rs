@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::config::duration::{format_duration, parse_duration, parse_with_unit};
 use crate::config::url::fault_of_name;
-use crate::config::{Config, Database, SessionReset, bad, dqlite, picodata};
+use crate::config::{Config, Database, SessionReset, bad, dqlite, postgres};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
 use crate::sql::{Placeholders, TransactionMode};
@@ -82,13 +82,13 @@ pub(super) enum Fault {
 pub(super) fn options(database: Database) -> impl Iterator<Item = &'static OptionEntry> {
     SHARED.iter().chain(match database {
         Database::Dqlite => dqlite::OPTIONS,
-        Database::Picodata => picodata::OPTIONS,
+        Database::Picodata => postgres::OPTIONS,
     })
 }
 
 /// Returns the options of all databases.
 pub(super) fn all() -> impl Iterator<Item = &'static OptionEntry> {
-    options(Database::Dqlite).chain(picodata::OPTIONS)
+    options(Database::Dqlite).chain(postgres::OPTIONS)
 }
 
 /// The options of both databases.

@@ -126,7 +126,7 @@ fn no_error_repeats_a_part_of_the_connection_string() {
                 check(&text, &format!("{error} {error:?} {error:#?}"));
             }
             Ok(config) => {
-                let Some(password) = &config.picodata.password else {
+                let Some(password) = &config.postgres.password else {
                     continue;
                 };
                 read += 1;
@@ -146,7 +146,7 @@ fn no_error_repeats_a_part_of_the_connection_string() {
 #[test]
 fn no_error_repeats_a_variable() {
     let password = HALVES.concat();
-    for variable in crate::config::picodata::variables() {
+    for variable in crate::config::postgres::variables() {
         let value = |name: &str| (name == variable).then(|| password.clone());
         if let Err(error) = Config::parse_in("postgres://u@", &value) {
             check(variable, &format!("{error} {error:?}"));

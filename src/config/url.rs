@@ -8,7 +8,7 @@ use std::fmt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::config::options::FREE_TEXT_OPTIONS;
-use crate::config::picodata::{Environment, Scheme, from_keywords, from_url};
+use crate::config::postgres::{Environment, Scheme, from_keywords, from_url};
 use crate::config::{Config, Database, bad, dqlite, options};
 use crate::error::{Error, Result};
 use crate::net::address;
@@ -198,10 +198,10 @@ impl fmt::Display for Config {
         match self.database {
             Database::Dqlite => f.write_str("dqlite://")?,
             Database::Picodata => {
-                default.picodata.scheme = self.picodata.scheme;
-                write!(f, "{}://", self.picodata.scheme.as_str())?;
-                write!(f, "{}", encode(&self.picodata.user))?;
-                if self.picodata.password.is_some() {
+                default.postgres.scheme = self.postgres.scheme;
+                write!(f, "{}://", self.postgres.scheme.as_str())?;
+                write!(f, "{}", encode(&self.postgres.user))?;
+                if self.postgres.password.is_some() {
                     f.write_str(":***")?;
                 }
                 f.write_str("@")?;

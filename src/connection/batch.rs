@@ -7,6 +7,7 @@ use crate::connection::Reads;
 use crate::connection::rows::Held;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::pool::driver::{BatchStep, ExecResult, Session};
+use crate::pool::node_pool::Lease;
 use crate::sql;
 use crate::sql::Dialect;
 use crate::value::convert::FromRow;
@@ -287,7 +288,7 @@ impl Progress {
 }
 
 impl<'c> BatchResults<'c> {
-    pub(super) fn new(connection: Held<'c>, batch: &Batch) -> Self {
+    pub(crate) fn new(connection: Held<'c>, batch: &Batch) -> Self {
         BatchResults {
             progress: Progress::new(batch.len(), matches!(connection, Held::Owned(_))),
             connection,
@@ -456,9 +457,10 @@ impl Connection {
         }
         let open = self
             .session
-            .peek()
-            .filter(|session| session.in_transaction());
-        let by_savepoint = open.map(Session::was_begun_by_savepoint);
+            .lease
+            .as_mut()
+            .filter(|one| one.in_transaction());
+        let by_savepoint = open.map(Lease::was_begun_by_savepoint);
         self.start_reading("", |session, call| session.start_batch(batch.items(), call))?;
         let dialect = self.dialect();
         // If the batch is sent outside of a transaction, all of it may be applied.

@@ -205,7 +205,10 @@ impl Connection {
     /// Runs a statement once with each of the sets, in one round trip, and returns their combined result. Rows are
     /// discarded. Returns the first error. Only the caller's transaction is certain to undo the other sets.
     pub(crate) fn exec_each(&mut self, sql: &str, sets: &[&[ValueRef<'_>]]) -> Result<ExecResult> {
-        let done = self.run(sql, |session, call| session.exec_each(sql, sets, call))?;
+        let done = self.run(sql, |session, call| match session.typed_params() {
+            Some(session) => session.exec_each(sql, sets, call),
+            None => Ok(None),
+        })?;
         if let Some(result) = done {
             return Ok(result);
         }

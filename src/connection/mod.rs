@@ -2,7 +2,6 @@
 //!
 //! | file | contents |
 //! | --- | --- |
-//! | `on_pool` | the calls of a pool, each on a connection that is checked out for it |
 //! | `recovery` | the session of a connection, and what is retried after a failure |
 //! | `transaction_state` | what is known of the open transaction, and what that means for an error |
 //! | `transaction` | transactions and savepoints |
@@ -11,17 +10,14 @@
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
 //! | `drain` | what is cleaned up before the next use |
-//! | `sharding_key` | where the rows of a Picodata table are |
 
 pub(crate) mod batch;
 mod bounds;
 mod drain;
 pub(crate) mod many;
-mod on_pool;
 mod recovery;
 pub(crate) mod retry;
 pub(crate) mod rows;
-pub(crate) mod sharding_key;
 pub(crate) mod transaction;
 mod transaction_state;
 
@@ -38,7 +34,8 @@ use crate::net::cancel::{CancelHandle, Running};
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Socket;
 use crate::net::stream::Submission;
-use crate::pool::driver::{ExecResult, Session};
+use crate::pool::driver::{ExecResult, RoutingHint, Session};
+use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
 use crate::sql::Dialect;
 use crate::value::convert::FromRow;
@@ -74,6 +71,41 @@ struct Cancel {
 }
 
 impl Connection {
+    /// Checks out a connection for one call, with bounds that also apply to reading its rows.
+    #[inline]
+    pub(crate) fn check_out(
+        pool: &Arc<PoolInner>,
+        hint: RoutingHint<'_>,
+        deadline: Option<Deadline>,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<Connection> {
+        pool.check_open()?;
+        let cancel = Cancel {
+            // A copy from the start: a handle without copies counts as one that nobody can cancel.
+            own: cancel.cloned().map_or_else(OnceCell::new, OnceCell::from),
+            lent: None,
+        };
+        let (begun, now) = pool.begin(deadline, None);
+        let lease = {
+            let (_running, call) = cancel.enter(begun);
+            call.check_at(now)?;
+            pool.lease(hint, &call, now)?
+        };
+        Ok(Connection {
+            session: RecoveringSession::new(pool, lease),
+            cancel,
+            deadline,
+            timeout: None,
+            reading: None,
+            begun: Some(begun),
+        })
+    }
+
+    /// Ends the call that has checked the connection out, so that its first statement has a timeout of its own.
+    pub(crate) fn end_checkout(&mut self) {
+        self.begun = None;
+    }
+
     /// Closes the connection instead of returning it to the pool. This ends its session on the server: its
     /// transaction is rolled back, and its temporary tables, settings and advisory locks are released. The pool opens
     /// another connection when it needs one.

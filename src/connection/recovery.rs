@@ -138,7 +138,7 @@ impl RecoveringSession {
             if error.kind() != ErrorKind::Busy {
                 // A retry may go to another endpoint.
                 repetition.writer = None;
-            } else if repetition.writer.is_none() && session.needs_write_lock(sql) {
+            } else if repetition.writer.is_none() && lease.needs_write_lock(sql) {
                 repetition.writer = Some(lease.writers().enter());
             }
             let failed = self.failed(error, was_in_transaction, call, &mut repetition);
@@ -169,8 +169,8 @@ impl RecoveringSession {
         if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Disconnected) {
             lease.ping_others();
         }
+        self.by_savepoint = lease.was_begun_by_savepoint();
         let session = lease.session()?;
-        self.by_savepoint = session.was_begun_by_savepoint();
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;
         let endpoint = Arc::clone(lease.endpoint());
         if gone && let Some(lease) = self.lease.take() {

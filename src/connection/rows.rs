@@ -69,7 +69,7 @@ pub struct Rows<'c> {
 }
 
 impl<'c> Rows<'c> {
-    pub(super) fn new(connection: Held<'c>) -> Self {
+    pub(crate) fn new(connection: Held<'c>) -> Self {
         Rows {
             outcome: connection.outcome_after_run(),
             connection,

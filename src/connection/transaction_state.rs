@@ -16,7 +16,8 @@ use crate::connection::recovery::{RecoveringSession, Repetition};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{BeginStatus, ExecResult, Session};
+use crate::pool::capabilities::BeginStatus;
+use crate::pool::driver::{ExecResult, Session};
 use crate::sql;
 use crate::sql::{Dialect, Effect};
 use crate::value::params::ParamsRef;
@@ -122,9 +123,16 @@ impl Lost {
 /// it otherwise.
 struct WithBegin<'a>(&'a mut dyn Session);
 
+impl WithBegin<'_> {
+    fn end(&mut self) -> BeginStatus {
+        let session = self.0.deferred_begin();
+        session.map_or(BeginStatus::Unsent, |session| session.end_begin())
+    }
+}
+
 impl Drop for WithBegin<'_> {
     fn drop(&mut self) {
-        self.0.end_begin();
+        self.end();
     }
 }
 
@@ -173,7 +181,10 @@ impl RecoveringSession {
         };
         let session = lease.session()?;
         let was_marked = session.has_session_state();
-        if !session.begin_with(sql) {
+        if !session
+            .deferred_begin()
+            .is_some_and(|one| one.begin_with(sql))
+        {
             return match session.exec("BEGIN", ParamsRef::Positional(&[]), call) {
                 Ok(_) => {
                     self.begun = Begun::At(session.transactions_ended());
@@ -183,9 +194,9 @@ impl RecoveringSession {
             };
         }
         let ended = session.transactions_ended();
-        let with_begin = WithBegin(session);
+        let mut with_begin = WithBegin(session);
         let done = operation(with_begin.0, call);
-        let status = with_begin.0.end_begin();
+        let status = with_begin.end();
         drop(with_begin);
         match (status, done) {
             // For example because of a parameter. The transaction begins with the next call.
@@ -357,7 +368,13 @@ fn not_applied(error: Error) -> Error {
 impl Connection {
     /// Begins a transaction with the next statement, if the server supports that. Returns false if it does not.
     pub(super) fn begin_later(&mut self) -> Result<bool> {
-        let may_begin_later = self.session.peek().is_some_and(Session::may_begin_later);
+        let session = self
+            .session
+            .lease
+            .as_mut()
+            .and_then(|one| one.session().ok());
+        let deferring = session.and_then(Session::deferred_begin);
+        let may_begin_later = deferring.is_some_and(|one| one.may_begin_later());
         if self.session.transaction.lost().is_some() || !may_begin_later {
             return Ok(false);
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::config::Config;
 use crate::dqlite::channel::Channel;
-use crate::dqlite::home::DirectoryUser;
 use crate::dqlite::leader::Lookup;
 use crate::dqlite::probe::Prober;
 use crate::error::{Error, ErrorKind, Result};
@@ -28,20 +27,17 @@ pub(crate) struct DqliteBackend {
     /// Lets one thread look up the leader while the others wait for it.
     looking: SingleFlight,
     /// The use of a directory's node, if the configuration names a directory.
-    directory_user: Mutex<Option<DirectoryUser>>,
+    local_node: Mutex<Option<Box<dyn LocalNode>>>,
+}
+
+/// A node on this machine that runs for as long as a backend uses it.
+pub(crate) trait LocalNode: Send {
+    /// Ends the use. Blocks until `deadline` at the latest.
+    fn leave(&mut self, deadline: Deadline) -> Result<()>;
 }
 
 impl DqliteBackend {
     pub(crate) fn new(config: &Config, cluster: Arc<Cluster>) -> Result<Self> {
-        let directory_user = match &config.dqlite.directory {
-            Some(directory) => Some(DirectoryUser::enter(config, directory)?),
-            None => None,
-        };
-        let client = directory_user
-            .as_ref()
-            .map(|directory_user| directory_user.client(config))
-            .transpose()?;
-        let config = client.as_ref().unwrap_or(config);
         let store = store(config)?;
         let prober = Prober::new(config)?;
         Ok(DqliteBackend {
@@ -60,8 +56,14 @@ impl DqliteBackend {
             leader: Mutex::default(),
             cluster,
             looking: SingleFlight::default(),
-            directory_user: Mutex::new(directory_user),
+            local_node: Mutex::default(),
         })
+    }
+
+    /// Keeps a node running until the backend is closed or dropped.
+    pub(crate) fn with_local_node(self, node: Box<dyn LocalNode>) -> Self {
+        *self.local_node.lock() = Some(node);
+        self
     }
 
     pub(crate) fn prober(&self) -> &Prober {
@@ -208,8 +210,8 @@ impl Backend for DqliteBackend {
     }
 
     fn close(&self, deadline: Deadline) -> Result<()> {
-        let directory_user = self.directory_user.lock().take();
-        directory_user.map_or(Ok(()), |mut directory_user| directory_user.leave(deadline))
+        let node = self.local_node.lock().take();
+        node.map_or(Ok(()), |mut node| node.leave(deadline))
     }
 }
 

@@ -1,8 +1,5 @@
 //! The administration of a cluster: its nodes, their roles, and its leader.
 
-#[cfg(feature = "sqlite-store")]
-mod restore;
-
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,15 +30,19 @@ use crate::process::Own;
 #[derive(Clone)]
 pub struct ClusterClient {
     backend: Arc<Own<DqliteBackend>>,
+    new_backend: NewBackend,
     config: Arc<Config>,
-    deadline: Option<Deadline>,
-    cancel: Option<CancelHandle>,
+    pub(crate) deadline: Option<Deadline>,
+    pub(crate) cancel: Option<CancelHandle>,
 }
+
+/// Makes the backend for a configuration.
+type NewBackend = fn(&Config, Arc<Cluster>) -> Result<DqliteBackend>;
 
 /// A client has no idle connections over which the leader could be asked.
 const NO_POOL: AskIdle<'static> = &|_, _| None;
 
-/// How long listing the nodes waits for a leader. An election takes about a second.
+/// How long listing the nodes waits for a leader. It does not wait out an election.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long one node may take to return its list when there is no leader.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -78,22 +79,8 @@ pub struct DatabaseFile {
 }
 
 impl ClusterClient {
-    /// Creates a client from a connection string; see [`Config`]. It does not connect to any node yet.
-    ///
-    /// # Errors
-    ///
-    /// The same as for [`Pool::open`](crate::Pool::open).
-    pub fn open(url: &str) -> Result<Self> {
-        Self::with_config(Config::parse(url)?)
-    }
-
-    /// Creates a client from a configuration.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Unsupported`] if the configuration is not for dqlite. Otherwise the same as for
-    /// [`open`](ClusterClient::open).
-    pub fn with_config(config: Config) -> Result<Self> {
+    /// Creates a client whose backends `new_backend` makes.
+    pub(crate) fn start(config: Config, new_backend: NewBackend) -> Result<Self> {
         if config.database != Database::Dqlite {
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -102,7 +89,8 @@ impl ClusterClient {
         }
         config.validate()?;
         Ok(ClusterClient {
-            backend: Arc::new(Own::new(DqliteBackend::new(&config, Cluster::of(&config))?)),
+            backend: Arc::new(Own::new(new_backend(&config, Cluster::of(&config))?)),
+            new_backend,
             config: Arc::new(config),
             deadline: None,
             cancel: None,
@@ -133,7 +121,7 @@ impl ClusterClient {
         if self.backend.is_ours() {
             return Ok(Arc::clone(&self.backend));
         }
-        Ok(Arc::new(Own::new(DqliteBackend::new(
+        Ok(Arc::new(Own::new((self.new_backend)(
             &self.config,
             Cluster::of(&self.config),
         )?)))
@@ -141,14 +129,14 @@ impl ClusterClient {
 
     /// Returns the configuration for a client of the database `name`.
     #[cfg(feature = "sqlite-store")]
-    fn config_of(&self, name: &str) -> Result<Config> {
+    pub(crate) fn config_of(&self, name: &str) -> Result<Config> {
         let mut config = Config::clone(&self.config);
         config.name = name.to_owned();
         config.validate()?;
         Ok(config)
     }
 
-    fn call(&self) -> Call<'_> {
+    pub(crate) fn call(&self) -> Call<'_> {
         Call {
             deadline: self.deadline.unwrap_or_else(|| self.config.deadline()),
             cancel: self.cancel.as_ref(),

@@ -9,6 +9,7 @@ mod effects;
 mod failure;
 mod guard;
 mod hazards;
+mod kind;
 mod operands;
 mod rows;
 mod run;
@@ -24,11 +25,12 @@ use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
-use crate::dqlite::session::hazards::Hazard;
+use crate::dqlite::session::kind::Hazard;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::rows::Reading;
 use crate::dqlite::session::savepoint::Savepoint;
-use crate::dqlite::session::statements::{Kind, Prepared, Statement, one_statement};
+use crate::dqlite::session::statements::{Prepared, Statement, one_statement};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::{PARAMS_SCHEMA_U8, PREPARE_SCHEMA_OFFSET};
@@ -38,6 +40,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
+use crate::pool::capabilities::SingleWriter;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Dialect, Effect, is_blank};
@@ -317,19 +320,6 @@ impl Session for DqliteSession {
         self.transaction.is_open
     }
 
-    fn needs_write_lock(&mut self, sql: &str) -> bool {
-        if self.transaction.is_open {
-            return false;
-        }
-        let known = self.statements.get(sql).map(|prepared| prepared.kind);
-        let kind = known.or_else(|| Kind::of(sql).ok());
-        kind.is_some_and(|kind| kind.counts || kind.locks || kind.changes_schema)
-    }
-
-    fn was_begun_by_savepoint(&self) -> bool {
-        self.transaction.by_savepoint
-    }
-
     fn transactions_ended(&self) -> u64 {
         self.transaction.ended
     }
@@ -541,6 +531,10 @@ impl Session for DqliteSession {
         self.next_answer(call)
     }
 
+    fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
+        Some(self)
+    }
+
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
         self.converse(&Request::Leader, call).map_err(as_not_sent)?;
         match self.channel.response().map_err(as_not_sent)? {
@@ -563,4 +557,19 @@ impl Session for DqliteSession {
 /// accept those without rows as a query. Running a pragma twice does no harm.
 fn may_be_wrong_request_type(error: &Error) -> bool {
     matches!(error.primary_code(), Some(SQLITE_ERROR | SQLITE_ROW))
+}
+
+impl SingleWriter for DqliteSession {
+    fn needs_write_lock(&mut self, sql: &str) -> bool {
+        if self.transaction.is_open {
+            return false;
+        }
+        let known = self.statements.get(sql).map(|prepared| prepared.kind);
+        let kind = known.or_else(|| Kind::of(sql).ok());
+        kind.is_some_and(|kind| kind.counts || kind.locks || kind.changes_schema)
+    }
+
+    fn was_begun_by_savepoint(&self) -> bool {
+        self.transaction.by_savepoint
+    }
 }

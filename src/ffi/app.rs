@@ -9,7 +9,7 @@ use std::ffi::{c_char, c_void};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::dqlite::app::{App, AppBuilder};
+use crate::embedded::app::{App, AppBuilder};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
 use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::cancel::{Bounds, bounds, quorate_cancel};

@@ -11,6 +11,7 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::ptr::null_mut;
 use std::sync::Arc;
 
+use crate::api::pool::Pool;
 use crate::connection::{Connection, transaction};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::batch::{quorate_batch, quorate_results};
@@ -28,7 +29,6 @@ use crate::ffi::transaction::{mode_of, quorate_transaction};
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::text;
 use crate::net::socket::Socket;
-use crate::pool::Pool;
 use crate::pool::driver::{ExecResult, RoutingHint};
 
 /// A connection of a pool. One thread at a time uses it.

@@ -7,7 +7,7 @@
 
 use std::ffi::{c_char, c_void};
 
-use crate::dqlite::node::{
+use crate::embedded::node::{
     Node, NodeBuilder, generate_id, last_entry, library_version, reconfigure,
 };
 use crate::error::{Error, ErrorKind};

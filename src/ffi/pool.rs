@@ -6,6 +6,7 @@
 
 use std::ffi::c_char;
 
+use crate::api::pool::Pool;
 use crate::connection::{Connection, transaction};
 use crate::error::Result;
 use crate::ffi::batch::{quorate_batch, quorate_results};
@@ -20,7 +21,6 @@ use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::transaction::{mode_of, quorate_transaction};
 use crate::ffi::value::{quorate_bytes, quorate_value, with_params};
 use crate::ffi::view::text;
-use crate::pool::Pool;
 use crate::pool::driver::RoutingHint;
 use crate::pool::stats::EndpointStats;
 

@@ -28,6 +28,7 @@ use std::sync::{Arc, OnceLock};
 use chrono::{DateTime, FixedOffset};
 use uuid::Uuid;
 
+use crate::api::pool::Pool;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
 use crate::ffi::cancel::Bounds;
@@ -37,7 +38,6 @@ use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::value::{days, quorate_timestamp, quorate_type, quorate_value};
 use crate::ffi::view::{Text, text};
-use crate::pool::Pool;
 use crate::pool::driver::ExecResult;
 use crate::value::ValueRef;
 use crate::value::convert::FromValue;

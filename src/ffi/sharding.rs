@@ -9,7 +9,8 @@
 
 use std::ffi::c_char;
 
-use crate::connection::sharding_key::ShardingKey;
+use crate::api::pool::Pool;
+use crate::api::sharding_key::ShardingKey;
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
@@ -18,7 +19,6 @@ use crate::ffi::pool::quorate_pool;
 use crate::ffi::status::quorate_status;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{Text, text};
-use crate::pool::Pool;
 
 /// The sharding key of a table. Any thread may use it.
 pub struct quorate_sharding_key {

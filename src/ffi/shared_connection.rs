@@ -18,6 +18,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::api::pool::Pool;
 use crate::connection::Connection;
 use crate::connection::batch::Progress;
 use crate::error::{Error, ErrorKind, Outcome};
@@ -28,7 +29,6 @@ use crate::ffi::status::{Failure, FfiResult};
 use crate::lock::Mutex;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
-use crate::pool::Pool;
 
 /// Identifies a handle on its shared connection; 0 is no handle.
 pub(super) type HandleId = u64;

@@ -1,5 +1,8 @@
 //! The backend of a Picodata pool: finds the instances of the cluster, which are its endpoints, and the one that is
 //! nearest to the rows of a call.
+//!
+//! Only its answers tell which server a connection string leads to. So every pool for this protocol begins here, and
+//! leaves its calls to a [`PostgresBackend`] if the servers have no topology.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -10,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::config::Config;
-use crate::config::picodata::Scheme;
+use crate::config::postgres::Scheme;
 use crate::error::{Error, ErrorKind, NodeCause, Result};
 use crate::lock::Mutex;
 use crate::logging::{Event, Logger};
@@ -18,14 +21,15 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{discover, has_topology};
-use crate::picodata::hosts::Hosts;
 use crate::picodata::sharding::Sharding;
+use crate::pool::capabilities::Instances;
+use crate::pool::capabilities::ShardingSource;
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::{
-    AskIdle, Attempt, Backend, Route, RoutingHint, Session, ShardingSource, Target,
-};
+use crate::pool::driver::{AskIdle, Attempt, Backend, Route, RoutingHint, Session, Target};
+use crate::postgres::backend::PostgresBackend;
 use crate::postgres::login::Login;
-use crate::postgres::options::{PrepareObserver, Server};
+use crate::postgres::options::PrepareObserver;
+use crate::postgres::server::Server;
 use crate::sql::{Dialect, inserts_one_row, is_ddl};
 use crate::topology::{Instance, InstanceState, Snapshot};
 use crate::value::params::{BatchItem, Params};
@@ -43,12 +47,10 @@ const COMPARED: usize = 64;
 pub(crate) struct PicodataBackend {
     cluster: Arc<Cluster>,
     sharding: Sharding,
-    login: Login,
+    postgres: PostgresBackend,
     /// The servers from which the topology is read, if not from the instances themselves.
     service: Option<(Login, Vec<String>)>,
     seeds: Vec<String>,
-    /// The seeds as substitutes for each other, if the servers have no topology.
-    hosts: Hosts,
     /// Whether calls use the seeds as substitutes for each other.
     has_substitutes: AtomicBool,
     logger: Logger,
@@ -68,33 +70,32 @@ struct Reader {
 
 impl PicodataBackend {
     pub(crate) fn new(config: &Config, cluster: Arc<Cluster>) -> Result<Self> {
-        let own = &config.picodata;
+        let own = &config.postgres;
         let sharding = Sharding::new(own.sharding, own.sharding_delay);
         let keys = sharding.statement_keys().cloned();
-        let login = Login::new(config, keys.map(|keys| keys as Arc<dyn PrepareObserver>))?;
+        let postgres =
+            PostgresBackend::new(config, keys.map(|keys| keys as Arc<dyn PrepareObserver>))?;
         let service = match &own.service_url {
             Some(service) => {
                 let mut of_service = Login::new(service, None)?;
                 for host in &service.hosts {
-                    of_service.share_with(&login, host);
+                    of_service.share_with(&postgres.login, host);
                 }
                 Some((of_service, service.hosts.clone()))
             }
             None => None,
         };
-        let hosts = Hosts::new(config);
         // A single host is the only endpoint, whichever server it is.
         let is_only = !own.topology && config.hosts.len() == 1;
         if is_only {
-            cluster.apply(Cluster::of_hosts(&[hosts.name().to_string()]));
+            cluster.apply(Cluster::of_hosts(&[postgres.hosts.name().to_string()]));
         }
         Ok(PicodataBackend {
             cluster,
-            login,
+            postgres,
             sharding,
             service,
             seeds: config.hosts.clone(),
-            hosts,
             has_substitutes: AtomicBool::new(is_only),
             logger: config.logger.clone(),
             scheme: own.scheme,
@@ -123,7 +124,7 @@ impl PicodataBackend {
     fn source_login(&self) -> &Login {
         self.service
             .as_ref()
-            .map_or(&self.login, |(login, _)| login)
+            .map_or(&self.postgres.login, |(login, _)| login)
     }
 
     /// Makes sure that there is a snapshot: one thread reads it, the others wait.
@@ -141,11 +142,14 @@ impl PicodataBackend {
     fn find_server(&self, call: &Call<'_>) -> Result<()> {
         let hosts = self.seeds.iter().map(|host| host.as_str().into());
         self.try_each(hosts, Vec::new(), NO_HOST, call, |host, call| {
-            let session = self.login.connect((&**host).into(), Attempt::ALONE, call)?;
+            let session = self
+                .postgres
+                .login
+                .connect((&**host).into(), Attempt::ALONE, call)?;
             match session.options.server {
                 Server::Picodata => drop(self.cluster.apply(Cluster::of_hosts(&self.seeds))),
                 Server::Postgres => {
-                    self.hosts.keep_first(session);
+                    self.postgres.hosts.keep_first(session);
                     self.serve_substitutes();
                 }
             }
@@ -156,7 +160,7 @@ impl PicodataBackend {
     /// Makes calls use the hosts as substitutes for each other.
     fn serve_substitutes(&self) {
         self.has_substitutes.store(true, Ordering::Release);
-        let name = self.hosts.name().to_string();
+        let name = self.postgres.hosts.name().to_string();
         self.cluster.apply(Cluster::of_hosts(&[name]));
     }
 
@@ -215,7 +219,7 @@ impl PicodataBackend {
             };
             // The session is not kept if it is with a service, whose servers are not the hosts.
             if topology.is_none() && self.service.is_none() {
-                self.hosts.keep_first(session);
+                self.postgres.hosts.keep_first(session);
                 self.serve_substitutes();
                 return Ok(());
             }
@@ -377,7 +381,7 @@ impl PicodataBackend {
             let reader = kept.iter().position(|reader| reader.address == address);
             let reader = match reader.map(|index| kept.swap_remove(index)) {
                 Some(reader) => Ok(reader),
-                None => (self.login)
+                None => (self.postgres.login)
                     .connect((&*address).into(), Attempt::ALONE, &limited)
                     .map(|session| Reader {
                         address: Arc::clone(&address),
@@ -435,10 +439,10 @@ impl PicodataBackend {
 
 impl Backend for PicodataBackend {
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
-        self.login.check_refused()?;
-        if self.has_substitutes() && target.avoid.is_empty() {
-            return Ok(Some(Route::to(Arc::clone(self.hosts.name()))));
+        if self.has_substitutes() {
+            return self.postgres.route(target, call);
         }
+        self.postgres.login.check_refused()?;
         let lost = Cell::new(false);
         let choose = || {
             self.cluster
@@ -469,12 +473,14 @@ impl Backend for PicodataBackend {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
-        Ok(Box::new(if self.has_substitutes() {
-            (attempt.begins)();
-            self.hosts.connect(&self.login, call)?
-        } else {
-            self.login.connect(endpoint.into(), attempt, call)?
-        }))
+        if self.has_substitutes() {
+            return self.postgres.connect(endpoint, attempt, call);
+        }
+        Ok(Box::new(self.postgres.login.connect(
+            endpoint.into(),
+            attempt,
+            call,
+        )?))
     }
 
     fn report(&self, _endpoint: &str, error: &Error) -> bool {
@@ -485,16 +491,9 @@ impl Backend for PicodataBackend {
         speaks_against_it && self.topology && !self.has_substitutes()
     }
 
-    fn may_return(&self, error: &Error) -> bool {
-        error.kind() == ErrorKind::Connect
-            && error.causes().iter().any(|cause| is_passing(&cause.error))
-            && self.is_picodata()
-    }
-
-    fn refresh(&self, _ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
+    fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
         if self.has_substitutes() {
-            self.hosts.drop_first();
-            return Ok(());
+            return self.postgres.refresh(ask, call);
         }
         self.source_login().check_ever_refused()?;
         match self.cluster.is_known() {
@@ -505,31 +504,45 @@ impl Backend for PicodataBackend {
         }
     }
 
-    fn discover(&self, call: &Call<'_>) -> Result<()> {
-        self.login.check_refused()?;
-        self.ensure_discovered(call)
-    }
-
-    fn check_background(&self) -> Result<()> {
-        self.login.check_ever_refused()
-    }
-
     fn reset(&self) {
-        self.login.reset();
+        self.postgres.reset();
         if let Some((login, _)) = &self.service {
             login.reset();
         }
-        self.hosts.reset();
         *self.reader.lock() = None;
         self.comparing.lock().clear();
     }
 
+    fn wait_for_threads(&self, deadline: Deadline) {
+        self.postgres.wait_for_threads(deadline);
+    }
+
     fn close(&self, deadline: Deadline) -> Result<()> {
-        self.login.close(deadline);
         if let Some((login, _)) = &self.service {
-            login.close(deadline);
+            login.cancellations().close(deadline);
         }
-        Ok(())
+        self.postgres.close(deadline)
+    }
+
+    fn instances(&self) -> Option<&dyn Instances> {
+        Some(self)
+    }
+}
+
+impl Instances for PicodataBackend {
+    fn may_return(&self, error: &Error) -> bool {
+        error.kind() == ErrorKind::Connect
+            && error.causes().iter().any(|cause| is_passing(&cause.error))
+            && self.is_picodata()
+    }
+
+    fn discover(&self, call: &Call<'_>) -> Result<()> {
+        self.postgres.login.check_refused()?;
+        self.ensure_discovered(call)
+    }
+
+    fn check_background(&self) -> Result<()> {
+        self.postgres.login.check_ever_refused()
     }
 
     fn rebalancing_reason(&self, call: &Call<'_>) -> Result<Option<Error>> {
@@ -537,15 +550,21 @@ impl Backend for PicodataBackend {
         // If the topology is not read, a single host may be either server.
         let is_postgres = self.has_substitutes()
             && (self.topology
-                || self.hosts.connect(&self.login, call)?.options.server == Server::Postgres);
+                || self
+                    .postgres
+                    .hosts
+                    .connect(&self.postgres.login, call)?
+                    .options
+                    .server
+                    == Server::Postgres);
         match is_postgres {
             true => Ok(None),
             false => self.unsettled_reason(),
         }
     }
 
-    fn sharding(&self) -> Option<&dyn ShardingSource> {
-        Some(&self.sharding)
+    fn sharding(&self) -> &dyn ShardingSource {
+        &self.sharding
     }
 }
 

@@ -25,12 +25,11 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::address::Address;
 use crate::net::call::Call;
-use crate::pool::driver::{NextRow, Session};
+use crate::pool::driver::Session;
+use crate::pool::driver::read_rows;
 use crate::postgres::session::PostgresSession;
 use crate::topology::{Instance, InstanceState, Snapshot};
 use crate::value::ValueRef;
-use crate::value::params::ParamsRef;
-use crate::value::row::Row;
 
 /// All instances that accept connections with PostgreSQL's protocol, and what is known about them.
 ///
@@ -300,13 +299,13 @@ pub(crate) fn discover(
 ) -> Result<Option<Snapshot>> {
     let mut leader = Leader::default();
     // Plain PostgreSQL does not know the functions, and a cluster without a quorum may refuse them.
-    optional(read(session, LEADER, call, |row| {
+    optional(read_rows(session, LEADER, call, |row| {
         leader = Leader::decode(row)
     }))?;
     let mut first = None;
     for query in [INSTANCES, INSTANCES_WITHOUT_MASTERS, INSTANCES_BRIEF] {
         let mut discovery = Discovery::new(leader);
-        match optional(read(session, query, call, |row| discovery.push(row)))? {
+        match optional(read_rows(session, query, call, |row| discovery.push(row)))? {
             None => {
                 if discovery.skipped() > 0 {
                     logger.debug(format_args!(
@@ -352,31 +351,6 @@ pub(super) fn optional(result: Result<()>) -> Result<Option<Error>> {
             Ok(Some(error))
         }
         Err(error) => Err(error),
-    }
-}
-
-/// Passes every row of a query to `take`.
-pub(super) fn read(
-    session: &mut dyn Session,
-    query: &str,
-    call: &Call<'_>,
-    mut take: impl FnMut(&[ValueRef<'_>]),
-) -> Result<()> {
-    session.query(query, ParamsRef::Positional(&[]), call)?;
-    loop {
-        match session.next_row()? {
-            NextRow::Row => {}
-            NextRow::End => return Ok(()),
-            NextRow::Wait => {
-                session.receive_rows(call)?;
-                continue;
-            }
-        }
-        let row = Row::new(session.columns(), session.cells(), session.data());
-        let values = (0..row.len())
-            .map(|index| row.value(index))
-            .collect::<Result<Vec<_>>>()?;
-        take(&values);
     }
 }
 

@@ -1,16 +1,13 @@
-//! Support for Picodata, a distributed SQL database that speaks PostgreSQL's protocol, and the choice between several
-//! servers, also for plain PostgreSQL.
+//! Support for Picodata, a distributed SQL database that speaks PostgreSQL's protocol: what it adds to `postgres`.
 //!
 //! | module | purpose |
 //! | --- | --- |
 //! | `backend` | implements the backend of a pool: finds the instances, and opens sessions with them |
-//! | `hosts` | several hosts that are substitutes for each other, if the server has no topology |
 //! | `discovery` | reads the topology |
 //! | `sharding` | computes the bucket of a row, and finds the instance that has it |
 
 mod backend;
 pub(crate) mod discovery;
-mod hosts;
 pub(crate) mod sharding;
 
 use std::sync::Arc;

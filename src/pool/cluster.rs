@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::config::Config;
-use crate::config::picodata::Balance;
+use crate::config::postgres::Balance;
 use crate::error::{Error, ErrorKind};
 use crate::lock::{Mutex, RwLock};
 use crate::logging::Logger;
@@ -72,7 +72,7 @@ impl Cluster {
 
     /// Creates a cluster without a snapshot.
     pub(crate) fn of(config: &Config) -> Arc<Self> {
-        let own = &config.picodata;
+        let own = &config.postgres;
         let compares_latency = matches!(own.balance, Balance::LowestLatency | Balance::Own(_));
         Arc::new(Cluster {
             compares_latency,

@@ -6,12 +6,12 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::net::single_flight::SingleFlight;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
+use crate::pool::capabilities::{DeferredBegin, Instances, SingleWriter, TypedParams};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
-use crate::value::row::{Cell, Columns};
+use crate::value::row::{Cell, Columns, Row};
 
 /// One database: its servers, and how to talk to them.
 ///
@@ -33,24 +33,8 @@ pub(crate) trait Backend: Send + Sync + 'static {
     /// Records that a call on `endpoint` failed. Never blocks. Returns true if the topology should be read again.
     fn report(&self, endpoint: &str, error: &Error) -> bool;
 
-    /// Reports whether the servers may be restarting, so that a call that failed with this error tries all of them
-    /// again. Never blocks.
-    fn may_return(&self, _error: &Error) -> bool {
-        false
-    }
-
     /// Reads the topology again. Called on the worker thread. Blocks until `call` ends at the latest.
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()>;
-
-    /// Ensures that the members of the cluster are known, if calls are spread over them. May block until `call` ends.
-    fn discover(&self, _call: &Call<'_>) -> Result<()> {
-        Ok(())
-    }
-
-    /// Returns an error if the pool must not open a connection that no call has asked for. Never blocks.
-    fn check_background(&self) -> Result<()> {
-        Ok(())
-    }
 
     /// Closes the backend's own connections, and forgets every result that it would return without asking a server.
     /// Never blocks.
@@ -62,48 +46,13 @@ pub(crate) trait Backend: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Returns the reason why rows may be moving from one server to another, or why this is not known yet; `None` if
-    /// no rows are moving. May block until `call` ends.
-    fn rebalancing_reason(&self, _call: &Call<'_>) -> Result<Option<Error>> {
-        Ok(None)
-    }
+    /// Waits until `deadline` at the latest for what the backend does in the background, when its pool is dropped.
+    fn wait_for_threads(&self, _deadline: Deadline) {}
 
-    /// Returns the sharding of the tables, if the database reports it.
-    fn sharding(&self) -> Option<&dyn ShardingSource> {
+    /// Returns what a backend can do whose calls may be spread over several servers.
+    fn instances(&self) -> Option<&dyn Instances> {
         None
     }
-}
-
-/// What a database reports about where the rows of its tables are stored.
-pub(crate) trait ShardingSource: Send + Sync {
-    /// Returns the single flight that lets one thread read at a time.
-    fn reading(&self) -> &SingleFlight;
-
-    /// Returns the sharding of a table if it has been read. Never blocks.
-    fn known(&self, table: &str) -> Option<Arc<dyn TableSharding>>;
-
-    /// Reads the sharding of a table. Blocks until `call` ends at the latest.
-    fn read_table(
-        &self,
-        table: &str,
-        session: &mut dyn Session,
-        call: &Call<'_>,
-    ) -> Result<Arc<dyn TableSharding>>;
-}
-
-/// How the rows of one table are spread over the buckets of its tier. It never changes: reading the table again makes
-/// a new one. No method blocks.
-pub(crate) trait TableSharding: Send + Sync {
-    fn table(&self) -> &str;
-
-    fn tier(&self) -> &str;
-
-    /// Returns the columns that the bucket is computed from.
-    fn columns(&self) -> &[String];
-
-    /// Returns the bucket, from 1 to the number of buckets, of a row with these values in the columns. An error names
-    /// the column.
-    fn bucket(&self, params: ParamsRef<'_>) -> Result<u64>;
 }
 
 /// One attempt to connect to one of several endpoints.
@@ -182,17 +131,6 @@ impl Route {
     }
 }
 
-/// Parameters of types that encode themselves, once the server has reported the type of each.
-#[cfg(feature = "postgres")]
-pub(crate) type OwnParams<'a> = &'a [&'a (dyn postgres_types::ToSql + Sync)];
-
-/// Returns the error of a database that does not support such types.
-#[cfg(feature = "postgres")]
-fn without_types<T>() -> Result<T> {
-    let text = "values of the crate postgres work only with PostgreSQL and Picodata; use the methods of Connection instead";
-    Err(Error::new(ErrorKind::Unsupported, text))
-}
-
 /// The result of `exec`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
@@ -213,17 +151,6 @@ pub(crate) struct Description {
     pub(crate) parameters: usize,
     /// The OIDs of the parameters' types, if the server has them.
     pub(crate) types: Arc<[u32]>,
-}
-
-/// What became of a transaction that was to begin with a call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BeginStatus {
-    /// Nothing was sent, and the session can be used.
-    Unsent,
-    /// It is open on the server, though it may have failed.
-    Open,
-    /// The server has no such transaction, or it is not known whether it has.
-    Lost,
 }
 
 /// The response to one statement of a batch.
@@ -270,32 +197,6 @@ pub(crate) trait Session: Send {
     /// Reports whether a transaction is open on the server.
     fn in_transaction(&self) -> bool;
 
-    /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
-    fn needs_write_lock(&mut self, _sql: &str) -> bool {
-        false
-    }
-
-    /// Reports whether a transaction can be begun by [`begin_with`](Session::begin_with) later, instead of now.
-    fn may_begin_later(&self) -> bool {
-        false
-    }
-
-    /// Begins a transaction in the same round trip as the next call, which must run `sql`. Returns false if that is not
-    /// possible. If the server cannot begin the transaction, it does not run the statement.
-    fn begin_with(&mut self, _sql: &str) -> bool {
-        false
-    }
-
-    /// Ends the effect of [`begin_with`](Session::begin_with), and returns what became of the transaction.
-    fn end_begin(&mut self) -> BeginStatus {
-        BeginStatus::Unsent
-    }
-
-    /// Reports whether a savepoint opened the transaction, so that releasing it commits.
-    fn was_begun_by_savepoint(&self) -> bool {
-        false
-    }
-
     /// Returns how often a transaction has ended, or a statement has run outside of one, as far as the session knows.
     /// If the number has changed, something may have been applied in between.
     fn transactions_ended(&self) -> u64;
@@ -327,29 +228,6 @@ pub(crate) trait Session: Send {
     /// Like [`query`](Session::query), for a caller that reads only the first row.
     fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.query(sql, params, call)
-    }
-
-    /// Like [`exec`](Session::exec), for one statement.
-    #[cfg(feature = "postgres")]
-    fn exec_own(
-        &mut self,
-        _sql: &str,
-        _params: OwnParams<'_>,
-        _call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        without_types()
-    }
-
-    /// Like [`query`](Session::query). All columns are blobs with the bytes that the server sent; their types are
-    /// returned.
-    #[cfg(feature = "postgres")]
-    fn query_own(
-        &mut self,
-        _sql: &str,
-        _params: OwnParams<'_>,
-        _call: &Call<'_>,
-    ) -> Result<Arc<[postgres_types::Type]>> {
-        without_types()
     }
 
     /// Sends a statement ahead of the next call, which must be [`exec`](Session::exec) or [`query`](Session::query)
@@ -408,17 +286,6 @@ pub(crate) trait Session: Send {
         self.close_rows(call)
     }
 
-    /// Runs one statement once with each set of parameters. An error undoes all of them. Returns `None` if the server
-    /// does not support this; nothing was run then.
-    fn exec_each(
-        &mut self,
-        _sql: &str,
-        _sets: &[&[ValueRef<'_>]],
-        _call: &Call<'_>,
-    ) -> Result<Option<ExecResult>> {
-        Ok(None)
-    }
-
     /// Sends all statements of a batch at once. If it fails because of a fault in a statement, nothing was sent.
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
 
@@ -428,9 +295,46 @@ pub(crate) trait Session: Send {
     /// broken.
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>>;
 
+    fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
+        None
+    }
+
+    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        None
+    }
+
+    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        None
+    }
+
     /// Checks whether the server responds.
     fn ping(&mut self, call: &Call<'_>) -> Result<()>;
 
     /// Closes the connection. If the server's replies must be read first, a separate thread does that. Never blocks.
     fn part(self: Box<Self>) {}
+}
+
+/// Passes every row of a query to `take`.
+pub(crate) fn read_rows(
+    session: &mut dyn Session,
+    query: &str,
+    call: &Call<'_>,
+    mut take: impl FnMut(&[ValueRef<'_>]),
+) -> Result<()> {
+    session.query(query, ParamsRef::Positional(&[]), call)?;
+    loop {
+        match session.next_row()? {
+            NextRow::Row => {}
+            NextRow::End => return Ok(()),
+            NextRow::Wait => {
+                session.receive_rows(call)?;
+                continue;
+            }
+        }
+        let row = Row::new(session.columns(), session.cells(), session.data());
+        let values = (0..row.len())
+            .map(|index| row.value(index))
+            .collect::<Result<Vec<_>>>()?;
+        take(&values);
+    }
 }

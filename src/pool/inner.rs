@@ -173,7 +173,11 @@ impl PoolInner {
                 Some(last) if was_cut_short(&error, call) => last,
                 _ => error,
             };
-            if !self.backend.may_return(&error) {
+            if !self
+                .backend
+                .instances()
+                .is_some_and(|all| all.may_return(&error))
+            {
                 return Err(error);
             }
             match backoff.pause(call) {
@@ -199,7 +203,9 @@ impl PoolInner {
             Moment::recent(),
             self.config.pool.acquire_timeout,
         ));
-        self.repeat(&search, || self.backend.discover(&search))?;
+        if let Some(instances) = self.backend.instances() {
+            self.repeat(&search, || instances.discover(&search))?;
+        }
         let endpoints = self.cluster.addresses();
         let mut causes = Vec::new();
         for (index, address) in endpoints.iter().enumerate() {
@@ -296,8 +302,11 @@ impl PoolInner {
     ///
     /// The call ends first. The error says what it was waiting for.
     pub(crate) fn wait_balanced(&self, call: &Call<'_>) -> Result<()> {
+        let Some(instances) = self.backend.instances() else {
+            return Ok(());
+        };
         let waker = Waker::current();
-        while let Some(reason) = self.repeat(call, || self.backend.rebalancing_reason(call))? {
+        while let Some(reason) = self.repeat(call, || instances.rebalancing_reason(call))? {
             // The worker reads the data that the decision is based on.
             self.signal.poke();
             let pause = call.at_most(Deadline::after(BALANCE_CHECK_PERIOD));

@@ -17,6 +17,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Idle;
+use crate::pool::capabilities::SingleWriter;
 use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
 use crate::pool::opening::Openings;
@@ -114,7 +115,23 @@ impl Lease {
     /// Reports whether `sql` needs the write lock while other calls of the pool wait for it.
     #[inline]
     pub(crate) fn meets_writers(&mut self, sql: &str) -> bool {
-        !self.writers().is_empty() && self.session().is_ok_and(|one| one.needs_write_lock(sql))
+        !self.writers().is_empty() && self.needs_write_lock(sql)
+    }
+
+    /// See [`SingleWriter::needs_write_lock`].
+    pub(crate) fn needs_write_lock(&mut self, sql: &str) -> bool {
+        self.single_writer()
+            .is_some_and(|one| one.needs_write_lock(sql))
+    }
+
+    /// See [`SingleWriter::was_begun_by_savepoint`].
+    pub(crate) fn was_begun_by_savepoint(&mut self) -> bool {
+        self.single_writer()
+            .is_some_and(|one| one.was_begun_by_savepoint())
+    }
+
+    fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
+        self.session().ok()?.single_writer()
     }
 
     /// Has the other idle connections to the endpoint pinged, if this one was idle and nothing has been received on

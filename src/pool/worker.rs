@@ -207,7 +207,11 @@ impl PoolInner {
 
     /// Probes one of the endpoints that are left out, if one is due.
     fn probe(self: &Arc<Self>, call: &Call<'_>) {
-        if self.backend.check_background().is_err() {
+        if self
+            .backend
+            .instances()
+            .is_some_and(|all| all.check_background().is_err())
+        {
             return;
         }
         let Some(address) = self.cluster.probe() else {
@@ -231,8 +235,10 @@ impl PoolInner {
         if self.config.pool.min_conns == 0 {
             return Ok(());
         }
-        self.backend.check_background()?;
-        self.backend.discover(call)?;
+        if let Some(instances) = self.backend.instances() {
+            instances.check_background()?;
+            instances.discover(call)?;
+        }
         let endpoints = self.cluster.addresses();
         if endpoints.is_empty() {
             let target = Target {

@@ -7,8 +7,8 @@ use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
 #[cfg(feature = "postgres")]
-use crate::pool::driver::OwnParams;
-use crate::postgres::options::Server;
+use crate::pool::capabilities::OwnParams;
+use crate::postgres::server::Server;
 use crate::postgres::value::array;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;

@@ -6,15 +6,11 @@
 
 use postgres_types::Type;
 
-use crate::pool::driver::Session;
-use crate::postgres::options::Server;
-use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::Prepared;
+use crate::postgres::server::Server;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::encode::base;
 use crate::sql::{self, Dialect, Role};
 use crate::value::ValueRef;
-use crate::value::params::{Params, ParamsRef};
 
 /// The length of `2024-01-31`.
 const DATE_LENGTH: usize = 10;
@@ -95,31 +91,5 @@ fn narrows(value: ValueRef<'_>, kind: &Type, is_utc: bool) -> bool {
         (ValueRef::Text(text), &Type::DATE) => text.len() > DATE_LENGTH,
         (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' '),
         _ => false,
-    }
-}
-
-impl PostgresSession {
-    /// Reports whether a statement that was prepared earlier has to be prepared again for these values.
-    #[inline]
-    pub(crate) fn must_check_types(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
-        if known.narrow.is_empty() {
-            return false;
-        }
-        let transaction = self.in_transaction().then(|| self.transactions_ended());
-        let is_locked = transaction.is_some() && transaction == known.narrow.transaction;
-        !is_locked && known.narrows(params, self.channel.settings.is_utc())
-    }
-
-    /// Forgets the statement of a text if it has to be prepared again for these values.
-    pub(crate) fn forget_if_narrow(&mut self, sql: &str, params: impl Params) {
-        let known = self.statements.get(sql);
-        let Some(known) = known.filter(|known| !known.narrow.is_empty()).cloned() else {
-            return;
-        };
-        // Sending the values reports what is wrong with them.
-        let must_check = params.with_values(|values| Ok(self.must_check_types(&known, values)));
-        if must_check.unwrap_or_default() {
-            self.statements.remove(sql);
-        }
     }
 }

@@ -4,22 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::picodata::{AuthMethods, ChannelBinding, Secret};
+use crate::config::postgres::{AuthMethods, ChannelBinding, Secret};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::dial::Dialer;
-use crate::postgres::login::connect::Encryption;
-use crate::postgres::reset::Reset;
-use crate::postgres::stop::Cancellations;
+use crate::postgres::cancellations::Cancellations;
+use crate::postgres::encryption::Encryption;
+use crate::postgres::reset_rule::ResetRule;
+use crate::postgres::server::Server;
 use crate::sql::{ParameterList, Placeholders};
-
-/// The server at the other end. Both speak the same protocol, but implement it differently.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Server {
-    /// Picodata: no transactions, one statement per text, no cancellation.
-    Picodata,
-    Postgres,
-}
 
 /// The options of a session, the same for every endpoint of a pool.
 #[derive(Clone)]
@@ -60,7 +53,7 @@ pub(crate) struct ConnectOptions {
     /// The observer of what the server reports about the statements it prepares.
     pub(crate) observer: Option<Arc<dyn PrepareObserver>>,
     /// What is undone when a session returns to its pool.
-    pub(crate) reset: Arc<Reset>,
+    pub(crate) reset: Arc<ResetRule>,
     pub(crate) cancellations: Arc<Cancellations>,
     pub(crate) logger: Logger,
 }

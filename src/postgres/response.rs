@@ -527,7 +527,8 @@ mod tests {
     use crate::net::deadline::Deadline;
     use crate::net::socket::Socket;
     use crate::postgres::message;
-    use crate::postgres::options::{ConnectOptions, Server};
+    use crate::postgres::options::ConnectOptions;
+    use crate::postgres::server::Server;
     use std::io::{Read, Write};
     use std::os::unix::net::UnixStream;
     use std::time::Duration;

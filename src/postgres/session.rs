@@ -1,4 +1,21 @@
 //! A session with Picodata or PostgreSQL: one statement at a time.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
+//! | `run` | runs a statement, and retries it where that is harmless |
+//! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
+//! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
+//! | `reset` | undoes what a user has left in the session |
+
+mod batch;
+mod prepare;
+mod reset;
+mod run;
+mod shared_sync;
+mod stop;
+mod types;
+mod unread_rows;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,22 +28,23 @@ use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
+use crate::pool::capabilities::BeginStatus;
 #[cfg(feature = "postgres")]
-use crate::pool::driver::OwnParams;
-use crate::pool::driver::{
-    BatchStep, BeginStatus, Description, ExecResult, NextRow, Session, UNUSED,
-};
-use crate::postgres::batch::BatchStatement;
+use crate::pool::capabilities::OwnParams;
+use crate::pool::capabilities::{DeferredBegin, TypedParams};
+use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::message;
-use crate::postgres::options::{ConnectOptions, Server};
-use crate::postgres::prepare::Names;
+use crate::postgres::options::ConnectOptions;
 use crate::postgres::response::{Response, RowReader};
-use crate::postgres::shared_sync::QuickTexts;
+use crate::postgres::server::Server;
+use crate::postgres::session::batch::BatchStatement;
+use crate::postgres::session::prepare::Names;
+use crate::postgres::session::shared_sync::QuickTexts;
+use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};
-use crate::postgres::types::Types;
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Dialect, Effect, SessionEffect, is_blank};
 use crate::value::ValueRef;
@@ -39,41 +57,41 @@ use crate::value::row::{Cell, Columns};
 /// statement, and the session stays usable if the server responds soon. Otherwise, and always without a key, as with
 /// Picodata, the connection is given up (`stop`).
 pub(crate) struct PostgresSession {
-    pub(crate) channel: Channel,
+    channel: Channel,
     address: String,
     pub(crate) options: Arc<ConnectOptions>,
     /// What the server reported about itself during login.
     pub(crate) greeting: Greeting,
-    pub(crate) statements: StatementCache<Arc<Prepared>>,
+    statements: StatementCache<Arc<Prepared>>,
     /// Whether this session may have defined or changed a table, which a rollback would undo.
     has_defined: bool,
-    pub(crate) names: Names,
-    pub(crate) reading: RowReader,
+    names: Names,
+    reading: RowReader,
     /// The result of the last statement that returned no rows, if it ran as a query or as a batch step.
-    pub(crate) written: ExecResult,
-    pub(crate) steps: VecDeque<BatchStatement>,
+    written: ExecResult,
+    steps: VecDeque<BatchStatement>,
     /// Whether the next prepared statement is sent with a BEGIN before it.
-    pub(crate) begins: bool,
+    begins: bool,
     /// Whether the caller of the running query reads only its first row.
-    pub(crate) wants_first_row: bool,
+    wants_first_row: bool,
     /// The time at which the batch was sent, accurate to one kernel tick, and the number of responses received since.
-    pub(crate) batch_sent: Moment,
-    pub(crate) answered: usize,
-    pub(crate) quick_texts: QuickTexts,
+    batch_sent: Moment,
+    answered: usize,
+    quick_texts: QuickTexts,
     /// The time of the last use, accurate to one kernel tick.
     used: Moment,
-    pub(crate) types: Types,
+    types: Types,
     /// Whether a transaction is open, judging by the statements that ran. The status that the server
     /// reports takes precedence.
-    pub(crate) in_transaction: bool,
+    in_transaction: bool,
     /// How the server parses SQL texts.
-    pub(crate) dialect: Dialect,
+    dialect: Dialect,
     /// Whether a statement has visibly left something in the session since its checkout.
-    pub(crate) has_session_state: bool,
+    has_session_state: bool,
     /// The most that a statement may have left there.
-    pub(crate) left_behind: SessionEffect,
+    left_behind: SessionEffect,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
-    pub(crate) submitted: Option<(Arc<Prepared>, Response)>,
+    submitted: Option<(Arc<Prepared>, Response)>,
 }
 
 impl PostgresSession {
@@ -322,30 +340,6 @@ impl Session for PostgresSession {
         status.map_or(self.in_transaction, |status| status != b'I')
     }
 
-    fn may_begin_later(&self) -> bool {
-        self.options.server == Server::Postgres
-            && self.channel.is_at_rest()
-            && !self.in_transaction()
-    }
-
-    fn begin_with(&mut self, sql: &str) -> bool {
-        let is_known = (self.statements.get(sql)).is_some_and(|known| known.name.is_some());
-        // Other settings would change how the text is read, and with that what was prepared for it.
-        self.begins = is_known && self.follows_settings() && self.may_begin_later();
-        self.begins
-    }
-
-    fn end_begin(&mut self) -> BeginStatus {
-        let is_unsent = std::mem::take(&mut self.begins);
-        let status = self.channel.transaction_status();
-        match self.reading.is_open() || status.is_some_and(|status| status != b'I') {
-            _ if self.is_broken() => BeginStatus::Lost,
-            _ if is_unsent => BeginStatus::Unsent,
-            true => BeginStatus::Open,
-            false => BeginStatus::Lost,
-        }
-    }
-
     fn transactions_ended(&self) -> u64 {
         self.channel.transactions_ended
     }
@@ -393,40 +387,6 @@ impl Session for PostgresSession {
             }
         }
         self.run_to_end(sql, StatementParams::Values(params), call)
-    }
-
-    #[cfg(feature = "postgres")]
-    fn exec_own(
-        &mut self,
-        sql: &str,
-        params: OwnParams<'_>,
-        call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        self.begin(call)?;
-        if is_blank(sql, self.dialect) {
-            return check_count(0, params.len()).map(|()| ExecResult::default());
-        }
-        self.run_to_end(sql, StatementParams::Own(params), call)
-    }
-
-    #[cfg(feature = "postgres")]
-    fn query_own(
-        &mut self,
-        sql: &str,
-        params: OwnParams<'_>,
-        call: &Call<'_>,
-    ) -> Result<Arc<[Type]>> {
-        self.begin(call)?;
-        self.written = ExecResult::default();
-        if is_blank(sql, self.dialect) {
-            self.reading.begin_empty();
-            return check_count(0, params.len()).map(|()| Arc::default());
-        }
-        let prepared = self.run_for_rows(sql, StatementParams::Own(params), call)?;
-        self.reading.shape = prepared.shape.as_sent();
-        let columns = &prepared.shape.columns;
-        let types = (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
-        Ok(types.map(|number| self.type_of(number)).collect())
     }
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
@@ -511,16 +471,6 @@ impl Session for PostgresSession {
         self.cancel_rows(call)
     }
 
-    fn exec_each(
-        &mut self,
-        sql: &str,
-        sets: &[&[ValueRef<'_>]],
-        call: &Call<'_>,
-    ) -> Result<Option<ExecResult>> {
-        self.begin(call)?;
-        self.run_each(sql, sets, call)
-    }
-
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         self.begin(call)?;
         self.finish_reset(call)?;
@@ -541,6 +491,14 @@ impl Session for PostgresSession {
         Some(taken)
     }
 
+    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        Some(self)
+    }
+
+    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        Some(self)
+    }
+
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
         self.begin(call)?;
         // Picodata accepts neither a comment nor an empty text.
@@ -549,5 +507,77 @@ impl Session for PostgresSession {
 
     fn part(mut self: Box<Self>) {
         self.give_up();
+    }
+}
+
+impl DeferredBegin for PostgresSession {
+    fn may_begin_later(&self) -> bool {
+        self.options.server == Server::Postgres
+            && self.channel.is_at_rest()
+            && !self.in_transaction()
+    }
+
+    fn begin_with(&mut self, sql: &str) -> bool {
+        let is_known = (self.statements.get(sql)).is_some_and(|known| known.name.is_some());
+        // Other settings would change how the text is read, and with that what was prepared for it.
+        self.begins = is_known && self.follows_settings() && self.may_begin_later();
+        self.begins
+    }
+
+    fn end_begin(&mut self) -> BeginStatus {
+        let is_unsent = std::mem::take(&mut self.begins);
+        let status = self.channel.transaction_status();
+        match self.reading.is_open() || status.is_some_and(|status| status != b'I') {
+            _ if self.is_broken() => BeginStatus::Lost,
+            _ if is_unsent => BeginStatus::Unsent,
+            true => BeginStatus::Open,
+            false => BeginStatus::Lost,
+        }
+    }
+}
+
+impl TypedParams for PostgresSession {
+    #[cfg(feature = "postgres")]
+    fn exec_own(
+        &mut self,
+        sql: &str,
+        params: OwnParams<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        self.begin(call)?;
+        if is_blank(sql, self.dialect) {
+            return check_count(0, params.len()).map(|()| ExecResult::default());
+        }
+        self.run_to_end(sql, StatementParams::Own(params), call)
+    }
+
+    #[cfg(feature = "postgres")]
+    fn query_own(
+        &mut self,
+        sql: &str,
+        params: OwnParams<'_>,
+        call: &Call<'_>,
+    ) -> Result<Arc<[Type]>> {
+        self.begin(call)?;
+        self.written = ExecResult::default();
+        if is_blank(sql, self.dialect) {
+            self.reading.begin_empty();
+            return check_count(0, params.len()).map(|()| Arc::default());
+        }
+        let prepared = self.run_for_rows(sql, StatementParams::Own(params), call)?;
+        self.reading.shape = prepared.shape.as_sent();
+        let columns = &prepared.shape.columns;
+        let types = (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
+        Ok(types.map(|number| self.type_of(number)).collect())
+    }
+
+    fn exec_each(
+        &mut self,
+        sql: &str,
+        sets: &[&[ValueRef<'_>]],
+        call: &Call<'_>,
+    ) -> Result<Option<ExecResult>> {
+        self.begin(call)?;
+        self.run_each(sql, sets, call)
     }
 }

@@ -8,14 +8,14 @@ use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
 #[cfg(feature = "postgres")]
-use crate::pool::driver::OwnParams;
+use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
-use crate::postgres::options::Server;
 use crate::postgres::outcome::picodata::{self, Reach};
 use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
+use crate::postgres::server::Server;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};

@@ -1,6 +1,6 @@
 //! When PostgreSQL commits the work of a text. Its grammar decides that: a function, a trigger or a view cannot commit.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::token::TokenKind;
 use crate::sql::words::{Statement, each_statement};
 

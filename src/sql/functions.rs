@@ -1,7 +1,7 @@
 //! The functions that a statement of PostgreSQL calls by name. Those behind a view, a trigger, a policy, an operator or a
 //! cast are not seen, so no outcome may rest on these answers.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::token::{Token, TokenKind, Tokens};
 use crate::sql::words::{Statement, any_statement};
 

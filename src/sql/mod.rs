@@ -24,6 +24,7 @@
 //! refuse such a text first.
 
 mod commits;
+mod dialect;
 mod functions;
 mod operand;
 mod parameter;
@@ -50,6 +51,7 @@ mod written;
 pub(crate) mod against_sqlite;
 
 pub(crate) use crate::sql::commits::{Commits, commits};
+pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
@@ -70,23 +72,3 @@ pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,
 };
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};
-
-/// The lexical rules that a text follows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Dialect {
-    /// SQLite's (tokenize.c, version 3.50), which dqlite runs.
-    Sqlite,
-    /// PostgreSQL's (manual, "Lexical Structure"), with `standard_conforming_strings` on.
-    /// Picodata's are close to them.
-    Postgres,
-    /// Same as `Postgres`, with `standard_conforming_strings` off: a backslash escapes the next
-    /// character in every string.
-    PostgresEscaping,
-}
-
-impl Dialect {
-    /// Reports whether the dialect is one of PostgreSQL's.
-    pub(crate) fn is_postgres(self) -> bool {
-        self != Dialect::Sqlite
-    }
-}

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::parameter::Numbering;
 use crate::sql::token::{Token, TokenKind, Tokens};
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
 /// The largest number of a parameter in SQLite: the default of SQLITE_MAX_VARIABLE_NUMBER since 3.32

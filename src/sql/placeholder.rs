@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::parameter::{Numbering, ParameterList, Position, excerpt, parameters};
 use crate::sql::token::{Token, TokenKind, Tokens, byte, is_word_byte};
 

@@ -1,6 +1,6 @@
 //! What a statement does besides its result: to its session beyond the end of the transaction, and to tables.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::token::{Token, TokenKind};
 use crate::sql::words::{Statement, any_statement, each_statement};
 

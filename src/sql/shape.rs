@@ -1,7 +1,7 @@
 //! The kind of a statement, which decides how the driver sends it: its first word, the word that says what it does,
 //! whether it returns rows, and PostgreSQL's tag for it.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::split::{first_token, next_statement};
 use crate::sql::token::{Token, TokenKind, Tokens};
 

@@ -1,6 +1,6 @@
 //! Splits a text into its statements.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
 /// Returns the next token that is not a `;`, which is the first one of a statement.

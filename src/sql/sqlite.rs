@@ -1,6 +1,6 @@
 //! Questions about what only SQLite has: conflict clauses, pragmas, and the width of a result.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
 

@@ -4,7 +4,7 @@
 //! manual, "Lexical Structure", and its scan.l. An operator of several characters becomes several tokens, except
 //! where a caller needs it whole.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 
 /// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

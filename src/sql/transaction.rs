@@ -1,8 +1,9 @@
 //! Transactions: how one begins, and the effect of a text on the transaction of its connection.
 
+use crate::sql::dialect::Dialect;
+use crate::sql::shape::{Keyword, Statements, shape};
 use crate::sql::split::{first_token, next_statement, statements};
 use crate::sql::token::{Token, TokenKind, Tokens};
-use crate::sql::{Dialect, Keyword, Statements, shape};
 
 /// When a transaction takes its locks (SQLite, "BEGIN TRANSACTION"). PostgreSQL has no such modes and begins every
 /// transaction in the same way. Picodata has no transactions.

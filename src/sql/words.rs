@@ -1,6 +1,6 @@
 //! The tokens of one statement, for questions about its words.
 
-use crate::sql::Dialect;
+use crate::sql::dialect::Dialect;
 use crate::sql::split::next_statement;
 use crate::sql::token::{Token, TokenKind, Tokens};
 

@@ -1,9 +1,10 @@
 //! What an INSERT or an UPDATE writes: the columns of its parameters, and whether it is a single row.
 
+use crate::sql::dialect::Dialect;
 use crate::sql::parameter::Numbering;
+use crate::sql::shape::Keyword;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
-use crate::sql::{Dialect, Keyword};
 
 /// Reports whether the first statement of `sql` is `INSERT INTO … VALUES (…)` with the values of one row. Returns
 /// false for an INSERT that follows a WITH.

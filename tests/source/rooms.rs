@@ -1,12 +1,12 @@
 //! The folders of `src/` import in one direction: each uses only those that come before it in this
-//! list. ARCHITECTURE.md describes them.
+//! list. Within a folder, few files import each other in a circle. ARCHITECTURE.md describes them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 21] = [
+const ROOMS: [&str; 22] = [
     "error",
     "process",
     "system",
@@ -24,7 +24,8 @@ const ROOMS: [&str; 21] = [
     "postgres",
     "picodata",
     "dqlite",
-    "open",
+    "embedded",
+    "api",
     "client",
     "r2d2",
     "ffi",
@@ -46,49 +47,134 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns the folders that a source names, apart from its comments and its tests.
-fn named(text: &str) -> BTreeSet<&str> {
-    let end = text.find("#[cfg(test)]\nmod tests").unwrap_or(text.len());
-    let lines = text[..end].lines();
-    lines
-        .filter(|line| !line.trim_start().starts_with("//"))
-        .flat_map(|line| line.split("crate::").skip(1))
-        .map(|path| {
-            let end = path.find(|c: char| !c.is_alphanumeric() && c != '_');
-            &path[..end.unwrap_or(path.len())]
-        })
-        .filter(|name| !is_public_name(name))
-        .collect()
+/// The most files that may import each other in a circle.
+const LARGEST_CIRCLE: usize = 6;
+
+/// A module, as its path below `src/`.
+type Module = Vec<String>;
+
+/// Returns the modules of the library and of the program, each with the paths that it names. Tests and comments are left
+/// out, and so are the `pub use` lines that keep a public path.
+fn modules() -> BTreeMap<Module, Vec<Module>> {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    sources(&source, &mut files);
+    let mut modules = BTreeMap::new();
+    for file in files {
+        let path = file.strip_prefix(&source).unwrap().with_extension("");
+        let parts = path.iter().map(|part| part.to_str().unwrap().to_owned());
+        let module: Module = parts
+            .filter(|part| part != "mod" && part != "main")
+            .collect();
+        let is_test = |part: &String| {
+            let names = [
+                "tests",
+                "testing",
+                "against_sqlite",
+                "simulation",
+                "fuzzing",
+            ];
+            names.contains(&&**part)
+        };
+        if module.iter().any(is_test) || module == ["lib"] {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        let end = text.find("#[cfg(test)]\nmod tests").unwrap_or(text.len());
+        let is_code = |line: &&str| {
+            !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::embedded")
+        };
+        let code: Vec<_> = text[..end].lines().filter(is_code).collect();
+        let code = code.join("\n");
+        // The program is a crate of its own.
+        let root = &module[..if module[0] == "bin" { 2 } else { 0 }];
+        let parent = &module[..module.len() - 1];
+        let named = [
+            paths(&code, "crate::", root),
+            paths(&code, "super::", parent),
+        ];
+        modules.insert(module, named.concat());
+    }
+    modules
+}
+
+/// Returns the paths that follow `prefix`, which stands for `base`. Braces stand for several.
+fn paths(code: &str, prefix: &str, base: &[String]) -> Vec<Module> {
+    let is_path = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
+    let mut found = Vec::new();
+    for rest in code.split(prefix).skip(1) {
+        let (path, rest) = rest.split_at(rest.find(|c| !is_path(c)).unwrap_or(rest.len()));
+        let ends: Vec<_> = match rest.strip_prefix('{') {
+            Some(group) if path.is_empty() || path.ends_with("::") => {
+                let group = group.split(';').next().unwrap();
+                let ends = group.split(|c| !is_path(c));
+                ends.filter(|end| !end.is_empty()).collect()
+            }
+            _ => vec![""],
+        };
+        for end in ends {
+            let whole = format!("{path}{end}");
+            let parts = whole.split("::").map(str::to_owned);
+            found.push(base.iter().cloned().chain(parts).collect());
+        }
+    }
+    found
 }
 
 #[test]
 fn each_room_imports_only_from_those_below_it() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut files = Vec::new();
-    sources(&source, &mut files);
     let (mut faults, mut arrows) = (Vec::new(), 0);
-    for file in files {
-        let path = file.strip_prefix(&source).unwrap();
-        let first = path.components().next().unwrap().as_os_str();
-        let room = first.to_str().unwrap().trim_end_matches(".rs");
-        // The root of the crate, its program and the module for fuzzing are above all folders.
-        let is_test = path.iter().any(|part| {
-            let name = part.to_str().unwrap().trim_end_matches(".rs");
-            matches!(name, "tests" | "testing" | "against_sqlite" | "simulation")
-        });
-        if is_test || matches!(room, "lib" | "bin" | "fuzzing") {
-            continue;
-        }
-        let floor = |name: &str| ROOMS.iter().position(|room| *room == name);
-        let own = floor(room).unwrap_or_else(|| panic!("{room} has no place in ROOMS"));
-        for name in named(&fs::read_to_string(&file).unwrap()) {
-            let other = floor(name).unwrap_or_else(|| panic!("{path:?} names {name}, no room"));
-            arrows += usize::from(other != own);
-            if other > own {
-                faults.push(format!("{} imports from {name}", path.display()));
+    // The program is above all folders.
+    for (module, named) in modules().iter().filter(|(module, _)| module[0] != "bin") {
+        let floor = |name: &str| {
+            let found = ROOMS.iter().position(|room| *room == name);
+            found.unwrap_or_else(|| panic!("{module:?} names {name}, which is not in ROOMS"))
+        };
+        for path in named.iter().filter(|path| !is_public_name(&path[0])) {
+            arrows += usize::from(path[0] != module[0]);
+            if floor(&path[0]) > floor(&module[0]) {
+                faults.push(format!("{} imports from {}", module.join("/"), path[0]));
             }
         }
     }
     assert!(arrows > 100, "the sources are not read: {arrows} arrows");
     assert!(faults.is_empty(), "{faults:#?}");
+}
+
+#[test]
+fn no_circle_of_imports_is_large() {
+    let modules = modules();
+    let reached_from = |start| {
+        let (mut reached, mut next) = (BTreeSet::new(), vec![start]);
+        while let Some(module) = next.pop() {
+            let named: &Vec<Module> = &modules[module];
+            for path in named {
+                let mut starts = (1..=path.len()).rev();
+                let file = starts.find_map(|end| modules.get_key_value(&path[..end]));
+                next.extend(
+                    file.map(|(file, _)| file)
+                        .filter(|file| reached.insert(*file)),
+                );
+            }
+        }
+        (start, reached)
+    };
+    let reached: BTreeMap<&Module, _> = modules.keys().map(reached_from).collect();
+    let circles: BTreeSet<Vec<_>> = (reached.iter())
+        .map(|(module, others)| {
+            let back = others
+                .iter()
+                .filter(|other| reached[**other].contains(module));
+            back.map(|other| other.join("/")).collect()
+        })
+        .collect();
+    assert!(
+        circles.iter().any(|circle| circle.len() > 1),
+        "the imports are not read"
+    );
+    let large: Vec<_> = circles
+        .iter()
+        .filter(|circle| circle.len() > LARGEST_CIRCLE)
+        .collect();
+    assert!(large.is_empty(), "{large:#?}");
 }

@@ -1,5 +1,5 @@
 use crate::config::options::*;
-use crate::config::picodata::Scheme;
+use crate::config::postgres::Scheme;
 use crate::error::ErrorKind;
 
 fn config() -> Config {
@@ -267,7 +267,7 @@ fn shown_options_are_read_back_unchanged() {
     );
     for mut start in [config(), picodata(), postgres()] {
         // Only PostgreSQL has standbys and channel binding.
-        let is_picodata = start.picodata.scheme == Scheme::Picodata;
+        let is_picodata = start.postgres.scheme == Scheme::Picodata;
         if start.database == Database::Dqlite {
             start.hosts = vec!["10.0.0.1:9001".into(), "@n1".into(), "/run/n.sock".into()];
         }

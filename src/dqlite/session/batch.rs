@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::savepoint::Savepoint;
-use crate::dqlite::session::statements::{Kind, Statement, one_statement};
+use crate::dqlite::session::statements::{Statement, one_statement};
 use crate::dqlite::session::{DB, DqliteSession, Step};
 use crate::dqlite::wire::PREPARE_SCHEMA_SINGLE;
 use crate::dqlite::wire::request::Request;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::kind::Kind;
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::sql::Effect;

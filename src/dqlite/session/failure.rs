@@ -5,7 +5,7 @@
 use std::mem;
 
 use crate::dqlite::outcome::{Doubt, Program};
-use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, Result};

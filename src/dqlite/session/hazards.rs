@@ -3,82 +3,15 @@
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ROW;
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::statements::{Kind, names};
+use crate::dqlite::session::kind::{Hazard, Kind};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, Session};
-use crate::sql::{self, Dialect, Keyword};
 use crate::value::params::ParamsRef;
 
-/// The most columns whose types fit into the space that the server's buffer has left at its first size.
-const SAFE_COLUMNS: usize = 32;
 /// The value of `PRAGMA auto_vacuum` with which `PRAGMA incremental_vacuum` has an effect.
 const INCREMENTAL: i64 = 2;
 const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
-
-/// The way in which a text may crash the server (1.11.1 and 1.18.6).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hazard {
-    /// Its rows may have more than [`SAFE_COLUMNS`] columns. The server clears the types of a row before it makes room
-    /// for them (`tuple_encoder__init` in `src/tuple.c`).
-    WideRows,
-    /// `PRAGMA optimize`, which writes although the server takes it for a read.
-    Optimize,
-    /// `PRAGMA incremental_vacuum`, which returns rows in the middle of its write.
-    IncrementalVacuum,
-    /// `PRAGMA wal_checkpoint`, which 1.18.2 and later refuse themselves.
-    Checkpoint,
-    /// One of several statements is such a pragma.
-    InScript,
-}
-
-impl Hazard {
-    /// Returns the hazard of a text with one statement. `rows` says whether it returns rows.
-    pub(super) fn of(text: &str, rows: bool) -> Option<Hazard> {
-        match sql::pragma_name(text).as_deref() {
-            Some("optimize") if !only_lists(text) => Some(Hazard::Optimize),
-            Some("incremental_vacuum") => Some(Hazard::IncrementalVacuum),
-            Some("wal_checkpoint") => Some(Hazard::Checkpoint),
-            Some(_) => None,
-            None => {
-                (rows && sql::may_have_more_columns(text, SAFE_COLUMNS)).then_some(Hazard::WideRows)
-            }
-        }
-    }
-
-    /// Returns the hazard of a text with several statements.
-    pub(super) fn of_script(text: &str) -> Option<Hazard> {
-        let mut statements = sql::statements(text, Dialect::Sqlite);
-        (names(text, b"pragma") && statements.any(|one| Hazard::of(one, false).is_some()))
-            .then_some(Hazard::InScript)
-    }
-}
-
-/// Reports whether `PRAGMA optimize` has an odd argument, with which it only lists what it would do.
-fn only_lists(text: &str) -> bool {
-    let statement = sql::statements(text, Dialect::Sqlite)
-        .next()
-        .unwrap_or_default();
-    let argument = statement.split_once(['(', '=']).unwrap_or_default().1;
-    let argument = argument.trim_matches([' ', ')', '-', '+']);
-    let mask = match argument.get(..2) {
-        Some("0x" | "0X") => u32::from_str_radix(argument.get(2..).unwrap_or_default(), 16),
-        _ => argument.parse(),
-    };
-    mask.is_ok_and(|mask| mask % 2 == 1)
-}
-
-/// Reports whether a text has a PRAGMA that crashes a node of 1.11.1: one that sets a journal mode other than WAL, or
-/// the page size.
-pub(super) fn crashes_server(text: &str) -> bool {
-    let sets =
-        |one: &str| names(one, b"page_size") || names(one, b"journal_mode") && !names(one, b"wal");
-    sets(text)
-        && sql::statements(text, Dialect::Sqlite).any(|one| {
-            let is_pragma = sql::shape(one, Dialect::Sqlite).verb == Keyword::Pragma;
-            is_pragma && one.contains(['=', '(']) && sets(one)
-        })
-}
 
 fn refused(message: &str) -> Result<()> {
     Err(Error::new(ErrorKind::Unsupported, message))

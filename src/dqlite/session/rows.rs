@@ -6,7 +6,7 @@
 //! is sent only while rows are read; during an EXEC it would crash 1.11.
 
 use crate::dqlite::channel::violation;
-use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::request::Request;

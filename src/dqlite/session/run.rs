@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use crate::dqlite::outcome::{SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::savepoint::Savepoint;
-use crate::dqlite::session::statements::{Kind, Statement, check_no_returning, shares};
+use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;

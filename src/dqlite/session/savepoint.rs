@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_AUTH, SQLITE_ERROR, correct_tail_error};
-use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;

@@ -1,7 +1,7 @@
 //! The settings that dqlite 1.11 needs for large writes. A session sends them before its first write.
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::statements::Kind;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;

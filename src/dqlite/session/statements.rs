@@ -8,11 +8,9 @@
 //! If one of several statements in a text fails, the outcome is `Unknown`: the statements before it were applied, and
 //! "not leader" may come from any of them.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ERROR;
-use crate::dqlite::session::hazards::{Hazard, crashes_server};
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
@@ -21,148 +19,9 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::sql;
 use crate::sql::statement_cache::Cached;
-use crate::sql::{Dialect, Effect, Keyword, ParameterList, Statements};
+use crate::sql::{Dialect, ParameterList};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
-
-/// The properties of a text that the driver has to know.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Kind {
-    /// The text has no statement, so nothing is sent.
-    pub(super) is_empty: bool,
-    /// The text has several statements, which the server runs one after the other.
-    pub(super) several: bool,
-    /// It returns rows.
-    pub(super) rows: bool,
-    /// It is known only after the run whether it returns rows.
-    pub(super) pragma: bool,
-    /// It inserts, updates or deletes rows. For anything else, the server returns the counts of the previous
-    /// statement.
-    pub(super) counts: bool,
-    /// It may change the database and also returns rows.
-    pub(super) writes_and_returns_rows: bool,
-    /// It is not proven to change nothing.
-    pub(super) may_write: bool,
-    /// It is one statement that writes rows, and may keep some of them if it fails.
-    pub(super) may_fail_partly: bool,
-    pub(super) hazard: Option<Hazard>,
-    /// It is worth preparing, because it is likely to be run again.
-    pub(super) preparable: bool,
-    /// It may change the columns of a table.
-    pub(super) changes_schema: bool,
-    /// It may change which columns an existing table or view has.
-    pub(super) changes_columns: bool,
-    /// It begins a transaction that takes the write lock at once.
-    pub(super) locks: bool,
-    /// Its effect on the transaction if it succeeds.
-    pub(super) effect: Effect,
-    /// The hash of the savepoint's name, if it is a single statement about a savepoint; otherwise 0.
-    pub(super) savepoint: u64,
-    /// The offset in bytes at which the last statement ends. 1.11 treats the rest, even a comment, as one more
-    /// statement, and returns the counts of that one, which are 0.
-    pub(super) end: usize,
-    /// It may leave state behind in the session.
-    pub(super) marks: bool,
-}
-
-impl Kind {
-    /// Returns the properties of a text.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Misuse`] if the text has a NUL. [`ErrorKind::Unsupported`] if it would crash the server.
-    pub(super) fn of(text: &str) -> Result<Kind> {
-        if let Some(at) = text.find('\0') {
-            return Err(Error::new(
-                ErrorKind::Misuse,
-                format!(
-                    "the statement has a NUL at byte {at}, where the server would stop reading; \
-                     give the value as a parameter of type blob"
-                ),
-            ));
-        }
-        let shape = sql::shape(text, Dialect::Sqlite);
-        let verb = shape.verb;
-        if (verb == Keyword::Pragma || shape.statements == Statements::Many) && crashes_server(text)
-        {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                "a pragma that sets a journal mode other than WAL, or the page size, may crash a dqlite node: leave \
-                 it out",
-            ));
-        }
-        let deletes = verb == Keyword::Pragma && is_delete_database(text);
-        let sets_pragma = verb == Keyword::Pragma && text.contains('=');
-        let rows = shape.is_query() && !sets_pragma && !deletes;
-        let statements = shape.statements;
-        let effect = sql::transaction_effect(text, Dialect::Sqlite);
-        let changes_schema = verb == Keyword::Ddl
-            || statements == Statements::Many && sql::defines(text, Dialect::Sqlite);
-        Ok(Kind {
-            is_empty: statements == Statements::Empty,
-            several: statements == Statements::Many,
-            rows,
-            pragma: verb == Keyword::Pragma && !deletes,
-            counts: verb.is_dml() || statements == Statements::Many,
-            writes_and_returns_rows: rows && verb.is_dml(),
-            may_write: match verb {
-                _ if statements != Statements::One => statements == Statements::Many,
-                Keyword::Select | Keyword::Values => {
-                    names(text, b"optimize") && sql::may_optimize(text)
-                }
-                Keyword::Explain => false,
-                _ => true,
-            },
-            may_fail_partly: statements == Statements::One
-                && (verb.is_dml() || verb == Keyword::Ddl && sql::drops_table(text)),
-            hazard: match statements {
-                Statements::Many => Hazard::of_script(text),
-                _ => Hazard::of(text, rows),
-            },
-            preparable: statements == Statements::One
-                && !matches!(
-                    verb,
-                    Keyword::Ddl | Keyword::Pragma | Keyword::Explain | Keyword::Other
-                ),
-            changes_schema,
-            changes_columns: changes_schema && sql::redefines(text, Dialect::Sqlite),
-            locks: verb == Keyword::Begin
-                && (names(text, b"immediate") || names(text, b"exclusive")),
-            effect,
-            savepoint: match effect {
-                Effect::Savepoint | Effect::Release | Effect::RollbackTo
-                    if statements == Statements::One =>
-                {
-                    hash(sql::savepoint_name(text))
-                }
-                _ => 0,
-            },
-            end: match statements {
-                Statements::Many => sql::statements_end(text, Dialect::Sqlite),
-                _ => shape.first_end,
-            },
-            marks: sql::changes_session(text, Dialect::Sqlite),
-        })
-    }
-}
-
-fn hash(name: Option<String>) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    name.hash(&mut hasher);
-    hasher.finish()
-}
-
-/// Reports whether a PRAGMA is the one that empties the database (dqlite 1.18.3 and later). It takes no argument. It
-/// returns a column without a name, which crashes the server if the PRAGMA is sent as a query.
-fn is_delete_database(text: &str) -> bool {
-    !text.contains(['(', '=']) && names(text, b"delete_database")
-}
-
-/// Reports whether a word occurs anywhere in a text, ignoring case.
-pub(super) fn names(text: &str, word: &[u8]) -> bool {
-    let mut parts = text.as_bytes().windows(word.len());
-    parts.any(|part| part.eq_ignore_ascii_case(word))
-}
 
 /// A statement that the server keeps prepared for this session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -485,6 +344,7 @@ pub(super) fn check_no_returning(sql: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::Effect;
 
     #[test]
     fn a_pragma_that_ends_the_server_is_refused() {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use crate::api::pool::Pool;
 use crate::connection::Connection;
 use crate::error::{Error, Outcome, Result};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::{Failure, FfiResult};
-use crate::pool::Pool;
 use crate::pool::driver::NextRow;
 use crate::value::row::{Columns, Row};
 

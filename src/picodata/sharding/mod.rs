@@ -44,11 +44,13 @@ use crate::lock::{Mutex, RwLock};
 use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::picodata::discovery;
-use crate::picodata::discovery::{SCHEMA, TIERS, decode_schema, decode_tier, optional, read, text};
+use crate::picodata::discovery::{SCHEMA, TIERS, decode_schema, decode_tier, optional, text};
 use crate::picodata::sharding::hash::DoubleForm;
 use crate::picodata::sharding::map::Settling;
 use crate::picodata::sharding::table::TableKey;
-use crate::pool::driver::{Session, ShardingSource, TableSharding};
+use crate::pool::capabilities::{ShardingSource, TableSharding};
+use crate::pool::driver::Session;
+use crate::pool::driver::read_rows;
 use crate::system;
 use crate::topology::{Instance, InstanceState, Snapshot};
 use crate::value::params::ParamsRef;
@@ -334,7 +336,7 @@ impl Sharding {
     /// Forgets the keys of tables if the schema has changed since they were read.
     fn check_schema(&self, session: &mut dyn Session, call: &Call<'_>) -> Result<()> {
         let mut schema = None;
-        optional(read(session, SCHEMA, call, |row| {
+        optional(read_rows(session, SCHEMA, call, |row| {
             schema = decode_schema(row)
         }))?;
         let mut tables = self.tables.lock();
@@ -371,7 +373,7 @@ impl Sharding {
         let mut told = None;
         if !is_settled {
             // An ordinary user may not read this table.
-            let refused = optional(read(session, TIERS, call, |row| {
+            let refused = optional(read_rows(session, TIERS, call, |row| {
                 let tier_told = decode_tier(row).filter(|(name, _)| name == tier);
                 told = told.or(tier_told.map(|(_, count)| count));
             }))?;
@@ -405,7 +407,7 @@ fn read_map(
     call: &Call<'_>,
 ) -> Result<(Option<BucketMap>, Option<Error>)> {
     let mut told = None;
-    let fault = optional(read(session, &discovery::buckets(tier), call, |row| {
+    let fault = optional(read_rows(session, &discovery::buckets(tier), call, |row| {
         told = row.first().and_then(text).map(|map| BucketMap::parse(&map));
     }))?;
     Ok(match told.transpose() {
@@ -437,7 +439,7 @@ impl ShardingSource for Sharding {
     ) -> Result<Arc<dyn TableSharding>> {
         self.check_schema(session, call)?;
         let mut found = None;
-        let refused = optional(read(session, &discovery::table(table), call, |row| {
+        let refused = optional(read_rows(session, &discovery::table(table), call, |row| {
             if let [distribution, format] = row {
                 found = text(distribution)
                     .zip(text(format))

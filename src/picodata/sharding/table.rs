@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use crate::error::{Error, ErrorKind, Result};
 use crate::picodata::sharding::hash::{DoubleForm, KeyType, bucket_id_of};
 use crate::picodata::sharding::{parse_json, unexpected};
-use crate::pool::driver::TableSharding;
+use crate::pool::capabilities::TableSharding;
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 

@@ -16,17 +16,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use crate::config::Config;
-use crate::config::picodata::{Passwords, Scheme, Secret};
+use crate::config::postgres::{Passwords, Scheme, Secret};
 use crate::error::{Error, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::pool::driver::{Attempt, Session};
+use crate::postgres::cancellations::Cancellations;
+use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::{Admission, PasswordTurn};
-use crate::postgres::login::connect::{Encryption, connect};
-use crate::postgres::options::{ConnectOptions, PrepareObserver, Server};
-use crate::postgres::reset::Reset;
+use crate::postgres::login::connect::connect;
+use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::reset_rule::ResetRule;
+use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
 
@@ -66,7 +69,7 @@ pub(crate) struct Place<'a> {
 
 impl Login {
     pub(crate) fn new(config: &Config, observer: Option<Arc<dyn PrepareObserver>>) -> Result<Self> {
-        let own = &config.picodata;
+        let own = &config.postgres;
         let server = match own.scheme {
             Scheme::Picodata => Server::Picodata,
             Scheme::Postgres => Server::Postgres,
@@ -97,7 +100,7 @@ impl Login {
                 placeholders: config.placeholders,
                 statement_cache: config.statement_cache,
                 observer,
-                reset: Arc::new(Reset::new(config)),
+                reset: Arc::new(ResetRule::new(config)),
                 logger: config.logger.clone(),
                 ..ConnectOptions::new(server, own.user.clone())
             },
@@ -233,9 +236,8 @@ impl Login {
         self.admission.check_any_refusal()
     }
 
-    /// Waits for the cancellations of statements that are under way, for a second at most.
-    pub(crate) fn close(&self, deadline: Deadline) {
-        self.options.cancellations.close(deadline);
+    pub(crate) fn cancellations(&self) -> &Cancellations {
+        &self.options.cancellations
     }
 
     /// Forgets that the server has refused the user, and which server it is.

@@ -9,7 +9,7 @@ use postgres_protocol::message::backend::{
 };
 use postgres_protocol::message::frontend;
 
-use crate::config::picodata::{AuthMethod, AuthMethods, ChannelBinding, Secret};
+use crate::config::postgres::{AuthMethod, AuthMethods, ChannelBinding, Secret};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;

@@ -20,7 +20,7 @@ use postgres_types::{Kind, Type};
 use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::postgres::options::Server;
+use crate::postgres::server::Server;
 use crate::postgres::value::array;
 use crate::postgres::value::array::parameter::{literal, split_texts};
 use crate::postgres::value::decode::{EPOCH_DAYS, EPOCH_MICROS};

@@ -8,7 +8,7 @@ use postgres_types::Type;
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Result};
-use crate::postgres::options::Server;
+use crate::postgres::server::Server;
 use crate::postgres::value::array::{LEN, MAX_DIMENSIONS, Name, bounds_at, delimiter, sizes};
 use crate::postgres::value::encode::{
     base, check_double, mismatch, misuse, out_of_range, write_value,

@@ -1,0 +1,40 @@
+//! The calls of dqlite's types that open a pool, or may start the node of a directory.
+
+use crate::api::pool::Pool;
+use crate::config::Config;
+use crate::dqlite::ClusterClient;
+use crate::embedded::app::App;
+use crate::embedded::home;
+use crate::error::Result;
+
+impl ClusterClient {
+    /// Creates a client from a connection string; see [`Config`]. It does not connect to any node yet.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Pool::open`].
+    pub fn open(url: &str) -> Result<Self> {
+        Self::with_config(Config::parse(url)?)
+    }
+
+    /// Creates a client from a configuration.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the configuration is not for dqlite. Otherwise the same as for
+    /// [`open`](ClusterClient::open).
+    pub fn with_config(config: Config) -> Result<Self> {
+        ClusterClient::start(config, home::backend)
+    }
+}
+
+impl App {
+    /// Opens a pool on the database `name`.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`config`](App::config).
+    pub fn open(&self, name: &str) -> Result<Pool> {
+        Pool::with_config(self.config(name)?)
+    }
+}

@@ -1,0 +1,8 @@
+//! What a program opens: a [`Pool`](pool::Pool), and the clients of dqlite. Only this folder joins the databases, the
+//! connections and the embedded node.
+
+mod dqlite;
+pub(crate) mod pool;
+#[cfg(feature = "sqlite-store")]
+mod restore;
+pub(crate) mod sharding_key;

@@ -1,0 +1,212 @@
+//! What the driver knows of a text before it sends it: what it does, and whether it may crash the server.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::sql::{self, Dialect, Effect, Keyword, Statements};
+
+/// The most columns whose types fit into the space that the server's buffer has left at its first size.
+const SAFE_COLUMNS: usize = 32;
+
+/// The properties of a text that the driver has to know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Kind {
+    /// The text has no statement, so nothing is sent.
+    pub(super) is_empty: bool,
+    /// The text has several statements, which the server runs one after the other.
+    pub(super) several: bool,
+    /// It returns rows.
+    pub(super) rows: bool,
+    /// It is known only after the run whether it returns rows.
+    pub(super) pragma: bool,
+    /// It inserts, updates or deletes rows. For anything else, the server returns the counts of the previous
+    /// statement.
+    pub(super) counts: bool,
+    /// It may change the database and also returns rows.
+    pub(super) writes_and_returns_rows: bool,
+    /// It is not proven to change nothing.
+    pub(super) may_write: bool,
+    /// It is one statement that writes rows, and may keep some of them if it fails.
+    pub(super) may_fail_partly: bool,
+    pub(super) hazard: Option<Hazard>,
+    /// It is worth preparing, because it is likely to be run again.
+    pub(super) preparable: bool,
+    /// It may change the columns of a table.
+    pub(super) changes_schema: bool,
+    /// It may change which columns an existing table or view has.
+    pub(super) changes_columns: bool,
+    /// It begins a transaction that takes the write lock at once.
+    pub(super) locks: bool,
+    /// Its effect on the transaction if it succeeds.
+    pub(super) effect: Effect,
+    /// The hash of the savepoint's name, if it is a single statement about a savepoint; otherwise 0.
+    pub(super) savepoint: u64,
+    /// The offset in bytes at which the last statement ends. 1.11 treats the rest, even a comment, as one more
+    /// statement, and returns the counts of that one, which are 0.
+    pub(super) end: usize,
+    /// It may leave state behind in the session.
+    pub(super) marks: bool,
+}
+
+impl Kind {
+    /// Returns the properties of a text.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Misuse`] if the text has a NUL. [`ErrorKind::Unsupported`] if it would crash the server.
+    pub(super) fn of(text: &str) -> Result<Kind> {
+        if let Some(at) = text.find('\0') {
+            return Err(Error::new(
+                ErrorKind::Misuse,
+                format!(
+                    "the statement has a NUL at byte {at}, where the server would stop reading; \
+                     give the value as a parameter of type blob"
+                ),
+            ));
+        }
+        let shape = sql::shape(text, Dialect::Sqlite);
+        let verb = shape.verb;
+        if (verb == Keyword::Pragma || shape.statements == Statements::Many) && crashes_server(text)
+        {
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "a pragma that sets a journal mode other than WAL, or the page size, may crash a dqlite node: leave \
+                 it out",
+            ));
+        }
+        let deletes = verb == Keyword::Pragma && is_delete_database(text);
+        let sets_pragma = verb == Keyword::Pragma && text.contains('=');
+        let rows = shape.is_query() && !sets_pragma && !deletes;
+        let statements = shape.statements;
+        let effect = sql::transaction_effect(text, Dialect::Sqlite);
+        let changes_schema = verb == Keyword::Ddl
+            || statements == Statements::Many && sql::defines(text, Dialect::Sqlite);
+        Ok(Kind {
+            is_empty: statements == Statements::Empty,
+            several: statements == Statements::Many,
+            rows,
+            pragma: verb == Keyword::Pragma && !deletes,
+            counts: verb.is_dml() || statements == Statements::Many,
+            writes_and_returns_rows: rows && verb.is_dml(),
+            may_write: match verb {
+                _ if statements != Statements::One => statements == Statements::Many,
+                Keyword::Select | Keyword::Values => {
+                    names(text, b"optimize") && sql::may_optimize(text)
+                }
+                Keyword::Explain => false,
+                _ => true,
+            },
+            may_fail_partly: statements == Statements::One
+                && (verb.is_dml() || verb == Keyword::Ddl && sql::drops_table(text)),
+            hazard: match statements {
+                Statements::Many => Hazard::of_script(text),
+                _ => Hazard::of(text, rows),
+            },
+            preparable: statements == Statements::One
+                && !matches!(
+                    verb,
+                    Keyword::Ddl | Keyword::Pragma | Keyword::Explain | Keyword::Other
+                ),
+            changes_schema,
+            changes_columns: changes_schema && sql::redefines(text, Dialect::Sqlite),
+            locks: verb == Keyword::Begin
+                && (names(text, b"immediate") || names(text, b"exclusive")),
+            effect,
+            savepoint: match effect {
+                Effect::Savepoint | Effect::Release | Effect::RollbackTo
+                    if statements == Statements::One =>
+                {
+                    hash(sql::savepoint_name(text))
+                }
+                _ => 0,
+            },
+            end: match statements {
+                Statements::Many => sql::statements_end(text, Dialect::Sqlite),
+                _ => shape.first_end,
+            },
+            marks: sql::changes_session(text, Dialect::Sqlite),
+        })
+    }
+}
+
+fn hash(name: Option<String>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    name.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Reports whether a PRAGMA is the one that empties the database (dqlite 1.18.3 and later). It takes no argument. It
+/// returns a column without a name, which crashes the server if the PRAGMA is sent as a query.
+fn is_delete_database(text: &str) -> bool {
+    !text.contains(['(', '=']) && names(text, b"delete_database")
+}
+
+/// Reports whether a word occurs anywhere in a text, ignoring case.
+pub(super) fn names(text: &str, word: &[u8]) -> bool {
+    let mut parts = text.as_bytes().windows(word.len());
+    parts.any(|part| part.eq_ignore_ascii_case(word))
+}
+
+/// The way in which a text may crash the server (1.11.1 and 1.18.6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hazard {
+    /// Its rows may have more than [`SAFE_COLUMNS`] columns. The server clears the types of a row before it makes room
+    /// for them (`tuple_encoder__init` in `src/tuple.c`).
+    WideRows,
+    /// `PRAGMA optimize`, which writes although the server takes it for a read.
+    Optimize,
+    /// `PRAGMA incremental_vacuum`, which returns rows in the middle of its write.
+    IncrementalVacuum,
+    /// `PRAGMA wal_checkpoint`, which 1.18.2 and later refuse themselves.
+    Checkpoint,
+    /// One of several statements is such a pragma.
+    InScript,
+}
+
+impl Hazard {
+    /// Returns the hazard of a text with one statement. `rows` says whether it returns rows.
+    pub(super) fn of(text: &str, rows: bool) -> Option<Hazard> {
+        match sql::pragma_name(text).as_deref() {
+            Some("optimize") if !only_lists(text) => Some(Hazard::Optimize),
+            Some("incremental_vacuum") => Some(Hazard::IncrementalVacuum),
+            Some("wal_checkpoint") => Some(Hazard::Checkpoint),
+            Some(_) => None,
+            None => {
+                (rows && sql::may_have_more_columns(text, SAFE_COLUMNS)).then_some(Hazard::WideRows)
+            }
+        }
+    }
+
+    /// Returns the hazard of a text with several statements.
+    pub(super) fn of_script(text: &str) -> Option<Hazard> {
+        let mut statements = sql::statements(text, Dialect::Sqlite);
+        (names(text, b"pragma") && statements.any(|one| Hazard::of(one, false).is_some()))
+            .then_some(Hazard::InScript)
+    }
+}
+
+/// Reports whether `PRAGMA optimize` has an odd argument, with which it only lists what it would do.
+fn only_lists(text: &str) -> bool {
+    let statement = sql::statements(text, Dialect::Sqlite)
+        .next()
+        .unwrap_or_default();
+    let argument = statement.split_once(['(', '=']).unwrap_or_default().1;
+    let argument = argument.trim_matches([' ', ')', '-', '+']);
+    let mask = match argument.get(..2) {
+        Some("0x" | "0X") => u32::from_str_radix(argument.get(2..).unwrap_or_default(), 16),
+        _ => argument.parse(),
+    };
+    mask.is_ok_and(|mask| mask % 2 == 1)
+}
+
+/// Reports whether a text has a PRAGMA that crashes a node of 1.11.1: one that sets a journal mode other than WAL, or
+/// the page size.
+pub(super) fn crashes_server(text: &str) -> bool {
+    let sets =
+        |one: &str| names(one, b"page_size") || names(one, b"journal_mode") && !names(one, b"wal");
+    sets(text)
+        && sql::statements(text, Dialect::Sqlite).any(|one| {
+            let is_pragma = sql::shape(one, Dialect::Sqlite).verb == Keyword::Pragma;
+            is_pragma && one.contains(['=', '(']) && sets(one)
+        })
+}

@@ -1,0 +1,343 @@
+//! The options of an app, and its start.
+
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use crate::config::Config;
+use crate::embedded::app::App;
+use crate::embedded::app::files::{Wanted, identify, private_address, store_path};
+use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
+use crate::embedded::node::{
+    Directory, Node, NodeBuilder, OptionValue, dial_local, interface_address, start_within,
+};
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::logging::LogLevel;
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::net::dial::Shortcut;
+use crate::net::tls::{TlsConfig, TlsMode};
+use crate::node_store::{NodeInfo, YamlNodeStore};
+use crate::process::Own;
+
+/// The port of a node without a given address.
+const DEFAULT_PORT: u16 = 9000;
+
+/// An app that is configured but not yet started. Made by [`App::builder`].
+#[derive(Clone)]
+#[must_use = "an app runs only once it is started"]
+pub struct AppBuilder {
+    directory: PathBuf,
+    address: Option<String>,
+    cluster: Vec<String>,
+    voters: usize,
+    standbys: usize,
+    roles_interval: Duration,
+    roles_hook: Option<Arc<RolesHook>>,
+    weight: Option<u64>,
+    node: NodeBuilder,
+    /// The configuration of the app's clients. Their messages are logged in the same place as the app's own.
+    client: Config,
+    /// Whether the app serves a connection string. Such an app is not reachable by other nodes without an address,
+    /// and data of its own keeps it from joining a cluster.
+    is_private: bool,
+}
+
+impl AppBuilder {
+    pub(super) fn new(directory: PathBuf) -> Self {
+        AppBuilder {
+            node: Node::builder(0, "", &directory),
+            directory,
+            address: None,
+            cluster: Vec::new(),
+            voters: 3,
+            standbys: 3,
+            roles_interval: Duration::from_secs(30),
+            roles_hook: None,
+            weight: None,
+            client: Config::of_cluster(),
+            is_private: false,
+        }
+    }
+
+    /// Sets the address at which the other nodes and clients reach the node, `host:port`. The default is the address
+    /// that the directory records or, for a new directory, that of the network interface, with port 9000.
+    ///
+    /// A node that is alone in its cluster may be given another address later, and keeps its data. A node that has
+    /// others in its cluster may not.
+    pub fn address(mut self, address: &str) -> Self {
+        self.address = Some(address.into());
+        self
+    }
+
+    /// Sets the addresses of one or more voters or stand-bys of the cluster to join. Without any, a new node starts a
+    /// cluster. The addresses matter only at the first start, because the directory then records the cluster.
+    pub fn cluster<I>(mut self, nodes: I) -> Self
+    where
+        I: IntoIterator,
+        I::Item: Into<String>,
+    {
+        self.cluster = nodes.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets the number of voters that the cluster should have, an odd number of 3 or more. The default is 3. All apps
+    /// of a cluster must be given the same number.
+    pub fn voters(mut self, voters: usize) -> Self {
+        self.voters = voters;
+        self
+    }
+
+    /// Sets the number of stand-bys that the cluster should have, which replace lost voters. The default is 3. All
+    /// apps of a cluster must be given the same number.
+    pub fn standbys(mut self, standbys: usize) -> Self {
+        self.standbys = standbys;
+        self
+    }
+
+    /// Sets how often the leader checks whether roles have to change. The default is 30 s.
+    pub fn roles_interval(mut self, interval: Duration) -> Self {
+        self.roles_interval = interval;
+        self
+    }
+
+    /// Sets a function that receives the leader and the nodes of the cluster after each check of the roles. It is
+    /// called on the app's own thread, which waits for it, and must not close the app.
+    pub fn on_roles(
+        mut self,
+        hook: impl Fn(&NodeInfo, &[NodeInfo]) + Send + Sync + 'static,
+    ) -> Self {
+        self.roles_hook = Some(Arc::new(hook));
+        self
+    }
+
+    /// Sets the number of the node's failure domain. Voters are spread over the domains. The default is 0.
+    pub fn failure_domain(mut self, domain: u64) -> Self {
+        self.node = self.node.failure_domain(domain);
+        self
+    }
+
+    /// Sets the weight of the node. Of several candidates for a role, the one with the lowest weight gets it. The
+    /// default is 0.
+    pub fn weight(mut self, weight: u64) -> Self {
+        self.weight = Some(weight);
+        self
+    }
+
+    /// Uses TLS with the other nodes and with clients; see [`NodeBuilder::tls`].
+    pub fn tls(mut self, tls: TlsConfig) -> Self {
+        self.node = self.node.tls(tls);
+        self
+    }
+
+    /// Connects to the other nodes with this function, and speaks plain text over the sockets that it returns. The
+    /// node then listens only on an abstract Unix socket ([`App::local_address`]), and the program must carry the
+    /// connections of others there. Addresses may be any texts that the function knows.
+    pub fn dial(
+        mut self,
+        dial: impl Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync + 'static,
+    ) -> Self {
+        let dial = Arc::new(dial);
+        let own = Arc::clone(&dial);
+        self.client
+            .set_dial(move |address, deadline| own(address, deadline));
+        self.node = self
+            .node
+            .bind_address("@")
+            .dial(move |address, deadline| dial(address, deadline));
+        self
+    }
+
+    /// Changes the options of the node: `app.node(|node| node.snapshot_params(512, 1024))`. The app sets the node's
+    /// id, address and directory.
+    pub fn node(mut self, change: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Self {
+        self.node = change(self.node);
+        self
+    }
+
+    /// Sets the function that receives the messages that the library would otherwise send to the `log` facade.
+    pub fn log(mut self, log: impl Fn(LogLevel, &str) + Send + Sync + 'static) -> Self {
+        self.client.set_log(log);
+        self
+    }
+
+    /// Sets an option by name.
+    pub(crate) fn set(mut self, option: &str, value: &str) -> Result<Self> {
+        let written = OptionValue { option, value };
+        match option {
+            "address" => self.address = Some(value.to_owned()),
+            "cluster" => {
+                self.cluster = value
+                    .split(',')
+                    .map(|node| node.trim().to_owned())
+                    .filter(|node| !node.is_empty())
+                    .collect();
+            }
+            "voters" => self.voters = written.number()?,
+            "standbys" => self.standbys = written.number()?,
+            "roles_interval" => self.roles_interval = written.duration()?,
+            "weight" => self.weight = Some(written.number()?),
+            "moved" => {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    "an app has no option \"moved\": if its node is alone in the cluster, change its address",
+                ));
+            }
+            _ => self.node = self.node.set(option, value)?,
+        }
+        Ok(self)
+    }
+
+    /// Configures the app to serve a connection string.
+    pub(crate) fn private(mut self, client: &Config) -> Self {
+        self.is_private = true;
+        self.node = self.node.tls(client.tls.clone());
+        // The pool reports the events.
+        self.client.logger = client.logger.without_events();
+        self
+    }
+
+    /// Starts the node, and a thread that joins the cluster and maintains the roles. Blocks, without a deadline,
+    /// until the node accepts connections, which includes reading its log. [`App::ready`] waits for the rest.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Config`] if an option is wrong, or contradicts what the directory records. Otherwise the same as
+    /// for [`NodeBuilder::start`].
+    pub fn start(self) -> Result<App> {
+        self.check()?;
+        let directory = Directory::prepare(&self.directory)?;
+        self.start_in(directory)
+    }
+
+    /// Starts the app as [`start`](AppBuilder::start) does, until the deadline passes or `cancel` is fired. An app
+    /// that is still starting then is closed once it has started, and keeps its directory until then.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Timeout`], [`ErrorKind::Cancelled`], and the errors of `start`.
+    pub fn start_within(
+        self,
+        deadline: impl Into<Deadline>,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<App> {
+        let call = Call {
+            cancel,
+            ..Call::until(deadline.into())
+        };
+        start_within(&call, || self.start())
+    }
+
+    /// Starts the app in a directory that the caller has locked.
+    pub(crate) fn start_in(self, directory: Directory) -> Result<App> {
+        self.check()?;
+        let identity = identify(
+            &directory,
+            &Wanted {
+                address: self.address.as_deref(),
+                default_address: match self.is_private {
+                    true => private_address,
+                    false => default_address,
+                },
+                cluster: &self.cluster,
+                must_join: self.is_private,
+            },
+        )?;
+        let path = directory.path().to_owned();
+        let tls = self.node.tls_config().clone();
+        let mut node = self.node.of(identity.id, &identity.address);
+        node.is_shared = true;
+        let node = node.moved(identity.has_moved).start_in(directory)?;
+
+        let mut client = self.client;
+        client.set_tls(tls);
+        client.set_store(YamlNodeStore::open(store_path(&path))?);
+        if node.local_address() != node.address() {
+            let local = node.local_address().to_owned();
+            client.shortcut = Some(Shortcut {
+                address: node.address().into(),
+                dial: Arc::new(move |_| dial_local(&local)),
+            });
+        }
+        let keeper = Keeper::start(Task {
+            id: identity.id,
+            address: identity.address,
+            directory: path,
+            client,
+            joins: identity.joins,
+            voters: self.voters,
+            standbys: self.standbys,
+            interval: self.roles_interval,
+            hook: self.roles_hook,
+            weight: self.weight,
+        })?;
+        Ok(App {
+            local_address: node.local_address().to_owned(),
+            bind_address: node.bind_address().to_owned(),
+            keeper,
+            node: Own::new(Mutex::new(Some(node))),
+        })
+    }
+
+    fn check(&self) -> Result<()> {
+        let bad = |message: String| Err(Error::new(ErrorKind::Config, message));
+        if self.voters < 3 || self.voters.is_multiple_of(2) {
+            return bad(format!(
+                "a cluster cannot have {} voters: the number must be odd, and 3 or more",
+                self.voters
+            ));
+        }
+        if self.roles_interval.is_zero() {
+            return bad("the option roles_interval is 0: give a duration such as 30s".into());
+        }
+        for address in self.cluster.iter().chain(&self.address) {
+            self.node.check_address(address)?;
+        }
+        if self.is_private
+            && self.address.is_none()
+            && self.cluster.iter().any(|node| !node.is_empty())
+        {
+            return bad(
+                "a node that joins a cluster must be reachable by the other nodes: give the option address as well"
+                    .into(),
+            );
+        }
+        if self.node.tls_config().mode() == TlsMode::Require {
+            return bad(
+                "sslmode `require` does not verify nodes: use `verify-ca` or `verify-full`".into(),
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the address of this machine in its network, with the default port.
+fn default_address() -> Result<String> {
+    let address = interface_address().ok_or_else(|| {
+        Error::new(
+            ErrorKind::Config,
+            "this machine has no address in a network: give the app one",
+        )
+    })?;
+    Ok(SocketAddr::new(address, DEFAULT_PORT).to_string())
+}
+
+impl fmt::Debug for AppBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AppBuilder")
+            .field("directory", &self.directory)
+            .field("address", &self.address)
+            .field("cluster", &self.cluster)
+            .field("voters", &self.voters)
+            .field("standbys", &self.standbys)
+            .field("roles_interval", &self.roles_interval)
+            .field("weight", &self.weight)
+            .field("node", &self.node)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,495 @@
+//! The thread of an app. It adds the node to its cluster, updates the list of nodes and, if the node leads, maintains
+//! the roles.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::dqlite::ClusterClient;
+use crate::dqlite::backend::DqliteBackend;
+use crate::embedded::app::files::{record_joining, store_path};
+use crate::embedded::app::roles::{Change, Member, Roles, wants_copy};
+use crate::embedded::thread::start_thread;
+use crate::error::{Error, ErrorKind, NodeCause, Result};
+use crate::lock::Mutex;
+use crate::logging::Logger;
+use crate::net::call::{Call, Waiters};
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::net::waker::Waker;
+use crate::node_store::{NodeInfo, NodeRole, NodeStore, YamlNodeStore};
+use crate::process::Own;
+use crate::thread;
+
+/// The time limit for one step, such as finding the leader or adding the node.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for a node to catch up before it becomes a voter or a stand-by.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time limit for a node to describe itself before it counts as lost, as in go-dqlite.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay after its start at which the second node of a cluster asks for a copy of the data. Until then it is a
+/// spare, as in go-dqlite.
+const COPY_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a step that failed.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How long to wait for the thread when it has to end. It may be running a function of the program.
+const END_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A function that receives the leader and the nodes of the cluster.
+pub(super) type RolesHook = dyn Fn(&NodeInfo, &[NodeInfo]) + Send + Sync;
+
+/// The data that the thread has when it starts.
+#[derive(Clone)]
+pub(super) struct Task {
+    pub(super) id: u64,
+    pub(super) address: String,
+    pub(super) directory: PathBuf,
+    pub(super) client: Config,
+    /// Whether the node still has to be added to its cluster.
+    pub(super) joins: bool,
+    pub(super) voters: usize,
+    pub(super) standbys: usize,
+    pub(super) interval: Duration,
+    pub(super) hook: Option<Arc<RolesHook>>,
+    pub(super) weight: Option<u64>,
+}
+
+/// The progress of the thread.
+#[derive(Default)]
+struct Progress {
+    state: Mutex<State>,
+    waiters: Waiters,
+    /// Set while the node hands over its duties, so that the thread does not undo the handover.
+    hands_over: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    is_ready: bool,
+    has_ended: bool,
+    /// The error of the last failed step.
+    failure: Option<Error>,
+}
+
+impl Progress {
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state.lock());
+        self.waiters.wake_all();
+    }
+}
+
+/// The running thread.
+pub(super) struct Keeper {
+    pub(super) task: Task,
+    progress: Arc<Progress>,
+    stop: CancelHandle,
+    thread: Own<Mutex<Option<Thread>>>,
+}
+
+struct Thread {
+    handle: thread::Thread,
+    /// Disconnected when the thread has ended.
+    ended: mpsc::Receiver<()>,
+}
+
+impl Keeper {
+    pub(super) fn start(task: Task) -> Result<Keeper> {
+        let (progress, stop) = (Arc::<Progress>::default(), CancelHandle::new());
+        let (ends, ended) = mpsc::channel();
+        let mut run = Run {
+            cluster: ClusterClient::start(task.client.clone(), DqliteBackend::new)?
+                .cancel_with(&stop),
+            logger: task.client.logger.clone(),
+            task: task.clone(),
+            progress: Arc::clone(&progress),
+        };
+        let own_stop = stop.clone();
+        let handle = start_thread("quorate-app", "for the app", move || {
+            // Dropped last, even if a function of the program panics.
+            let _ends = ends;
+            let _end = End(Arc::clone(&run.progress));
+            run.until(&own_stop);
+        })?;
+        Ok(Keeper {
+            task,
+            progress,
+            stop,
+            thread: Own::new(Mutex::new(Some(Thread { handle, ended }))),
+        })
+    }
+
+    /// Waits until the node is a member of its cluster and has its role.
+    pub(super) fn wait_ready(&self, call: &Call<'_>) -> Result<()> {
+        let _running = call.cancel.and_then(CancelHandle::enter);
+        let ready = || {
+            let state = self.progress.state.lock();
+            if state.has_ended {
+                return Some(Err(Error::new(ErrorKind::Closed, "the app was closed")));
+            }
+            state.is_ready.then_some(Ok(()))
+        };
+        match self.progress.waiters.wait(call, ready) {
+            Ok(answer) => answer,
+            Err(error) if error.kind() != ErrorKind::Timeout => Err(error),
+            Err(_) => {
+                let cause = match &self.progress.state.lock().failure {
+                    Some(cause) => cause.to_string(),
+                    None => format!("{} has not found a leader yet", self.asked()),
+                };
+                Err(Error::new(
+                    ErrorKind::Timeout,
+                    format!("the node is not ready in time: {cause}"),
+                ))
+            }
+        }
+    }
+
+    /// Returns the nodes that are asked for the leader, as the beginning of a sentence.
+    fn asked(&self) -> String {
+        let store = YamlNodeStore::open(store_path(&self.task.directory));
+        let nodes = store.and_then(|store| store.get()).unwrap_or_default();
+        let nodes: Vec<_> = nodes.iter().map(|node| node.address.as_str()).collect();
+        format!("the search at {}", nodes.join(", "))
+    }
+
+    /// Hands over the node's role, and the leadership if the node has it.
+    pub(super) fn hand_over(&self, client: &ClusterClient) -> Result<()> {
+        self.progress.hands_over.store(true, Ordering::Release);
+        let done = self.transfer_duties(client);
+        self.progress.hands_over.store(false, Ordering::Release);
+        done
+    }
+
+    fn transfer_duties(&self, client: &ClusterClient) -> Result<()> {
+        let own = self.task.id;
+        let roles = probe(client, &self.task, client.nodes()?);
+        let change = roles.on_handover(own);
+        if let Some(change) = &change {
+            assign(client, change)?;
+        }
+        if client.leader()? == self.task.address {
+            let roles = probe(client, &self.task, client.nodes()?);
+            let voters = roles.online(NodeRole::Voter).into_iter();
+            let mut failure = None;
+            for voter in voters.filter(|voter| voter.info.id != own) {
+                match client.transfer(voter.info.id) {
+                    Ok(()) => {
+                        failure = None;
+                        break;
+                    }
+                    Err(error) => failure = Some(error),
+                }
+            }
+            if let Some(error) = failure {
+                return Err(error);
+            }
+        }
+        if change.is_none() {
+            return Ok(());
+        }
+        // The new leader needs an entry of its own term before it can change a role.
+        let demote_own = || client.assign(own, NodeRole::Spare);
+        loop {
+            match demote_own() {
+                Ok(()) => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::Timeout => return Err(error),
+                Err(error) => client.pause(RETRY_PAUSE).map_err(|_| error)?,
+            }
+        }
+    }
+
+    /// Ends the thread. If a function of the program does not return, the thread is abandoned.
+    pub(super) fn end(&self) {
+        if !self.thread.is_ours() {
+            return;
+        }
+        self.stop.cancel();
+        let Some(Thread { handle, ended }) = self.thread.lock().take() else {
+            return;
+        };
+        if handle.id() == thread::current() {
+            return;
+        }
+        match ended.recv_timeout(END_TIMEOUT) {
+            // The thread has ended. A panic was reported by its hook.
+            Err(mpsc::RecvTimeoutError::Disconnected) | Ok(()) => drop(handle.join()),
+            Err(mpsc::RecvTimeoutError::Timeout) => self.task.client.logger.warn(format_args!(
+                "the on_roles function has not returned within {END_TIMEOUT:?}"
+            )),
+        }
+    }
+}
+
+/// A guard that tells waiting callers when the thread has ended.
+struct End(Arc<Progress>);
+
+impl Drop for End {
+    fn drop(&mut self) {
+        self.0.change(|state| state.has_ended = true);
+    }
+}
+
+/// The purpose of the next step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// To become a member of the cluster, with a role.
+    Start,
+    /// To get a copy of the data.
+    Copy,
+    /// To maintain the roles.
+    Keep,
+}
+
+struct Run {
+    task: Task,
+    cluster: ClusterClient,
+    logger: Logger,
+    progress: Arc<Progress>,
+}
+
+impl Run {
+    fn until(&mut self, stop: &CancelHandle) {
+        let _running = stop.enter();
+        let waker = Waker::current();
+        let mut stage = Stage::Start;
+        loop {
+            let pause = match self.step(stage) {
+                Ok(()) if stage == Stage::Start => {
+                    stage = Stage::Copy;
+                    self.progress.change(|state| state.is_ready = true);
+                    self.task.interval.min(COPY_PAUSE)
+                }
+                Ok(()) => {
+                    stage = Stage::Keep;
+                    self.task.interval
+                }
+                Err(error) if stop.is_cancelled() => {
+                    self.logger.debug(format_args!("the app ends: {error}"));
+                    return;
+                }
+                Err(error) => {
+                    self.tell(&error);
+                    self.progress.state.lock().failure = Some(error);
+                    RETRY_PAUSE
+                }
+            };
+            let call = Call {
+                deadline: Deadline::after(pause),
+                cancel: Some(stop),
+                closing: None,
+            };
+            while call.wait(&waker).is_ok() {}
+            if stop.is_cancelled() {
+                return;
+            }
+        }
+    }
+
+    /// Logs an error, unless it repeats the last one.
+    fn tell(&self, error: &Error) {
+        let last = self.progress.state.lock();
+        let is_new = last
+            .failure
+            .as_ref()
+            .is_none_or(|last| last.message() != error.message());
+        drop(last);
+        // It is normal that a cluster has no leader yet at a start, so this is not a warning.
+        match error.kind() {
+            _ if !is_new => {}
+            ErrorKind::NoLeader => self.logger.debug(format_args!("{error}")),
+            _ => self.logger.warn(format_args!("{error}")),
+        }
+    }
+
+    fn step(&mut self, stage: Stage) -> Result<()> {
+        let cluster = self.cluster.within(STEP_TIMEOUT);
+        let mut nodes = cluster.nodes().map_err(|error| self.explain(error))?;
+        if self.task.joins {
+            if !nodes.iter().any(|node| node.id == self.task.id) {
+                self.learn(&nodes)?;
+                self.join(&cluster, &nodes)?;
+                nodes = cluster.nodes()?;
+            }
+            record_joining(&self.task.directory, false)?;
+            self.task.joins = false;
+        }
+        YamlNodeStore::open(store_path(&self.task.directory))?.set(&nodes)?;
+        match stage {
+            Stage::Start => {
+                if !nodes.iter().any(|node| node.id == self.task.id) {
+                    return Err(Error::new(
+                        ErrorKind::Config,
+                        "the node was removed from its cluster: to join again, start it in an empty directory",
+                    ));
+                }
+                if let Some(weight) = self.task.weight {
+                    cluster.set_weight(&self.task.address, weight)?;
+                }
+                return self.take_role(nodes);
+            }
+            Stage::Copy => {
+                self.take_copy(&cluster, &nodes);
+                return Ok(());
+            }
+            Stage::Keep => {}
+        }
+        let leader = cluster.leader()?;
+        if leader == self.task.address && !self.progress.hands_over.load(Ordering::Acquire) {
+            self.adjust(&cluster)?;
+            nodes = cluster.nodes()?;
+        }
+        if let Some(hook) = &self.task.hook
+            && let Some(leader) = nodes.iter().find(|node| node.address == leader)
+        {
+            // The roles are maintained even if the function panics.
+            if catch_unwind(AssertUnwindSafe(|| hook(leader, &nodes))).is_err() {
+                self.logger
+                    .warn(format_args!("the on_roles function has panicked"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds advice to the error if one of the named nodes knows no leader.
+    fn explain(&self, error: Error) -> Error {
+        let knows_none = |cause: &NodeCause| cause.error.kind() == ErrorKind::NoLeader;
+        if !self.task.joins || !error.causes().iter().any(knows_none) {
+            return error;
+        }
+        error.context(
+            "cannot join the cluster through a node that knows no leader; it may be a spare, or the cluster has none: name other \
+             nodes as well",
+        )
+    }
+
+    /// Records further nodes besides the named ones. If the list does not come from the leader, the leader may be
+    /// among them.
+    fn learn(&self, nodes: &[NodeInfo]) -> Result<()> {
+        let store = YamlNodeStore::open(store_path(&self.task.directory))?;
+        let mut known = store.get()?;
+        let before = known.len();
+        for node in nodes {
+            if known.iter().all(|other| other.address != node.address) {
+                known.push(node.clone());
+            }
+        }
+        match known.len() == before {
+            true => Ok(()),
+            false => store.set(&known),
+        }
+    }
+
+    fn join(&self, cluster: &ClusterClient, nodes: &[NodeInfo]) -> Result<()> {
+        if let Some(other) = nodes.iter().find(|node| node.address == self.task.address) {
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!(
+                    "cannot join the cluster: it has another node, {}, at {}; remove that one from the cluster first",
+                    other.id, other.address
+                ),
+            ));
+        }
+        cluster
+            .add(self.task.id, &self.task.address)
+            .map_err(|error| error.context("cannot join the cluster"))
+    }
+
+    /// Takes a role that the cluster lacks, after the start.
+    fn take_role(&self, nodes: Vec<NodeInfo>) -> Result<()> {
+        let cluster = self.cluster.within(PROMOTION_TIMEOUT);
+        let roles = probe(&cluster, &self.task, nodes);
+        let Some(role) = roles.on_start(self.task.id) else {
+            return Ok(());
+        };
+        cluster.assign(self.task.id, role)?;
+        if role == NodeRole::Voter && roles.online(NodeRole::Voter).len() == 1 {
+            // This is the third node. From here on, the cluster survives the loss of one. If this fails, the leader
+            // does it later.
+            let others = roles.members.iter().filter(|member| {
+                member.info.id != self.task.id && member.info.role != NodeRole::Voter
+            });
+            for other in others {
+                if cluster.assign(other.info.id, NodeRole::Voter).is_ok() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Becomes a stand-by if the cluster has no other copy of the data. The node then also knows the leader, and
+    /// names it to nodes that join through this one. A spare knows no leader.
+    fn take_copy(&self, cluster: &ClusterClient, nodes: &[NodeInfo]) {
+        if self.task.standbys == 0
+            || !wants_copy(self.task.id, nodes)
+            || self.progress.hands_over.load(Ordering::Acquire)
+        {
+            return;
+        }
+        if let Err(error) = cluster.assign(self.task.id, NodeRole::StandBy) {
+            self.logger.warn(format_args!(
+                "only the leader has a copy of the data: {error}"
+            ));
+        }
+    }
+
+    /// Changes roles until they are as they should be, or the node is no longer the leader.
+    fn adjust(&self, cluster: &ClusterClient) -> Result<()> {
+        loop {
+            let bounded = cluster.within(STEP_TIMEOUT);
+            if bounded.leader()? != self.task.address {
+                return Ok(());
+            }
+            let roles = probe(&bounded, &self.task, bounded.nodes()?);
+            let Some(change) = roles.adjustment(self.task.id) else {
+                return Ok(());
+            };
+            assign(&cluster.within(PROMOTION_TIMEOUT), &change)?;
+        }
+    }
+}
+
+/// Assigns a role to the first candidate that accepts it.
+fn assign(cluster: &ClusterClient, change: &Change) -> Result<()> {
+    let mut failure = None;
+    for candidate in &change.candidates {
+        match cluster.assign(candidate.id, change.role) {
+            Ok(()) => return Ok(()),
+            Err(error) => failure = Some(error),
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+/// Asks all nodes for their metadata at once.
+fn probe(cluster: &ClusterClient, task: &Task, nodes: Vec<NodeInfo>) -> Roles {
+    let cluster = cluster.within(PROBE_TIMEOUT);
+    let answers: Vec<_> = nodes
+        .into_iter()
+        .map(|info| {
+            let (cluster, address) = (cluster.clone(), info.address.clone());
+            let (sender, answer) = mpsc::channel();
+            let ask = move || {
+                // The caller waits for the answer, so the receiver exists.
+                let _ = sender.send(cluster.describe(&address).ok());
+            };
+            // Without a thread, the node counts as lost in this round.
+            let asked = thread::start("quorate-probe", ask);
+            (info, asked.is_ok().then_some(answer))
+        })
+        .collect();
+    let members = answers.into_iter().map(|(info, answer)| Member {
+        info,
+        // Each request ends by its deadline.
+        metadata: answer.and_then(|answer| answer.recv().ok().flatten()),
+    });
+    Roles {
+        voters: task.voters,
+        standbys: task.standbys,
+        members: members.collect(),
+    }
+}

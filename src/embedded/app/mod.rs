@@ -1,0 +1,266 @@
+//! A node that takes care of itself: it joins its cluster and gets a role, and the cluster replaces it when it is
+//! lost.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//! use quorate::dqlite::app::App;
+//!
+//! # fn main() -> quorate::Result<()> {
+//! // The first program; the others add `.cluster(["10.0.0.1:9001"])`.
+//! let app = App::builder("data").address("10.0.0.1:9001").start()?;
+//! app.ready(Duration::from_secs(30))?;
+//! let pool = app.open("app")?;
+//! pool.exec("CREATE TABLE IF NOT EXISTS item (id INTEGER PRIMARY KEY, name TEXT)", ())?;
+//! # pool.close()?;
+//! // At the end, so that the cluster need not notice the loss first.
+//! app.handover(Duration::from_secs(10))?;
+//! app.close()
+//! # }
+//! ```
+//!
+//! A cluster of two nodes has one voter, and a stand-by with a copy of the data. A cluster of three or more nodes has
+//! three voters, and stand-bys that replace lost voters. The leader's app maintains these roles. What applies to
+//! [nodes](crate::embedded::node) also applies to their apps.
+//!
+//! The directory has the files of go-dqlite's `app`, and programs of both kinds may be in one cluster. Other
+//! processes of the machine reach the node with `dqlite:///directory/database`.
+
+mod builder;
+pub(crate) mod files;
+mod keeper;
+mod roles;
+
+use std::fmt;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+
+pub use crate::embedded::app::builder::AppBuilder;
+
+use crate::config::Config;
+use crate::dqlite::ClusterClient;
+use crate::dqlite::backend::DqliteBackend;
+use crate::embedded::app::files::record_joining;
+use crate::embedded::app::keeper::Keeper;
+use crate::embedded::node::{Node, dial_local};
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::process::Own;
+
+/// A node with everything that it needs to be a member of a cluster. It closes when it is dropped.
+///
+/// Any thread may use it. Its pools and clients keep working after it has closed, while other nodes run.
+pub struct App {
+    // The properties of the node, which are still known after it was stopped, with those in `keeper.task`.
+    local_address: String,
+    bind_address: String,
+    // Dropped before the node, to which it sends requests.
+    keeper: Keeper,
+    node: Own<Mutex<Option<Node>>>,
+}
+
+impl App {
+    /// Returns a builder for an app that keeps its data in `directory`, which is created if it is missing.
+    pub fn builder(directory: impl Into<PathBuf>) -> AppBuilder {
+        AppBuilder::new(directory.into())
+    }
+
+    /// Returns the id of the node.
+    pub fn id(&self) -> u64 {
+        self.keeper.task.id
+    }
+
+    /// Returns the address at which the other nodes and clients reach the node.
+    pub fn address(&self) -> &str {
+        &self.keeper.task.address
+    }
+
+    /// Returns the address that the node listens on, with host names resolved.
+    pub fn bind_address(&self) -> &str {
+        &self.bind_address
+    }
+
+    /// Returns the address at which this process reaches the node in plain text; see [`Node::local_address`].
+    pub fn local_address(&self) -> &str {
+        &self.local_address
+    }
+
+    /// Returns the absolute path of the data directory.
+    pub fn directory(&self) -> &Path {
+        &self.keeper.task.directory
+    }
+
+    /// Waits until the node is a member of its cluster and has its role, or until the deadline.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Timeout`], with the reason why the node is not ready. [`ErrorKind::Closed`] if the app was
+    /// closed.
+    pub fn ready(&self, deadline: impl Into<Deadline>) -> Result<()> {
+        self.ready_within(deadline.into(), None)
+    }
+
+    pub(crate) fn ready_within(
+        &self,
+        deadline: Deadline,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<()> {
+        self.check_process()?;
+        self.keeper.wait_ready(&Call {
+            deadline,
+            cancel,
+            closing: None,
+        })
+    }
+
+    /// Returns the configuration for a client of the database `name`. It includes the nodes of the cluster and the
+    /// way to reach them. Options may be set before a pool or a cluster client is made from it.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Config`] if the name is not a plain file name.
+    pub fn config(&self, name: &str) -> Result<Config> {
+        let mut config = self.keeper.task.client.clone();
+        config.name = name.to_owned();
+        config.validate()?;
+        Ok(config)
+    }
+
+    /// Returns a client that administers the cluster.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`ClusterClient::with_config`].
+    pub fn cluster(&self) -> Result<ClusterClient> {
+        ClusterClient::start(self.keeper.task.client.clone(), DqliteBackend::new)
+    }
+
+    /// Hands over the node's duties before the app closes: its role to a node that has a lesser one, and the
+    /// leadership to another voter. The cluster then need not notice the loss first.
+    ///
+    /// # Errors
+    ///
+    /// The error that prevented the handover, which may be the deadline. The app may be closed nevertheless.
+    pub fn handover(&self, deadline: impl Into<Deadline>) -> Result<()> {
+        self.handover_within(deadline.into(), None)
+    }
+
+    pub(crate) fn handover_within(
+        &self,
+        deadline: Deadline,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<()> {
+        self.check_open()?;
+        self.keeper
+            .hand_over(&self.client_within(deadline, cancel)?)
+    }
+
+    /// Hands over the node's duties, and removes the node from the cluster. The app should then be closed. If the
+    /// directory is started again, the node joins again.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Config`] if the node is the only one. Otherwise the error that prevented the removal.
+    pub fn leave(&self, deadline: impl Into<Deadline>) -> Result<()> {
+        self.leave_within(deadline.into(), None)
+    }
+
+    pub(crate) fn leave_within(
+        &self,
+        deadline: Deadline,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<()> {
+        self.check_open()?;
+        let client = self.client_within(deadline, cancel)?;
+        let nodes = client.nodes()?;
+        if !nodes.iter().any(|node| node.id == self.keeper.task.id) {
+            // It was removed by another client, or by a call whose answer was lost.
+            return record_joining(&self.keeper.task.directory, true);
+        }
+        if nodes.len() == 1 {
+            return Err(Error::new(
+                ErrorKind::Config,
+                "the node is the only one of its cluster, whose data would be lost: close it instead",
+            ));
+        }
+        self.keeper.hand_over(&client)?;
+        // This comes first. A node that joins finds out if it still is a member, but one that does not join would stay
+        // outside if the process ended after the removal.
+        record_joining(&self.keeper.task.directory, true)?;
+        client.remove(self.keeper.task.id)
+    }
+
+    /// Stops the app's thread and the node. The node's data is on disk when this returns. A second call does nothing,
+    /// and neither does a call in a child of the process that started the app.
+    ///
+    /// Blocks for as long as [`Node::stop`] may, and up to 5 s longer if the program has set a function with
+    /// [`on_roles`](AppBuilder::on_roles).
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::stop`].
+    pub fn close(&self) -> Result<()> {
+        if !self.node.is_ours() {
+            return Ok(());
+        }
+        self.keeper.end();
+        let node = self.node.lock().take();
+        node.map_or(Ok(()), Node::stop)
+    }
+
+    /// Connects to the node, unless it was stopped.
+    pub(crate) fn dial(&self) -> Result<OwnedFd> {
+        dial_local(&self.local_address)
+    }
+
+    fn check_process(&self) -> Result<()> {
+        if self.node.is_ours() {
+            return Ok(());
+        }
+        Err(Error::new(
+            ErrorKind::Forked,
+            "the app belongs to the parent process and continues there",
+        ))
+    }
+
+    fn check_open(&self) -> Result<()> {
+        self.check_process()?;
+        match &*self.node.lock() {
+            Some(_) => Ok(()),
+            None => Err(Error::new(ErrorKind::Closed, "the app was closed")),
+        }
+    }
+
+    fn client_within(
+        &self,
+        deadline: Deadline,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<ClusterClient> {
+        let client = self.cluster()?.within(deadline);
+        Ok(match cancel {
+            Some(cancel) => client.cancel_with(cancel),
+            None => client,
+        })
+    }
+}
+
+impl Drop for App {
+    fn drop(&mut self) {
+        if let Err(error) = self.close() {
+            log::warn!(target: "quorate", "an app could not be closed and is leaked: {error}");
+        }
+    }
+}
+
+impl fmt::Debug for App {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("App")
+            .field("id", &self.keeper.task.id)
+            .field("address", &self.keeper.task.address)
+            .field("bind_address", &self.bind_address)
+            .field("directory", &self.keeper.task.directory)
+            .finish_non_exhaustive()
+    }
+}

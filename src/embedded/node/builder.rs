@@ -1,0 +1,616 @@
+//! The options of an embedded node, and its start.
+
+use std::ffi::{c_int, c_uint};
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, TryRecvError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use crate::embedded::node::address::Address;
+use crate::embedded::node::directory::Directory;
+use crate::embedded::node::library::{Library, Optional, Setter};
+use crate::embedded::node::raw::{RawNode, text};
+use crate::embedded::node::transport::Transport;
+use crate::embedded::node::{Node, files, identity};
+use crate::embedded::thread::start_thread;
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::net::dial::DialFn;
+use crate::net::tls::{TlsConfig, TlsMode};
+use crate::net::waker::Waker;
+use crate::thread::with_signals_blocked;
+
+/// The threshold and trailing that libdqlite uses by default (`src/server.c`, 1.11 to 1.18).
+const DEFAULT_SNAPSHOT_PARAMS: (u32, u32) = (1024, 8192);
+
+/// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
+const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A node that is configured but not yet started. Made by [`Node::builder`].
+///
+/// If an option needs a newer libdqlite than the installed one, [`start`](NodeBuilder::start) returns
+/// [`ErrorKind::Unsupported`].
+#[derive(Clone)]
+#[must_use = "a node runs only once it is started"]
+pub struct NodeBuilder {
+    id: u64,
+    address: String,
+    directory: PathBuf,
+    moved: bool,
+    stop_timeout: Duration,
+    bind_address: Option<String>,
+    tls: TlsConfig,
+    dial: Option<Arc<DialFn>>,
+    /// Whether other processes of the machine can connect through a socket in the data directory.
+    pub(crate) is_shared: bool,
+    library: Option<PathBuf>,
+    failure_domain: Option<u64>,
+    network_latency: Option<Duration>,
+    snapshot_params: Option<(u32, u32)>,
+    dynamic_trailing: bool,
+    block_size: Option<usize>,
+    role_management: bool,
+    disk_mode: bool,
+    target_voters: Option<u32>,
+    target_standbys: Option<u32>,
+    auto_recovery: Option<bool>,
+    snapshot_compression: Option<bool>,
+    pool_threads: Option<u32>,
+    busy_timeout: Option<Duration>,
+}
+
+impl NodeBuilder {
+    pub(super) fn new(id: u64, address: &str, directory: PathBuf) -> Self {
+        NodeBuilder {
+            id,
+            address: address.into(),
+            directory,
+            moved: false,
+            stop_timeout: DEFAULT_STOP_TIMEOUT,
+            bind_address: None,
+            tls: TlsConfig::new(TlsMode::Disable),
+            dial: None,
+            is_shared: false,
+            library: None,
+            failure_domain: None,
+            network_latency: None,
+            snapshot_params: None,
+            dynamic_trailing: false,
+            block_size: None,
+            role_management: false,
+            disk_mode: false,
+            target_voters: None,
+            target_standbys: None,
+            auto_recovery: None,
+            snapshot_compression: None,
+            pool_threads: None,
+            busy_timeout: None,
+        }
+    }
+
+    /// Listens on this address instead of the one at which others reach the node: `host:port`, or `@name` for an
+    /// abstract Unix socket, which accepts connections only from this process. With a bare `@`, the kernel chooses
+    /// the name, and [`Node::bind_address`] returns it.
+    pub fn bind_address(mut self, address: &str) -> Self {
+        self.bind_address = Some(address.into());
+        self
+    }
+
+    /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
+    /// certificates that the CA of `tls` has signed. The node's address must be `host:port`.
+    ///
+    /// The certificate, its key and the CA are required. [`TlsMode::VerifyFull`] checks the names in the certificates
+    /// of other nodes, [`TlsMode::VerifyCa`] does not. Files are read again when they change. Either all nodes of a
+    /// cluster have TLS, or none. This process reaches the node in plain text, at [`Node::local_address`].
+    pub fn tls(mut self, tls: TlsConfig) -> Self {
+        self.tls = tls;
+        self
+    }
+
+    pub(crate) fn tls_config(&self) -> &TlsConfig {
+        &self.tls
+    }
+
+    /// Connects to other nodes with this function; see [`DialFn`]. It is called on threads of libdqlite, and should
+    /// return within its deadline, 5 s, because a stop waits for it. It cannot be combined with
+    /// [`tls`](NodeBuilder::tls).
+    ///
+    /// Addresses may be any texts that the function knows. A node whose own address is neither `host:port` nor
+    /// `@name` needs a [`bind_address`](NodeBuilder::bind_address).
+    pub fn dial(
+        mut self,
+        dial: impl Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync + 'static,
+    ) -> Self {
+        self.dial = Some(Arc::new(dial));
+        self
+    }
+
+    /// Replaces the id and the address.
+    pub(crate) fn of(mut self, id: u64, address: &str) -> Self {
+        self.id = id;
+        self.address = address.into();
+        self
+    }
+
+    /// Allows an address other than the one that the data directory records, because the node has moved. The
+    /// directory records the new address from then on.
+    ///
+    /// The other nodes keep looking for the node at its old address until the cluster's list has the new one. To
+    /// change the list, [remove](crate::dqlite::ClusterClient::remove) the node from it and add it again.
+    pub fn moved(mut self, moved: bool) -> Self {
+        self.moved = moved;
+        self
+    }
+
+    /// Sets how long [`Node::stop`] and dropping the node may take before the node is abandoned. The default is 10 s.
+    pub fn stop_timeout(mut self, timeout: Duration) -> Self {
+        self.stop_timeout = timeout;
+        self
+    }
+
+    /// Sets the failure domain that the node reports, for the placement of roles. The default is 0.
+    pub fn failure_domain(mut self, domain: u64) -> Self {
+        self.failure_domain = Some(domain);
+        self
+    }
+
+    /// Sets the average one-way latency to the other nodes, from 1 ms to 1 hour, in whole milliseconds.
+    ///
+    /// The leader sends a heartbeat every 1.5 times this latency, and a follower that receives none for 15 times this
+    /// latency starts an election. The defaults for these are 500 ms and 3 s.
+    pub fn network_latency(mut self, latency: Duration) -> Self {
+        self.network_latency = Some(latency);
+        self
+    }
+
+    /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after one. `trailing` must be 4 or
+    /// more and not less than `threshold`. The defaults are 1024 and 8192.
+    ///
+    /// A node that takes a snapshot while it catches up after an absence misses the leader's snapshot if that arrives
+    /// meanwhile. The leader sends it again after 30 seconds, and the node lags until then (1.11.1 and 1.18.6). A
+    /// threshold that is not reached while the node catches up prevents this.
+    pub fn snapshot_params(mut self, threshold: u32, trailing: u32) -> Self {
+        self.snapshot_params = Some((threshold, trailing));
+        self
+    }
+
+    /// Keeps fewer than `trailing` entries after a snapshot if they take more space than the snapshot. Since
+    /// libdqlite 1.18.2.
+    pub fn dynamic_trailing(mut self, dynamic: bool) -> Self {
+        self.dynamic_trailing = dynamic;
+        self
+    }
+
+    /// Sets the size in bytes of the blocks in which the log is written: a power of two from 512 to 262,144. Since
+    /// libdqlite 1.15.0.
+    pub fn block_size(mut self, bytes: usize) -> Self {
+        self.block_size = Some(bytes);
+        self
+    }
+
+    /// Lets the leader promote and demote nodes by itself, towards the target numbers. Since libdqlite 1.15.0.
+    pub fn role_management(mut self, enabled: bool) -> Self {
+        self.role_management = enabled;
+        self
+    }
+
+    /// Keeps the databases in files of the data directory rather than in memory, which is an experimental feature of
+    /// libdqlite from 1.13.0 to 1.18.2. Other versions still keep them in memory, which is logged as a warning.
+    pub fn disk_mode(mut self, enabled: bool) -> Self {
+        self.disk_mode = enabled;
+        self
+    }
+
+    /// Sets the number of voters that role management aims for. The default is 3. Since libdqlite 1.15.0.
+    pub fn target_voters(mut self, voters: u32) -> Self {
+        self.target_voters = Some(voters);
+        self
+    }
+
+    /// Sets the number of stand-bys that role management aims for. The default is 0. Since libdqlite 1.15.0.
+    pub fn target_standbys(mut self, standbys: u32) -> Self {
+        self.target_standbys = Some(standbys);
+        self
+    }
+
+    /// Sets whether the node may remove damaged files from its data directory when it starts. This lets it start, but
+    /// may lose data. libdqlite does so by default. Since libdqlite 1.16.0.
+    pub fn auto_recovery(mut self, enabled: bool) -> Self {
+        self.auto_recovery = Some(enabled);
+        self
+    }
+
+    /// Sets whether snapshots are compressed. Since libdqlite 1.16.2.
+    pub fn snapshot_compression(mut self, enabled: bool) -> Self {
+        self.snapshot_compression = Some(enabled);
+        self
+    }
+
+    /// Sets the number of threads for SQLite's disk work. The default is 4. Since libdqlite 1.16.5.
+    pub fn pool_threads(mut self, threads: u32) -> Self {
+        self.pool_threads = Some(threads);
+        self
+    }
+
+    /// Sets how long a write may wait for another connection's transaction, in whole milliseconds, before it fails as
+    /// busy. By default, it does not wait. Since libdqlite 1.18.2.
+    pub fn busy_timeout(mut self, timeout: Duration) -> Self {
+        self.busy_timeout = Some(timeout);
+        self
+    }
+
+    /// Opens libdqlite from this file. A process can use only one libdqlite, which the first start determines.
+    pub fn library(mut self, path: impl Into<PathBuf>) -> Self {
+        self.library = Some(path.into());
+        self
+    }
+
+    /// Starts the node. Blocks, without a deadline, until the node accepts connections, which includes reading its
+    /// log.
+    ///
+    /// The data directory is created if it is missing, with mode 0700. Starts in one process wait for each other.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, or the data
+    /// directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
+    /// libdqlite does not have an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
+    /// another node uses it or libdqlite would take a file of the user there for its own, the address cannot be bound,
+    /// or libdqlite could not start the node; the message then has its reason.
+    pub fn start(self) -> Result<Node> {
+        // This is checked before the directory is created, so that a missing library or function leaves no trace.
+        self.check()?;
+        let directory = Directory::prepare(&self.directory)?;
+        self.start_in(directory)
+    }
+
+    /// Starts the node as [`start`](NodeBuilder::start) does, until the deadline passes or `cancel` is fired. A node
+    /// that is still starting then is stopped once it has started, and keeps its directory until then.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Timeout`], [`ErrorKind::Cancelled`], and the errors of `start`.
+    pub fn start_within(
+        self,
+        deadline: impl Into<Deadline>,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<Node> {
+        let call = Call {
+            cancel,
+            ..Call::until(deadline.into())
+        };
+        start_within(&call, || self.start())
+    }
+
+    /// Checks the options, and returns libdqlite.
+    fn check(&self) -> Result<&'static Library> {
+        self.check_identity()?;
+        self.check_ranges()?;
+        let library = Library::open(self.library.as_deref())?;
+        self.configure(library, None)?;
+        Ok(library)
+    }
+
+    fn check_identity(&self) -> Result<()> {
+        if self.id == 0 {
+            return Err(Error::new(
+                ErrorKind::Config,
+                "a node id of 0 is not allowed: give 1 to the node that begins a cluster",
+            ));
+        }
+        self.check_address(&self.address)?;
+        if self.address == "@" {
+            return Err(Error::new(
+                ErrorKind::Config,
+                "bad node address \"@\": other nodes need a name; only a bind address may leave it out",
+            ));
+        }
+        if let Some(text) = &self.bind_address {
+            Address::parse(text)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if `address` is not the address of a node. The program's dial function may know others than this
+    /// library.
+    pub(crate) fn check_address(&self, address: &str) -> Result<()> {
+        if self.dial.is_none() {
+            return Address::parse(address).map(drop);
+        }
+        if address.is_empty() || address.contains(char::is_control) {
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!("bad node address {address:?}: it is empty, or has a control character"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Starts the node in a directory that the caller has prepared.
+    pub(crate) fn start_in(self, directory: Directory) -> Result<Node> {
+        // Every function is looked up before there is a node, which is therefore never left half configured.
+        let library = self.check()?;
+        if self.disk_mode && library.functions.enable_disk_mode.function.is_none() {
+            log::warn!(
+                target: "quorate",
+                "this libdqlite has no disk_mode: the node at {} keeps its databases in memory",
+                self.address
+            );
+        } else if self.disk_mode {
+            files::check_disk_mode(directory.path())?;
+        }
+        identity::check(&directory, self.id, &self.address, self.moved)?;
+        let outer =
+            Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
+
+        let _one_at_a_time = library.setup.lock();
+        outer.check_free()?;
+        let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
+        if self.is_shared {
+            transport.share(&directory);
+        }
+        // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
+        // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
+        // otherwise end a host that keeps the default disposition.
+        let (raw, bound, bind_address) = with_signals_blocked(|| {
+            let mut raw = RawNode::create(
+                library,
+                self.id,
+                &text(&self.address)?,
+                &directory.c_path(library)?,
+                transport.dial(),
+                self.stop_timeout,
+            )?;
+            self.configure(library, Some(&mut raw))?;
+            let (bound, bind_address) = raw.bind(transport.inner())?;
+            raw.start()?;
+            Ok::<_, Error>((raw, bound, bind_address))
+        })
+        .map_err(|error| error.with_node(&self.address))?;
+        let mut node = Node {
+            raw: Some(raw),
+            relay: None,
+            id: self.id,
+            address: self.address,
+            bind_address: transport.outer().unwrap_or_else(|| bind_address.clone()),
+            local_address: bind_address,
+            directory,
+        };
+        node.relay = transport.start(bound)?;
+        // This comes last, because a directory in which no node has run yet has no owner.
+        identity::note(&node.directory, node.id, &node.address)?;
+        Ok(node)
+    }
+
+    fn check_ranges(&self) -> Result<()> {
+        let bad = |message: String| Err(Error::new(ErrorKind::Config, message));
+        if let Some(latency) = self.network_latency
+            && !(1..=3_600_000).contains(&latency.as_millis())
+        {
+            return bad(format!(
+                "a network latency of {latency:?} is out of range: 1 ms to 1 hour"
+            ));
+        }
+        if let Some((threshold, trailing)) = self.snapshot_params
+            && (trailing < 4 || trailing < threshold)
+        {
+            return bad(format!(
+                "snapshot parameters {threshold}, {trailing} are out of range: the trailing entries have to be 4 or more and not fewer than the threshold"
+            ));
+        }
+        if let Some(size) = self.block_size
+            && !(size.is_power_of_two() && (512..=262_144).contains(&size))
+        {
+            return bad(format!(
+                "a block size of {size} is out of range: a power of two from 512 to 262144"
+            ));
+        }
+        if let Some(timeout) = self.busy_timeout
+            && c_uint::try_from(timeout.as_millis()).is_err()
+        {
+            return bad(format!("a busy timeout of {timeout:?} is too long"));
+        }
+        for (option, number) in [
+            ("target voters", self.target_voters),
+            ("target stand-bys", self.target_standbys),
+        ] {
+            if number.is_some_and(|number| c_int::try_from(number).is_err()) {
+                return bad(format!("the number of {option} is out of range"));
+            }
+        }
+        if self.pool_threads == Some(0) {
+            return bad("a pool of 0 threads can do no work: give 1 or more".into());
+        }
+        Ok(())
+    }
+
+    /// Sets the options of `node`. Without a node, only checks that libdqlite has a function for each of them.
+    fn configure(&self, library: &'static Library, node: Option<&mut RawNode>) -> Result<()> {
+        let functions = &library.functions;
+        let mut options = Options { library, node };
+        let dynamic = match self.dynamic_trailing {
+            true => Some(library.need(&functions.set_snapshot_params_v2, "dynamic_trailing")?),
+            false => None,
+        };
+        if self.snapshot_params.is_some() || dynamic.is_some() {
+            let (threshold, trailing) = self.snapshot_params.unwrap_or(DEFAULT_SNAPSHOT_PARAMS);
+            options.apply(|node| node.set_snapshot_params(threshold, trailing, dynamic))?;
+        }
+        if self.role_management {
+            let enable = library.need(&functions.enable_role_management, "role_management")?;
+            options.apply(|node| node.enable("role_management", enable))?;
+        }
+        if let Some(enable) = functions.enable_disk_mode.function
+            && self.disk_mode
+        {
+            options.apply(|node| node.enable("disk_mode", enable))?;
+        }
+        if let Some(latency) = self.network_latency.map(milliseconds) {
+            let set = functions.set_network_latency_ms;
+            options.apply(|node| node.set("network_latency", set, latency))?;
+        }
+        if let Some(domain) = self.failure_domain {
+            let set = functions.set_failure_domain;
+            options.apply(|node| node.set("failure_domain", set, domain))?;
+        }
+        let voters = self.target_voters.map(u32::cast_signed);
+        let standbys = self.target_standbys.map(u32::cast_signed);
+        let compression = self.snapshot_compression;
+        let timeout = self.busy_timeout.map(milliseconds);
+        options.set("block_size", self.block_size, &functions.set_block_size)?;
+        options.set("target_voters", voters, &functions.set_target_voters)?;
+        options.set("target_standbys", standbys, &functions.set_target_standbys)?;
+        options.set(
+            "auto_recovery",
+            self.auto_recovery,
+            &functions.set_auto_recovery,
+        )?;
+        options.set(
+            "snapshot_compression",
+            compression,
+            &functions.set_snapshot_compression,
+        )?;
+        options.set(
+            "pool_threads",
+            self.pool_threads,
+            &functions.set_pool_thread_count,
+        )?;
+        options.set("busy_timeout", timeout, &functions.set_busy_timeout)
+    }
+}
+
+/// The options of a node, or only a check of them.
+struct Options<'n> {
+    library: &'static Library,
+    node: Option<&'n mut RawNode>,
+}
+
+impl Options<'_> {
+    fn apply(&mut self, set: impl FnOnce(&mut RawNode) -> Result<()>) -> Result<()> {
+        self.node.as_deref_mut().map_or(Ok(()), set)
+    }
+
+    /// Sets an option that has a value. Fails if this version of libdqlite does not have its function.
+    fn set<T>(
+        &mut self,
+        option: &str,
+        value: Option<T>,
+        function: &Optional<Setter<T>>,
+    ) -> Result<()> {
+        let Some(value) = value else {
+            return Ok(());
+        };
+        let set = self.library.need(function, option)?;
+        self.apply(|node| node.set(option, set, value))
+    }
+}
+
+impl fmt::Debug for NodeBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeBuilder")
+            .field("id", &self.id)
+            .field("address", &self.address)
+            .field("directory", &self.directory)
+            .field("bind_address", &self.bind_address)
+            .field("tls", &self.tls)
+            .field("dial", &self.dial.is_some())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Converts a duration to whole milliseconds. `check_ranges` has checked that they fit.
+fn milliseconds(duration: Duration) -> c_uint {
+    c_uint::try_from(duration.as_millis()).unwrap_or(c_uint::MAX)
+}
+
+/// Runs `start` until the call ends. A result that arrives later is dropped.
+///
+/// libdqlite reads the whole log before it returns, and cannot be interrupted. The start therefore runs on a thread of
+/// its own, which also stops the node if no caller waits for it any more.
+pub(crate) fn start_within<T: Send + 'static>(
+    call: &Call<'_>,
+    start: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    call.check()?;
+    let _running = call.cancel.and_then(CancelHandle::enter);
+    let waker = Waker::current();
+    let (sender, answer) = mpsc::channel();
+    let end = End(Arc::clone(&waker));
+    start_thread("quorate-start", "that starts the node", move || {
+        // Dropped after the sender, even if the start panics.
+        let _end = end;
+        let sender = sender;
+        // If no caller waits, `send` returns the node, which stops here.
+        drop(sender.send(start()));
+    })?;
+    loop {
+        let ended = call.wait(&waker);
+        match (answer.try_recv(), ended) {
+            (Ok(started), _) => return started,
+            (Err(TryRecvError::Disconnected), _) => {
+                let message = "the thread that starts the node has ended without an answer";
+                return Err(Error::new(ErrorKind::Internal, message));
+            }
+            (Err(TryRecvError::Empty), Err(error)) => {
+                return Err(error
+                    .context("the node was still starting, and stops as soon as it has started"));
+            }
+            (Err(TryRecvError::Empty), Ok(())) => {}
+        }
+    }
+}
+
+/// A guard that wakes the caller when the thread ends.
+struct End(Arc<Waker>);
+
+impl Drop for End {
+    fn drop(&mut self) {
+        self.0.wake();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A value that sends a message when it is dropped.
+    struct Started(mpsc::Sender<()>);
+
+    impl Drop for Started {
+        fn drop(&mut self) {
+            let _ = self.0.send(());
+        }
+    }
+
+    #[test]
+    fn a_start_is_awaited_or_abandoned() {
+        let call = |timeout| Call::until(Deadline::after(timeout));
+        let long = Duration::from_secs(20);
+        assert_eq!(start_within(&call(long), || Ok(7)).unwrap(), 7);
+        let error = start_within::<()>(&call(long), || panic!("as a test")).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Internal);
+
+        let (go_on, goes_on) = mpsc::channel::<()>();
+        let (dropped, is_dropped) = mpsc::channel();
+        let cancel = CancelHandle::new();
+        let other = cancel.clone();
+        let start = move || {
+            other.cancel();
+            let _ = goes_on.recv();
+            Ok(Started(dropped))
+        };
+        let call = Call {
+            cancel: Some(&cancel),
+            ..call(long)
+        };
+        let error = start_within(&call, start).map(drop).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Cancelled);
+        assert!(is_dropped.try_recv().is_err());
+        go_on.send(()).unwrap();
+        is_dropped.recv_timeout(long).unwrap();
+    }
+}

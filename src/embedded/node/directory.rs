@@ -1,0 +1,294 @@
+//! The data directory of a node: it is created, checked, and locked against a second node. It also has a socket,
+//! through which other processes of the machine reach the node.
+//!
+//! A lock of flock(2) belongs to the open file, which a forked child has as well. The lock of a process that was killed
+//! therefore remains while one of its children lives, and would keep even the children from its data. The same is true
+//! of the socket. So both are checked for a process that no longer exists.
+#![allow(unsafe_code)]
+
+use std::ffi::CString;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, FlockOperation, flock};
+use rustix::process::{Pid, test_kill_process};
+
+use crate::embedded::node::files;
+use crate::embedded::node::library::Library;
+use crate::error::{Error, ErrorKind, Result};
+use crate::process::Own;
+
+/// The longest path of a data directory. raft's paths have 1024 bytes, of which it reserves 128 for the file name.
+const PATH_LIMIT: usize = 880;
+
+/// The socket in a data directory through which other processes of the machine reach the node.
+pub(crate) const SOCKET: &str = "quorate.sock";
+
+/// A data directory that only this node uses. Dropping it releases the directory, if this process has locked it.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    path: PathBuf,
+    /// The open directory, which holds the lock.
+    handle: Option<Own<File>>,
+}
+
+impl Directory {
+    /// Creates the directory if it is missing, and locks it.
+    pub(crate) fn prepare(path: &Path) -> Result<Directory> {
+        Directory::take(&Directory::make(path)?)?.ok_or_else(|| Directory::in_use(path))
+    }
+
+    /// Creates the directory if it is missing. Returns its absolute path without symbolic links.
+    ///
+    /// Everything that can be checked is checked before libdqlite sees the path, because a create that fails in
+    /// libdqlite cannot be undone completely.
+    pub(crate) fn make(path: &Path) -> Result<PathBuf> {
+        if path.as_os_str().as_bytes().contains(&0) {
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!("the data directory {path:?} contains a NUL"),
+            ));
+        }
+        if path.exists() && !path.is_dir() {
+            return Err(failed(
+                "cannot use",
+                path,
+                io::Error::from(io::ErrorKind::NotADirectory),
+            ));
+        }
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(path)
+            .map_err(|error| failed("cannot make", path, error))?;
+        let absolute =
+            fs::canonicalize(path).map_err(|error| failed("cannot open", path, error))?;
+        if absolute.as_os_str().len() > PATH_LIMIT {
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!(
+                    "the path of the data directory is longer than {PATH_LIMIT} bytes: {}",
+                    path.display()
+                ),
+            ));
+        }
+        rustix::fs::access(
+            &absolute,
+            Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
+        )
+        .map_err(|error| failed("cannot write to", path, error.into()))?;
+        Ok(absolute)
+    }
+
+    /// Locks a directory that exists. Returns `None` if another node uses it. Fails if libdqlite would take a file
+    /// of the user for its own.
+    pub(crate) fn take(path: &Path) -> Result<Option<Directory>> {
+        let handle = File::open(path).map_err(|error| failed("cannot open", path, error))?;
+        // libdqlite locks a file there itself, but only since 1.16.5. The kernel releases this lock when the process
+        // ends.
+        let lock = || flock(&handle, FlockOperation::NonBlockingLockExclusive);
+        let locked = match lock() {
+            Err(rustix::io::Errno::WOULDBLOCK) if release_inherited_locks(path) => lock(),
+            locked => locked,
+        };
+        match locked {
+            Ok(()) => {
+                let directory = Directory {
+                    path: path.to_owned(),
+                    handle: Some(Own::new(handle)),
+                };
+                files::check(path)?;
+                Ok(Some(directory))
+            }
+            Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
+            Err(error) => Err(failed("cannot lock", path, error.into())),
+        }
+    }
+
+    /// Returns the error for a directory that another node uses.
+    pub(crate) fn in_use(path: &Path) -> Error {
+        let holder = holder(path).map_or_else(String::new, |id| format!(", in process {id}"));
+        Error::new(
+            ErrorKind::Node,
+            format!(
+                "the data directory {} is in use by another node{holder}",
+                path.display()
+            ),
+        )
+    }
+
+    /// Keeps other nodes out until the process ends.
+    pub(super) fn keep_locked(&mut self) {
+        std::mem::forget(self.handle.take());
+    }
+
+    /// Returns the absolute path without symbolic links, which a later change of the working directory does not
+    /// affect.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the path as a C string for `library`. Fails if the directory would make it abort.
+    pub(super) fn c_path(&self, library: &Library) -> Result<CString> {
+        // Only from 1.16 on, which has this function, can raft be a part of libdqlite, built with its assertions.
+        if library.functions.set_auto_recovery.function.is_some() {
+            files::check_lengths(&self.path)?;
+        }
+        CString::new(self.path.as_os_str().as_bytes()).map_err(|error| {
+            Error::new(ErrorKind::Config, "the data directory contains a NUL").with_source(error)
+        })
+    }
+}
+
+fn failed(what: &str, path: &Path, error: io::Error) -> Error {
+    Error::new(
+        ErrorKind::Node,
+        format!("{what} the data directory {}: {error}", path.display()),
+    )
+    .with_source(error)
+}
+
+/// Returns the process that holds the lock of a directory, if the kernel tells it. `/proc/locks` names the file by
+/// device and inode.
+fn holder(path: &Path) -> Option<u32> {
+    let directory = fs::metadata(path).ok()?;
+    let device = directory.dev();
+    let file = format!(
+        "{:02x}:{:02x}:{}",
+        rustix::fs::major(device),
+        rustix::fs::minor(device),
+        directory.ino()
+    );
+    let locks = fs::read_to_string("/proc/locks").ok()?;
+    locks.lines().find_map(|line| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        match words[..] {
+            [_, "FLOCK", _, _, process, place, ..] if place == file => process.parse().ok(),
+            _ => None,
+        }
+    })
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        if let Some(handle) = &self.handle
+            && handle.is_ours()
+        {
+            // Closing the file is not enough while a forked child has a copy of it.
+            let _ = flock(&**handle, FlockOperation::Unlock);
+        }
+    }
+}
+
+/// Releases the locks on the directory and on the files in it that this process inherited from a parent that has
+/// ended. Returns true if there was one.
+fn release_inherited_locks(directory: &Path) -> bool {
+    let Ok(entries) = fs::read_dir("/proc/self/fd") else {
+        return false;
+    };
+    let mut released = false;
+    for entry in entries.flatten() {
+        let Some(number) = entry
+            .file_name()
+            .to_str()
+            .and_then(|name| name.parse().ok())
+        else {
+            continue;
+        };
+        let is_there = fs::read_link(entry.path()).is_ok_and(|path| path.starts_with(directory));
+        if !is_there || !has_lock_of_dead_process(number) {
+            continue;
+        }
+        // SAFETY: the number was an open descriptor a moment ago. If another thread has closed it since, the call
+        // fails, or finds another file, on which this process holds no lock that it should keep: see above.
+        let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
+        released |= flock(descriptor, FlockOperation::Unlock).is_ok();
+    }
+    released
+}
+
+/// Reports whether a descriptor has a lock that was taken by a process that no longer exists. The kernel names the
+/// process in `/proc/self/fdinfo`: `lock: 1: FLOCK ADVISORY WRITE 123 08:01:456 0 EOF`.
+fn has_lock_of_dead_process(number: i32) -> bool {
+    let info = fs::read_to_string(format!("/proc/self/fdinfo/{number}")).unwrap_or_default();
+    let locks = info.lines().filter_map(|line| line.strip_prefix("lock:"));
+    let holders = locks.filter_map(|lock| {
+        let mut words = lock.split_whitespace().skip_while(|word| *word != "FLOCK");
+        words.nth(3)?.parse().ok()
+    });
+    holders.filter_map(Pid::from_raw).any(is_dead)
+}
+
+fn is_dead(process: Pid) -> bool {
+    if test_kill_process(process) == Err(rustix::io::Errno::SRCH) {
+        return true;
+    }
+    // A process that has exited is listed until its parent has waited for it. Its first thread may have exited alone.
+    let path = format!("/proc/{}/status", process.as_raw_nonzero());
+    let status = fs::read_to_string(path).unwrap_or_default();
+    let has = |expected: &str| status.lines().any(|line| line == expected);
+    has("State:\tZ (zombie)") && has("Threads:\t1")
+}
+
+/// Reports whether the process that listened at the other end of a Unix socket no longer exists, so that none
+/// accepts.
+fn is_listener_dead(socket: &UnixStream) -> bool {
+    let mut peer = libc::ucred {
+        pid: 0,
+        uid: 0,
+        gid: 0,
+    };
+    let mut size = size_of::<libc::ucred>() as libc::socklen_t;
+    // The type in rustix cannot be 0, which stands for a process of another container.
+    // SAFETY: the descriptor is open, and the kernel writes at most a `ucred` of that size.
+    let answer = unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_PEERCRED,
+            (&raw mut peer).cast(),
+            &raw mut size,
+        )
+    };
+    answer == 0 && Pid::from_raw(peer.pid).is_some_and(is_dead)
+}
+
+/// Returns the path of the socket in an open directory. It is short enough for any socket, however long the path of
+/// the directory is.
+fn socket_in(directory: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
+}
+
+/// Listens on the socket.
+pub(super) fn listen_in(path: &Path) -> io::Result<UnixListener> {
+    let directory = File::open(path)?;
+    let listener = UnixListener::bind(socket_in(&directory))?;
+    // Other users may have access to the directory.
+    fs::set_permissions(path.join(SOCKET), fs::Permissions::from_mode(0o600))?;
+    Ok(listener)
+}
+
+/// Removes the socket, which is of no use while no node runs in the directory.
+pub(super) fn remove_socket(directory: &Directory) {
+    let path = directory.path().join(SOCKET);
+    if files::is_socket(&path) {
+        // If it stays, the next node that shares the directory reports that it cannot listen.
+        let _ = fs::remove_file(path);
+    }
+}
+
+/// Connects to the node that another process runs in the directory.
+pub(crate) fn dial_shared(path: &Path) -> io::Result<OwnedFd> {
+    let directory = File::open(path)?;
+    let socket = UnixStream::connect(socket_in(&directory))?;
+    // A child of a process that was killed still has its socket, and clients would connect to it and wait forever.
+    if is_listener_dead(&socket) {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    Ok(socket.into())
+}

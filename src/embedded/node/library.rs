@@ -1,0 +1,327 @@
+//! libdqlite, opened at run time: its path, the table of its functions, and its version.
+#![allow(unsafe_code)]
+
+use std::env;
+use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
+use std::path::{Path, PathBuf};
+
+use crate::embedded::node::exit::Uv;
+use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+
+/// The name by which the dynamic linker knows libdqlite 1.x.
+const SONAME: &str = "libdqlite.so.0";
+
+/// The environment variable that names another file to open.
+pub(super) const PATH_VARIABLE: &str = "QUORATE_LIBDQLITE";
+
+/// A node object of libdqlite, which is used only through a pointer.
+pub(super) type RawHandle = c_void;
+
+/// The function with which a node connects to another one. It takes an argument, the address, and the place for the
+/// socket.
+pub(super) type ConnectFunction =
+    unsafe extern "C" fn(*mut c_void, *const c_char, *mut c_int) -> c_int;
+
+/// A function that sets one value of a node.
+pub(super) type Setter<T> = unsafe extern "C" fn(*mut RawHandle, T) -> c_int;
+/// `dqlite_node_set_snapshot_params_v2`: threshold, trailing, strategy.
+pub(super) type SnapshotSetter =
+    unsafe extern "C" fn(*mut RawHandle, c_uint, c_uint, c_int) -> c_int;
+/// A function that turns on an option of a node.
+pub(super) type Switch = unsafe extern "C" fn(*mut RawHandle) -> c_int;
+
+/// `dqlite_node_recover_ext`: the members of the new configuration and their number.
+pub(super) type RecoverFunction =
+    unsafe extern "C" fn(*mut RawHandle, *mut RawMember, c_int) -> c_int;
+/// `dqlite_node_describe_last_entry`: the places for the index and the term.
+pub(super) type LastEntryFunction =
+    unsafe extern "C" fn(*mut RawHandle, *mut u64, *mut u64) -> c_int;
+
+/// `dqlite_node_info_ext`.
+#[repr(C)]
+pub(super) struct RawMember {
+    /// The size of this struct in bytes.
+    pub(super) size: u64,
+    pub(super) id: u64,
+    /// A pointer to a NUL-terminated text.
+    pub(super) address: u64,
+    pub(super) role: u64,
+}
+
+/// A function that only some versions have.
+pub(super) struct Optional<T> {
+    pub(super) function: Option<T>,
+    symbol: &'static str,
+    /// The first version that has it.
+    since: &'static str,
+}
+
+/// The functions of libdqlite that this library calls, with the signatures of `dqlite.h`.
+///
+/// The plain ones are in every version since 1.11. The optional ones were added later.
+pub(super) struct Functions {
+    pub(super) version_number: unsafe extern "C" fn() -> c_int,
+    pub(super) generate_node_id: unsafe extern "C" fn(*const c_char) -> u64,
+    pub(super) create:
+        unsafe extern "C" fn(u64, *const c_char, *const c_char, *mut *mut RawHandle) -> c_int,
+    pub(super) destroy: unsafe extern "C" fn(*mut RawHandle),
+    pub(super) errmsg: unsafe extern "C" fn(*mut RawHandle) -> *const c_char,
+    pub(super) set_bind_address: Setter<*const c_char>,
+    pub(super) get_bind_address: unsafe extern "C" fn(*mut RawHandle) -> *const c_char,
+    pub(super) set_connect_func:
+        unsafe extern "C" fn(*mut RawHandle, ConnectFunction, *mut c_void) -> c_int,
+    pub(super) set_network_latency_ms: Setter<c_uint>,
+    pub(super) set_failure_domain: Setter<u64>,
+    pub(super) set_snapshot_params: unsafe extern "C" fn(*mut RawHandle, c_uint, c_uint) -> c_int,
+    pub(super) start: unsafe extern "C" fn(*mut RawHandle) -> c_int,
+    pub(super) stop: unsafe extern "C" fn(*mut RawHandle) -> c_int,
+
+    pub(super) set_snapshot_params_v2: Optional<SnapshotSetter>,
+    pub(super) set_block_size: Optional<Setter<usize>>,
+    pub(super) set_target_voters: Optional<Setter<c_int>>,
+    pub(super) set_target_standbys: Optional<Setter<c_int>>,
+    pub(super) set_pool_thread_count: Optional<Setter<c_uint>>,
+    pub(super) set_auto_recovery: Optional<Setter<bool>>,
+    pub(super) set_snapshot_compression: Optional<Setter<bool>>,
+    pub(super) set_busy_timeout: Optional<Setter<c_uint>>,
+    pub(super) enable_role_management: Optional<Switch>,
+    /// Available from 1.13.0 to 1.18.2.
+    pub(super) enable_disk_mode: Optional<Switch>,
+    pub(super) handover: Optional<unsafe extern "C" fn(*mut RawHandle) -> c_int>,
+    pub(super) recover: Optional<RecoverFunction>,
+    pub(super) describe_last_entry: Optional<LastEntryFunction>,
+}
+
+/// The opened libdqlite. There is one for the whole process, and it is never closed: the threads of its nodes, and
+/// those of the libuv that it uses, run its code for as long as the process lives.
+pub(super) struct Library {
+    name: PathBuf,
+    pub(super) functions: Functions,
+    /// The SQLite that libdqlite uses, if its functions were found.
+    pub(super) sqlite: Option<Sqlite>,
+    /// The libuv that libdqlite uses, if its functions were found.
+    pub(super) uv: Option<Uv>,
+    /// Locked from the check of a node's address to the end of its start. libdqlite numbers its nodes without a lock,
+    /// and two nodes that listen on one address at the same moment would hang in `dqlite_node_start`.
+    pub(super) setup: Mutex<()>,
+    /// Locked while a node is created or destroyed, because both change SQLite's list of file systems.
+    pub(super) file_systems: Mutex<()>,
+}
+
+/// The library of this process, once it is open.
+static OPENED: Mutex<Option<&'static Library>> = Mutex::new(None);
+
+impl Library {
+    /// Opens libdqlite, or returns the library that is already open.
+    ///
+    /// The file is `explicit`, or the one that `QUORATE_LIBDQLITE` names, or `libdqlite.so.0` as the dynamic linker
+    /// finds it. A failure is not remembered: a later call tries again.
+    pub(super) fn open(explicit: Option<&Path>) -> Result<&'static Library> {
+        let mut opened = OPENED.lock();
+        if let Some(library) = *opened {
+            return match explicit {
+                Some(path) if path != library.name => Err(Error::new(
+                    ErrorKind::Node,
+                    format!(
+                        "cannot open {}: this process already uses libdqlite from {}, and it can use one only",
+                        path.display(),
+                        library.name.display()
+                    ),
+                )),
+                _ => Ok(library),
+            };
+        }
+        if !shares_libc() {
+            return Err(Error::new(
+                ErrorKind::Node,
+                "a statically linked program cannot run a dqlite node, because libdqlite would bring a second libc into the process; link the program dynamically, or connect to a server",
+            ));
+        }
+        let name = match explicit {
+            Some(path) => path.to_path_buf(),
+            None => env::var_os(PATH_VARIABLE)
+                .filter(|path| !path.is_empty())
+                .map_or_else(|| PathBuf::from(SONAME), PathBuf::from),
+        };
+        let library: &'static Library = Box::leak(Box::new(Library::load(name)?));
+        if let Some(sqlite) = &library.sqlite {
+            hold_locks_at_forks(sqlite);
+        }
+        *opened = Some(library);
+        Ok(library)
+    }
+
+    fn load(name: PathBuf) -> Result<Library> {
+        // SAFETY: opening a library runs its initialisers. Those of libdqlite and of the libraries that it links
+        // (SQLite, libuv, raft) do not touch the host. A user that sets the path guarantees that it names libdqlite.
+        let opened = unsafe { libloading::Library::new(&name) };
+        let library = opened.map_err(|error| {
+            Error::new(
+                ErrorKind::Node,
+                format!(
+                    "cannot open {}: {}; install the package libdqlite0 (Debian, Ubuntu) or set {PATH_VARIABLE}",
+                    name.display(),
+                    cause(&error)
+                ),
+            )
+            .with_source(error)
+        })?;
+        // The functions are copied out of the library, so it must never be unloaded.
+        let library: &'static libloading::Library = Box::leak(Box::new(library));
+        let functions = Functions::look_up(library).map_err(|error| {
+            Error::new(
+                ErrorKind::Node,
+                format!(
+                    "{} is not a libdqlite of version 1.11 or later: {}",
+                    name.display(),
+                    cause(&error)
+                ),
+            )
+            .with_source(error)
+        })?;
+        Ok(Library {
+            name,
+            functions,
+            sqlite: Sqlite::look_up(library),
+            uv: Uv::look_up(library),
+            setup: Mutex::new(()),
+            file_systems: Mutex::new(()),
+        })
+    }
+
+    /// Returns the major, minor and release number that the library reports.
+    pub(super) fn version(&self) -> (u32, u32, u32) {
+        // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
+        let number = unsafe { (self.functions.version_number)() };
+        let number = u32::try_from(number).unwrap_or(0);
+        (number / 10_000, number / 100 % 100, number % 100)
+    }
+
+    /// Reports whether a node that has run can be destroyed safely. 1.18.6 aborts the process if a query of the node
+    /// was cancelled; the package of Debian 12, which reports 1.10.0, does not.
+    pub(super) fn may_destroy_after_run(&self) -> bool {
+        self.version() < (1, 12, 0)
+    }
+
+    /// Makes a node id from `address` and the clock.
+    pub(super) fn generate_id(&self, address: &CStr) -> u64 {
+        // SAFETY: the function reads the text up to its NUL and keeps no pointer to it.
+        unsafe { (self.functions.generate_node_id)(address.as_ptr()) }
+    }
+
+    /// Returns an optional function, or an error that names the function, the option that needs it, the version found,
+    /// and the first version that has the function.
+    pub(super) fn need<T: Copy>(&self, wanted: &Optional<T>, option: &str) -> Result<T> {
+        wanted.function.ok_or_else(|| {
+            let (major, minor, release) = self.version();
+            Error::new(
+                ErrorKind::Unsupported,
+                format!(
+                    "{option} needs libdqlite {} or later: {} (it says {major}.{minor}.{release}) has no {}",
+                    wanted.since,
+                    self.name.display(),
+                    wanted.symbol
+                ),
+            )
+        })
+    }
+}
+
+impl Functions {
+    fn look_up(library: &'static libloading::Library) -> Result<Functions, libloading::Error> {
+        // SAFETY: each field has the signature that `dqlite.h` gives the function of that name, in every version that
+        // has it. The library is never unloaded, so the pointers stay valid.
+        unsafe {
+            Ok(Functions {
+                version_number: required(library, "dqlite_version_number")?,
+                generate_node_id: required(library, "dqlite_generate_node_id")?,
+                create: required(library, "dqlite_node_create")?,
+                destroy: required(library, "dqlite_node_destroy")?,
+                errmsg: required(library, "dqlite_node_errmsg")?,
+                set_bind_address: required(library, "dqlite_node_set_bind_address")?,
+                get_bind_address: required(library, "dqlite_node_get_bind_address")?,
+                set_connect_func: required(library, "dqlite_node_set_connect_func")?,
+                set_network_latency_ms: required(library, "dqlite_node_set_network_latency_ms")?,
+                set_failure_domain: required(library, "dqlite_node_set_failure_domain")?,
+                set_snapshot_params: required(library, "dqlite_node_set_snapshot_params")?,
+                start: required(library, "dqlite_node_start")?,
+                stop: required(library, "dqlite_node_stop")?,
+                set_snapshot_params_v2: optional(
+                    library,
+                    "dqlite_node_set_snapshot_params_v2",
+                    "1.18.2",
+                ),
+                set_block_size: optional(library, "dqlite_node_set_block_size", "1.15.0"),
+                set_target_voters: optional(library, "dqlite_node_set_target_voters", "1.15.0"),
+                set_target_standbys: optional(library, "dqlite_node_set_target_standbys", "1.15.0"),
+                set_pool_thread_count: optional(
+                    library,
+                    "dqlite_node_set_pool_thread_count",
+                    "1.16.5",
+                ),
+                set_auto_recovery: optional(library, "dqlite_node_set_auto_recovery", "1.16.0"),
+                set_snapshot_compression: optional(
+                    library,
+                    "dqlite_node_set_snapshot_compression",
+                    "1.16.2",
+                ),
+                set_busy_timeout: optional(library, "dqlite_node_set_busy_timeout", "1.18.2"),
+                enable_role_management: optional(
+                    library,
+                    "dqlite_node_enable_role_management",
+                    "1.15.0",
+                ),
+                enable_disk_mode: optional(library, "dqlite_node_enable_disk_mode", "1.13.0"),
+                handover: optional(library, "dqlite_node_handover", "1.15.0"),
+                recover: optional(library, "dqlite_node_recover_ext", "1.11"),
+                describe_last_entry: optional(library, "dqlite_node_describe_last_entry", "1.17.0"),
+            })
+        }
+    }
+}
+
+/// Returns the function `symbol` as a pointer of type `T`.
+///
+/// # Safety
+///
+/// `T` must be the type of a pointer to that function.
+unsafe fn required<T: Copy>(
+    library: &'static libloading::Library,
+    symbol: &str,
+) -> Result<T, libloading::Error> {
+    // SAFETY: the caller guarantees the type.
+    unsafe { library.get::<T>(symbol.as_bytes()).map(|found| *found) }
+}
+
+/// Returns the function `symbol`, if this version has it.
+///
+/// # Safety
+///
+/// `T` must be the type of a pointer to that function.
+unsafe fn optional<T: Copy>(
+    library: &'static libloading::Library,
+    symbol: &'static str,
+    since: &'static str,
+) -> Optional<T> {
+    Optional {
+        // SAFETY: the caller guarantees the type.
+        function: unsafe { required(library, symbol) }.ok(),
+        symbol,
+        since,
+    }
+}
+
+/// Reports whether the program shares its libc with the libraries that it opens. The dynamic linker knows no function of
+/// a libc that is linked statically.
+fn shares_libc() -> bool {
+    // SAFETY: the name ends with a NUL, and the function that is found is not called.
+    let found = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"malloc".as_ptr()) };
+    !found.is_null()
+}
+
+/// Returns the message of the dynamic linker. libloading's own message only says that it failed.
+fn cause(error: &libloading::Error) -> String {
+    std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
+}

@@ -1,0 +1,100 @@
+//! The options of a node by name, for callers in other languages than Rust.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::config::{parse_duration, parse_switch, word};
+use crate::embedded::node::NodeBuilder;
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::tls::{TlsConfig, TlsMode};
+
+/// An option and its value, as the user wrote them.
+#[derive(Clone, Copy)]
+pub(crate) struct OptionValue<'a> {
+    pub(crate) option: &'a str,
+    pub(crate) value: &'a str,
+}
+
+impl OptionValue<'_> {
+    pub(crate) fn bad(self, wanted: &str) -> Error {
+        Error::new(
+            ErrorKind::Config,
+            format!(
+                "the option {} is {:?}, which is not {wanted}",
+                self.option, self.value
+            ),
+        )
+    }
+
+    pub(crate) fn duration(self) -> Result<Duration> {
+        parse_duration(self.value).ok_or_else(|| self.bad("a duration such as 500ms"))
+    }
+
+    pub(crate) fn boolean(self) -> Result<bool> {
+        parse_switch(self.value).ok_or_else(|| self.bad("true or false"))
+    }
+
+    pub(crate) fn number<N: FromStr>(self) -> Result<N> {
+        self.value.trim().parse().map_err(|_| self.bad("a number"))
+    }
+}
+
+impl NodeBuilder {
+    /// Sets an option by name.
+    pub(crate) fn set(self, option: &str, value: &str) -> Result<Self> {
+        let written = OptionValue { option, value };
+        Ok(match option {
+            "bind_address" => self.bind_address(value),
+            "moved" => self.moved(written.boolean()?),
+            "stop_timeout" => self.stop_timeout(written.duration()?),
+            "failure_domain" => self.failure_domain(written.number()?),
+            "network_latency" => self.network_latency(written.duration()?),
+            "snapshot_params" => {
+                let (threshold, trailing) = value
+                    .split_once(',')
+                    .and_then(|(a, b)| Some((a.trim().parse().ok()?, b.trim().parse().ok()?)))
+                    .ok_or_else(|| written.bad("two numbers such as 1024,8192"))?;
+                self.snapshot_params(threshold, trailing)
+            }
+            "dynamic_trailing" => self.dynamic_trailing(written.boolean()?),
+            "block_size" => self.block_size(written.number()?),
+            "role_management" => self.role_management(written.boolean()?),
+            "disk_mode" => self.disk_mode(written.boolean()?),
+            "target_voters" => self.target_voters(written.number()?),
+            "target_standbys" => self.target_standbys(written.number()?),
+            "auto_recovery" => self.auto_recovery(written.boolean()?),
+            "snapshot_compression" => self.snapshot_compression(written.boolean()?),
+            "pool_threads" => self.pool_threads(written.number()?),
+            "busy_timeout" => self.busy_timeout(written.duration()?),
+            "library" => self.library(value),
+            "sslmode" | "sslrootcert" | "sslcert" | "sslkey" | "sslservername" => {
+                let mut tls = self.tls_config().clone();
+                set_tls(&mut tls, option, value)?;
+                self.tls(tls)
+            }
+            _ => {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    format!("a node has no option {option:?}"),
+                ));
+            }
+        })
+    }
+}
+
+/// Sets a TLS option. A certificate changes the mode `disable` to `verify-ca`.
+fn set_tls(tls: &mut TlsConfig, option: &str, value: &str) -> Result<()> {
+    match option {
+        "sslmode" => tls.set_mode(word(value).parse()?),
+        "sslrootcert" => tls.ca_file(value),
+        "sslkey" => tls.client_key_file(value),
+        "sslservername" => tls.server_name(value),
+        _ => {
+            if tls.mode() == TlsMode::Disable {
+                tls.set_mode(TlsMode::VerifyCa);
+            }
+            tls.client_cert_file(value)
+        }
+    };
+    Ok(())
+}

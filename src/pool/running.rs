@@ -1,0 +1,48 @@
+//! A pool from its start until its last handle is dropped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::error::Result;
+use crate::net::deadline::Deadline;
+use crate::pool::cluster::Cluster;
+use crate::pool::driver::Backend;
+use crate::pool::inner::PoolInner;
+use crate::pool::worker::Worker;
+
+/// The longest that dropping a pool waits for its threads.
+const DROP_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) struct RunningPool {
+    pub(crate) inner: Arc<PoolInner>,
+    worker: Worker,
+}
+
+impl RunningPool {
+    pub(crate) fn start(
+        config: Config,
+        cluster: Arc<Cluster>,
+        backend: Box<dyn Backend>,
+    ) -> Result<Self> {
+        let inner = Arc::new(PoolInner::new(config, cluster, backend));
+        let worker = Worker::start(Arc::clone(&inner))?;
+        Ok(RunningPool { inner, worker })
+    }
+
+    pub(crate) fn close(&self, deadline: Deadline) -> Result<()> {
+        self.inner.begin_close();
+        self.worker.wait(deadline);
+        self.inner.wait_closed(deadline)
+    }
+}
+
+impl Drop for RunningPool {
+    fn drop(&mut self) {
+        self.inner.begin_close();
+        let deadline = Deadline::after(DROP_TIMEOUT);
+        self.worker.wait(deadline);
+        self.inner.connect_threads.wait_empty(deadline);
+        self.inner.backend.wait_for_threads(deadline);
+    }
+}

@@ -1,0 +1,442 @@
+//! Batches: many statements in one round trip, or one statement with many sets of parameters.
+//!
+//! The sets are followed by a single Sync. A server responds to each Sync at once, which costs a system call, or two with
+//! the client's wake-up: often more than the INSERT itself. Without a Sync between the sets, an error ends them all, as
+//! it does in a transaction anyway.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::iter::{repeat, repeat_n};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use postgres_types::Type;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Moment;
+use crate::pool::driver::{BatchStep, ExecResult, Session};
+use crate::postgres::channel::Requests;
+use crate::postgres::error::{Cause, Failure, placed};
+use crate::postgres::message;
+use crate::postgres::options::ConnectOptions;
+use crate::postgres::outcome::Evidence;
+use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
+use crate::postgres::server::Server;
+use crate::postgres::session::PostgresSession;
+use crate::postgres::session::run::retryable;
+use crate::postgres::session::shared_sync::{Planned, SyncPlan, count_syncs, is_quick};
+use crate::postgres::settings::{sets_other_encoding, sets_search_path};
+use crate::postgres::statements::{
+    Kind, Prepared, StatementParams, ToDescribe, format_of_text, in_order, rewritten, style_of,
+};
+use crate::postgres::value::encode::check_doubles;
+use crate::sql::{Dialect, Placeholders};
+use crate::value::ValueRef;
+use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
+
+/// A statement of the batch in progress.
+pub(crate) struct BatchStatement {
+    /// The pending response; `None` for an empty statement, which is not sent.
+    pub(crate) response: Option<Response>,
+    /// The number of ReadyForQuery messages from this response to the end of the batch.
+    pub(crate) syncs: u64,
+    sql: Arc<str>,
+    /// The placeholder style of its parameters.
+    style: Placeholders,
+    kind: Kind,
+    /// `None` if the statement runs as SQL text.
+    prepared: Option<Arc<Prepared>>,
+}
+
+impl PostgresSession {
+    /// Prepares the statements that are worth it in one round trip, then sends all statements, with as few Syncs as
+    /// [`SyncPlan`] allows.
+    pub(crate) fn send_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        let mut kinds = Vec::with_capacity(items.len());
+        for equal in items.chunk_by(has_same_text) {
+            let index = kinds.len();
+            let kind = self.kind_within(&equal[0].sql, index + 1 < items.len());
+            let kind = kind.map_err(|error| error.with_item(index))?;
+            kinds.extend(equal.iter().map(|item| (item, kind)));
+        }
+        for (item, kind) in &kinds {
+            self.note_sent(*kind);
+            self.forget_if_narrow(&item.sql, &item.params);
+        }
+        let once = self.prepare_batch(&kinds, call)?;
+        self.drain(call)?;
+        let mut renewed = HashSet::new();
+        let steps = loop {
+            let (index, error) = match self.queue_batch(&kinds, &once) {
+                Ok(steps) => break steps,
+                Err(refused) => refused,
+            };
+            let (item, _) = kinds[index];
+            let has_changed = renewed.insert(&*item.sql)
+                && (self.has_other_types(item, call)).map_err(|error| error.with_item(index))?;
+            if !has_changed {
+                return Err(error.with_item(index));
+            }
+        };
+        // What the socket does not accept now is sent while responses are received.
+        self.channel.send_now();
+        // If the first statement was sent, each statement reports its own outcome.
+        let first = steps
+            .iter()
+            .find_map(|step: &BatchStatement| step.response.as_ref());
+        if let Some(first) = first
+            && self.channel.is_broken
+            && self.channel.outcome(first.request_end) == Outcome::NotSent
+        {
+            return Err(self.channel.ending().with_outcome(Outcome::NotSent));
+        }
+        self.steps = steps;
+        self.batch_sent = Moment::recent();
+        self.answered = 0;
+        Ok(())
+    }
+
+    /// Queues the requests of all statements. `once` has the prepared statements that are not cached.
+    ///
+    /// # Errors
+    ///
+    /// The index of a statement whose request cannot be written, and the reason. Nothing is queued then.
+    fn queue_batch(
+        &mut self,
+        kinds: &[(&BatchItem, Kind)],
+        once: &HashMap<String, Arc<Prepared>>,
+    ) -> Result<VecDeque<BatchStatement>, (usize, Error)> {
+        let (options, dialect) = (Arc::clone(&self.options), self.dialect);
+        let in_transaction = self.in_transaction();
+        let (mut found, mut planned) = (Vec::new(), Vec::with_capacity(kinds.len()));
+        let mut may_be_stale = false;
+        for equal in kinds.chunk_by(|(one, _), (other, _)| has_same_text(one, other)) {
+            let (item, kind) = equal[0];
+            let known = self.statements.get(&item.sql);
+            let known = known.or_else(|| once.get(&*item.sql));
+            let known = known.filter(|_| !may_be_stale).cloned();
+            let is_quick = match &known {
+                Some(known) => known.is_quick.load(Ordering::Relaxed),
+                None => in_transaction && self.quick_texts.contain(&item.sql),
+            };
+            planned.extend(repeat_n(Planned { kind, is_quick }, equal.len()));
+            found.extend(repeat_n(known, equal.len()));
+            // The server refuses to run a prepared statement whose columns have changed, or which it has dropped. In
+            // another schema, a table of the same name may have other columns.
+            may_be_stale |= kind.defines
+                || kind.rolls_back
+                || kind.drops_prepared
+                || (kind.marks || !kind.preparable) && sets_search_path(&item.sql);
+        }
+        let plan = SyncPlan::new(&planned, options.server, in_transaction);
+        let mut steps = self.channel.queue(|requests| {
+            let mut steps = VecDeque::with_capacity(kinds.len());
+            for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
+                let written = request(
+                    item,
+                    *kind,
+                    prepared.as_deref(),
+                    &options,
+                    dialect,
+                    requests,
+                );
+                let (mut response, style) = written.map_err(|error| (index, error))?;
+                if let Some(response) = &mut response
+                    && plan.shares(index)
+                {
+                    requests.share_sync();
+                    response.shares_sync = true;
+                }
+                steps.push_back(BatchStatement {
+                    response,
+                    syncs: 0,
+                    sql: Arc::clone(&item.sql),
+                    style,
+                    kind: *kind,
+                    prepared,
+                });
+            }
+            Ok(steps)
+        })?;
+        count_syncs(steps.iter_mut());
+        Ok(steps)
+    }
+
+    /// Prepares a statement again whose parameters do not take a value. Reports whether they have other types now,
+    /// because those of the columns have changed.
+    #[cold]
+    fn has_other_types(&mut self, item: &BatchItem, call: &Call<'_>) -> Result<bool> {
+        let Some(old) = self.statements.get(&item.sql).map(Arc::clone) else {
+            return Ok(false);
+        };
+        if self.channel.transaction_status() == Some(b'E') {
+            return Ok(false);
+        }
+        self.forget_stale(&item.sql);
+        let again = (item.params).with_values(|params| self.look_up(&item.sql, params, call))?;
+        Ok(again.params != old.params)
+    }
+
+    /// Returns the kind of a statement of a batch, which may not be the last one.
+    fn kind_within(&mut self, sql: &str, has_later: bool) -> Result<Kind> {
+        let kind = match self.statements.get(sql) {
+            Some(known) => known.kind,
+            None => self.kind_of(sql)?.one(sql, self.dialect)?,
+        };
+        if has_later && kind.marks && sets_other_encoding(sql) {
+            // The statements after it are sent before its response arrives.
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "a batch cannot change client_encoding: SQL text is always exchanged with the server in UTF-8",
+            ));
+        }
+        Ok(kind)
+    }
+
+    /// Prepares the statements of a batch that are likely to be run again; if the cache cannot hold them all, only
+    /// those that have parameters or may return rows. A statement that cannot be prepared runs as SQL text, since an
+    /// earlier statement of the batch may make it valid.
+    ///
+    /// In a transaction, only those that have parameters: the server could take a value for another one if it is sent
+    /// without knowing the parameter's type.
+    ///
+    /// Returns the prepared statements that are not cached.
+    fn prepare_batch(
+        &mut self,
+        items: &[(&BatchItem, Kind)],
+        call: &Call<'_>,
+    ) -> Result<HashMap<String, Arc<Prepared>>> {
+        let in_transaction = self.in_transaction();
+        if self.channel.transaction_status() == Some(b'E') {
+            return Ok(HashMap::new());
+        }
+        let (mut missing, mut seen) = (Vec::new(), HashSet::new());
+        for equal in items.chunk_by(|(one, _), (other, _)| has_same_text(one, other)) {
+            let (item, kind) = equal[0];
+            let is_worth_it = kind.preparable && (!in_transaction || item.params.len() > 0);
+            let is_new = is_worth_it && self.statements.get(&item.sql).is_none();
+            if is_new && seen.insert(&item.sql) {
+                missing.push((item, kind));
+            }
+        }
+        // More statements than the cache holds would evict one another before they run.
+        let is_named = missing.len() <= self.statements.size();
+        if !is_named {
+            missing.retain(|(item, kind)| kind.answers || item.params.len() > 0);
+        }
+        if missing.is_empty() {
+            return Ok(HashMap::new());
+        }
+        let mut asked = Vec::with_capacity(missing.len());
+        for (item, kind) in missing {
+            let (style, dialect) = (self.options.placeholders, self.dialect);
+            let (text, names) = item.params.with_values(|params| {
+                rewritten(&item.sql, params, style, dialect)
+                    .map(|(text, names)| (text.into_owned(), names))
+            })?;
+            asked.push(ToDescribe {
+                sql: &item.sql,
+                text: text.into(),
+                names,
+                kind,
+                name: None,
+            });
+        }
+        let texts: Vec<_> = asked.iter().map(|asked| asked.sql).collect();
+        let described = self.describe(asked, is_named, in_transaction, call)?;
+        let mut once = HashMap::new();
+        if !is_named {
+            for (sql, described) in texts.into_iter().zip(described) {
+                if let Ok(prepared) = described {
+                    once.insert(sql.to_owned(), prepared);
+                }
+            }
+        }
+        Ok(once)
+    }
+
+    /// Reads the response to a statement of the batch, up to its first row or its end.
+    pub(crate) fn take_step(
+        &mut self,
+        mut statement: BatchStatement,
+        call: &Call<'_>,
+    ) -> Result<BatchStep> {
+        let kind = statement.kind;
+        let passed_over = self.check_passed_over(&statement);
+        let Some(mut response) = statement.response.take() else {
+            self.reading.begin_empty();
+            return Ok(BatchStep::Done(ExecResult::default()));
+        };
+        passed_over.map_err(|failure| self.step_failed(failure, &statement, &response))?;
+        // Responses that arrived before the connection broke can still be read.
+        let first = response.next(&mut self.channel, call);
+        let first = first.map_err(|failure| self.step_failed(failure, &statement, &response))?;
+        let is_quick = is_quick(Moment::recent().since(self.batch_sent), self.answered);
+        match &statement.prepared {
+            Some(prepared) => prepared.is_quick.store(is_quick, Ordering::Relaxed),
+            None => self.quick_texts.note(&statement.sql, is_quick),
+        }
+        self.answered += 1;
+        let count = match first {
+            Progress::End(count) => Some(count),
+            Progress::Row(_) | Progress::Wait => None,
+        };
+        let result = self.completed(kind, &response, count.unwrap_or(0))?;
+        let columns = std::mem::take(&mut response.columns);
+        let shape = match &statement.prepared {
+            Some(prepared) => (prepared.check_columns(&columns))
+                .map(|()| prepared.shape.clone())
+                .map_err(Failure::unsendable),
+            None => self.shape_of(columns, call),
+        };
+        let shape = match shape {
+            Ok(shape) => shape,
+            Err(failure) => {
+                // The statement has run, but its rows cannot be read: skip them.
+                let error = self.step_failed(failure, &statement, &response);
+                if !self.channel.is_broken
+                    && matches!(first, Progress::Row(_))
+                    && let Err(failure) = response.finish(&mut self.channel, call)
+                {
+                    self.step_failed(failure, &statement, &response);
+                }
+                return Err(error.with_outcome(Outcome::Unknown));
+            }
+        };
+        let has_columns = !shape.columns.is_empty();
+        if count.is_none() {
+            self.reading.begin(shape, response, kind);
+            self.reading.plain_read = statement
+                .prepared
+                .and_then(|known| known.plain_read.clone());
+            return Ok(BatchStep::Rows);
+        }
+        self.reading.begin_ended(shape, kind, result);
+        match has_columns {
+            true => Ok(BatchStep::Rows),
+            false => Ok(BatchStep::Done(result)),
+        }
+    }
+
+    #[cold]
+    fn step_failed(
+        &mut self,
+        failure: Failure,
+        statement: &BatchStatement,
+        response: &Response,
+    ) -> Error {
+        let BatchStatement { sql, style, .. } = statement;
+        match failure.cause {
+            Cause::Unsendable => failure.error,
+            Cause::Answered | Cause::Stale => {
+                // Only a prepared statement can be outdated. The statements after it have already run, so it is not
+                // retried here.
+                let is_stale = failure.cause == Cause::Stale
+                    && statement
+                        .prepared
+                        .as_ref()
+                        .is_some_and(|known| known.name.is_some());
+                let error = placed(failure.error, sql, (*style, self.dialect));
+                if !is_stale {
+                    return error;
+                }
+                self.forget_stale(sql);
+                retryable(error)
+            }
+            Cause::CallEnded | Cause::Broken => {
+                let outcome = self.channel.outcome(response.request_end);
+                self.give_up_after(&failure.error);
+                failure.error.with_outcome(outcome)
+            }
+        }
+    }
+
+    /// Runs a statement with each of the sets. Returns `None`, having run nothing, if the statement has
+    /// to be sent in another way.
+    pub(crate) fn run_each(
+        &mut self,
+        sql: &str,
+        sets: &[&[ValueRef<'_>]],
+        call: &Call<'_>,
+    ) -> Result<Option<ExecResult>> {
+        // On Picodata, each statement is a transaction of its own.
+        let [first, ..] = sets else { return Ok(None) };
+        if self.options.server == Server::Picodata || !self.kind_of(sql)?.preparable {
+            return Ok(None);
+        }
+        let values = ParamsRef::Positional(first);
+        for set in sets {
+            self.forget_if_narrow(sql, ParamsRef::Positional(set));
+        }
+        let was_known = self.statements.get(sql).is_some();
+        let prepared = self.look_up(sql, values, call)?;
+        if prepared.name.is_none() {
+            return Ok(None);
+        }
+        let done = self.run_sets(&prepared, sets, call).or_else(|failure| {
+            let again = self.renew(sql, &prepared, was_known, failure, values, call)?;
+            let done = self.run_sets(&again, sets, call);
+            done.map_err(|failure| self.error_of(sql, &again, failure))
+        });
+        let (response, count) = done?;
+        self.completed(prepared.kind, &response, count).map(Some)
+    }
+
+    /// Runs a named statement with each of the sets. Returns the response, and the sum of the counts in it.
+    fn run_sets(
+        &mut self,
+        prepared: &Prepared,
+        sets: &[&[ValueRef<'_>]],
+        call: &Call<'_>,
+    ) -> Result<(Response, u64), Failure> {
+        self.drain(call).map_err(Failure::waiting)?;
+        self.note_sent(prepared.kind);
+        let queued = self.queue_prepared(|requests| {
+            for (index, set) in sets.iter().enumerate() {
+                let written = prepared.write(ParamsRef::Positional(set), requests.messages);
+                written.map_err(|error| error.context(format_args!("set {}", index + 1)))?;
+            }
+            message::sync(requests.messages)?;
+            let count = u32::try_from(sets.len()).unwrap_or(u32::MAX);
+            let evidence = Evidence::of(prepared.kind.atomicity, count);
+            Ok(Response::new(TO_MANY, requests.end()).of(evidence))
+        });
+        let mut response = queued.map_err(Failure::unsendable)?;
+        let count = self.finish(&mut response, call)?;
+        Ok((response, count))
+    }
+}
+
+/// Reports whether two statements that follow each other have the same text, which is then looked up once.
+fn has_same_text(one: &BatchItem, other: &BatchItem) -> bool {
+    Arc::ptr_eq(&one.sql, &other.sql)
+}
+
+/// Writes the request that runs a statement of a batch, prepared or not. Returns the pending response and the
+/// placeholder style of its parameters.
+fn request(
+    item: &BatchItem,
+    kind: Kind,
+    prepared: Option<&Prepared>,
+    options: &ConnectOptions,
+    dialect: Dialect,
+    requests: &mut Requests<'_>,
+) -> Result<(Option<Response>, Placeholders)> {
+    let (option, server) = (options.placeholders, options.server);
+    item.params.with_values(|params| {
+        if let Some(prepared) = prepared {
+            let response = prepared.request(StatementParams::Values(params), requests)?;
+            return Ok((Some(response), prepared.style(option)));
+        }
+        if kind.is_empty {
+            return check_count(0, params.len()).map(|()| (None, option));
+        }
+        let (text, names) = rewritten(&item.sql, params, option, dialect)?;
+        let values = in_order(params, names.as_ref())?;
+        check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
+        let format = [format_of_text(server)];
+        message::write_text(&text, &values, server, &format, requests.messages)?;
+        let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());
+        Ok((Some(response), style_of(params, option)))
+    })
+}

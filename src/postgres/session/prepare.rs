@@ -1,0 +1,302 @@
+//! Has the server describe SQL texts, and prepare those under a name that are likely to be run again.
+
+use std::sync::Arc;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::stream::ResponsePattern;
+use crate::pool::driver::Session;
+use crate::postgres::channel::Channel;
+use crate::postgres::error::{Cause, Failure, placed};
+use crate::postgres::message;
+use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
+use crate::postgres::session::PostgresSession;
+use crate::postgres::statements::{Kind, Prepared, ToDescribe, rewritten, style_of};
+use crate::value::params::{Params, ParamsRef};
+
+/// Generates the names of a session's prepared statements, which are unique among all sessions on all machines:
+/// behind a pooler that passes connections on, another session's statements may still exist.
+#[derive(Default)]
+pub(crate) struct Names {
+    /// Generated with the first name.
+    prefix: Option<Box<str>>,
+    count: u64,
+}
+
+impl Names {
+    fn next(&mut self) -> Result<Box<str>> {
+        let prefix = match &self.prefix {
+            Some(prefix) => prefix,
+            None => self.prefix.insert(random_prefix()?),
+        };
+        self.count += 1;
+        Ok(format!("{prefix}{}", self.count).into())
+    }
+}
+
+/// Returns a prefix of 96 random bits from the system. A generator of this process would return the
+/// same bits in a forked child.
+fn random_prefix() -> Result<Box<str>> {
+    let mut bytes = [0; 12];
+    let random = rustls::crypto::ring::default_provider().secure_random;
+    random.fill(&mut bytes).map_err(|_| {
+        Error::new(
+            ErrorKind::Internal,
+            "the system returned no random bytes for the names of prepared statements",
+        )
+    })?;
+    let digits = bytes.iter().map(|byte| format!("{byte:02x}"));
+    Ok(format!("q{}_", digits.collect::<String>()).into())
+}
+
+/// The texts around the preparation of a statement whose error must not fail the transaction. A rollback keeps prepared
+/// statements.
+const SAVEPOINT: &str = "SAVEPOINT quorate_prepare";
+const UNDO: &str = "ROLLBACK TO quorate_prepare; RELEASE quorate_prepare";
+
+impl PostgresSession {
+    /// Returns the prepared statement of a text. Has the text described first if it is not known yet.
+    pub(crate) fn look_up(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Arc<Prepared>> {
+        if let Some(prepared) = self.statements.get(sql) {
+            return Ok(Arc::clone(prepared));
+        }
+        let kind = self.kind_of(sql)?.one(sql, self.dialect)?;
+        self.prepare_text(sql, kind, params, call)
+    }
+
+    /// Has the server describe a text, and prepare it under a name if it is likely to be run again. If this fails,
+    /// the statement has not run.
+    pub(crate) fn prepare_text(
+        &mut self,
+        sql: &str,
+        kind: Kind,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Arc<Prepared>> {
+        let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        self.drain(call)?;
+        let is_named = kind.preparable && self.statements.size() > 0;
+        let asked = ToDescribe {
+            sql,
+            text,
+            names,
+            kind,
+            name: None,
+        };
+        let prepared = self.describe(vec![asked], is_named, false, call)?.pop();
+        let prepared = prepared.ok_or_else(|| {
+            Error::new(
+                ErrorKind::Internal,
+                "the description of a statement has no response",
+            )
+        })?;
+        prepared.map_err(|error| {
+            let style = style_of(params, self.options.placeholders);
+            let error = placed(error, sql, (style, self.dialect));
+            match error.outcome() {
+                Outcome::Unknown => error.with_outcome(Outcome::NotSent),
+                _ => error,
+            }
+        })
+    }
+
+    /// Has the server describe texts in one round trip, plus one for each type that is new to the session. Statements
+    /// that get a name are kept. With `in_savepoints`, an error about a text does not fail the open transaction.
+    ///
+    /// # Errors
+    ///
+    /// The error that kept the server from responding. An error about a single text is returned in
+    /// the place of its statement.
+    pub(crate) fn describe(
+        &mut self,
+        mut asked: Vec<ToDescribe<'_>>,
+        is_named: bool,
+        in_savepoints: bool,
+        call: &Call<'_>,
+    ) -> Result<Vec<Result<Arc<Prepared>>>> {
+        if is_named {
+            self.statements.make_room(asked.len());
+            for asked in &mut asked {
+                asked.name = Some(self.names.next()?);
+            }
+        }
+        let said = self.ask(&asked, in_savepoints, call)?;
+        let oids = said.iter().flatten().flat_map(|response| {
+            let columns = response.columns.iter().map(|column| column.oid);
+            response.params.iter().copied().chain(columns)
+        });
+        self.learn_types(oids, call)
+            .map_err(|failure| failure.error.with_outcome(Outcome::NotSent))?;
+        let described = asked.into_iter().zip(said).map(|(asked, said)| match said {
+            Ok(said) => self.keep(asked, said),
+            Err(failure) => Err(failure.error),
+        });
+        Ok(described.collect())
+    }
+
+    /// Keeps a statement that the server has described, if it has a name.
+    fn keep(&mut self, asked: ToDescribe<'_>, said: Response) -> Result<Arc<Prepared>> {
+        if let Some(observer) = &self.options.observer {
+            observer.prepared(asked.sql, &asked.text, asked.names.as_ref());
+        }
+        let (sql, is_named) = (asked.sql, asked.name.is_some());
+        let params = said.params.iter().map(|oid| self.type_of(*oid)).collect();
+        let columns = said.columns.into_iter().map(|column| {
+            let kind = self.type_of(column.oid);
+            (column, kind)
+        });
+        let mut prepared = Prepared::new(asked, params, columns.collect(), self.options.server)?;
+        prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
+        let prepared = Arc::new(prepared);
+        if is_named {
+            self.statements.put(sql, Arc::clone(&prepared));
+        }
+        Ok(prepared)
+    }
+
+    /// Sends texts to be parsed and described, each as a request of its own, after a request that closes the
+    /// statements dropped from the cache. Waits for the responses.
+    ///
+    /// If a text could go on to another server, that first request is always sent. A server that does not answer it was
+    /// gone before it saw the text.
+    fn ask(
+        &mut self,
+        asked: &[ToDescribe<'_>],
+        in_savepoints: bool,
+        call: &Call<'_>,
+    ) -> Result<Vec<Result<Response, Failure>>> {
+        let dropped = self.statements.take_dropped(|_| false);
+        let mut responses = Vec::with_capacity(asked.len() + 1);
+        let closes = !dropped.is_empty() || self.options.has_other_servers();
+        let queued = self.channel.queue(|requests| {
+            let names = dropped.iter().filter_map(|known| known.name.as_deref());
+            for name in names {
+                message::close(name, requests.messages)?;
+            }
+            if closes {
+                message::sync(requests.messages)?;
+                responses.push(Response::new(TO_CLOSE, requests.end()));
+            }
+            for asked in asked {
+                let name = asked.name.as_deref().unwrap_or_default();
+                if in_savepoints {
+                    message::query(SAVEPOINT, requests.messages)?;
+                    responses.push(Response::new(TO_QUERY, requests.end()));
+                }
+                message::prepare(name, &asked.text, requests.messages)?;
+                responses.push(Response::new(TO_PARSE, requests.end()));
+                if in_savepoints {
+                    message::query(UNDO, requests.messages)?;
+                    responses.push(Response::new(TO_QUERY, requests.end()));
+                }
+            }
+            Ok(())
+        });
+        if let Err(error) = queued {
+            self.statements.requeue_dropped(dropped);
+            return Err(error);
+        }
+        let after = responses.len().saturating_sub(1);
+        self.channel.stream.expect(ResponsePattern::before(after));
+        let first_end = responses
+            .first()
+            .map_or(u64::MAX, |first| first.request_end);
+        let unanswered = self.channel.outstanding();
+        let said = responses
+            .into_iter()
+            .map(|response| read_description(response, &mut self.channel, call))
+            .collect::<Result<Vec<_>, Failure>>();
+        self.channel.stream.expect(ResponsePattern::One);
+        match said {
+            Ok(said) => {
+                let said = said.into_iter().skip(usize::from(closes));
+                // Each description has a response to SAVEPOINT before it, and one to the rollback after it.
+                let (before, each) = if in_savepoints { (1, 3) } else { (0, 1) };
+                Ok(said.skip(before).step_by(each).collect())
+            }
+            Err(failure) => {
+                let has_seen_text = match closes {
+                    true => self.channel.outstanding() < unanswered,
+                    false => self.channel.outcome(first_end) == Outcome::Unknown,
+                };
+                // A server that shuts down says so.
+                let may_have_crashed = has_seen_text
+                    && failure.error.kind() == ErrorKind::Disconnected
+                    && !self.channel.is_stopped;
+                self.abandon(&failure);
+                let error = failure.error.with_outcome(Outcome::NotSent);
+                Err(error.with_suspect_text(may_have_crashed))
+            }
+        }
+    }
+
+    /// Reports whether a statement that was prepared earlier has to be prepared again for these values.
+    #[inline]
+    pub(crate) fn must_check_types(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
+        if known.narrow.is_empty() {
+            return false;
+        }
+        let transaction = self.in_transaction().then(|| self.transactions_ended());
+        let is_locked = transaction.is_some() && transaction == known.narrow.transaction;
+        !is_locked && known.narrows(params, self.channel.settings.is_utc())
+    }
+
+    /// Forgets the statement of a text if it has to be prepared again for these values.
+    pub(crate) fn forget_if_narrow(&mut self, sql: &str, params: impl Params) {
+        let known = self.statements.get(sql);
+        let Some(known) = known.filter(|known| !known.narrow.is_empty()).cloned() else {
+            return;
+        };
+        // Sending the values reports what is wrong with them.
+        let must_check = params.with_values(|values| Ok(self.must_check_types(&known, values)));
+        if must_check.unwrap_or_default() {
+            self.statements.remove(sql);
+        }
+    }
+
+    /// Forgets the statement of a text after the server has found it outdated.
+    pub(crate) fn forget_stale(&mut self, sql: &str) {
+        self.statements.remove(sql);
+        if let Some(observer) = &self.options.observer {
+            observer.outdated(sql);
+        }
+    }
+}
+
+/// Reads a response without rows to its end. The inner error is what the server reports about the text; the outer one
+/// is what kept it from responding.
+fn read_description(
+    mut response: Response,
+    channel: &mut Channel,
+    call: &Call<'_>,
+) -> Result<Result<Response, Failure>, Failure> {
+    loop {
+        match response.advance(channel) {
+            Ok(Progress::Wait) => channel.receive(call)?,
+            Ok(_) => return Ok(Ok(response)),
+            Err(failure) if failure.cause == Cause::Broken => return Err(failure),
+            Err(failure) => return Ok(Err(failure)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_sessions_have_a_name_in_common() {
+        let (mut one, mut other) = (Names::default(), Names::default());
+        let names = [one.next(), one.next(), other.next()].map(Result::unwrap);
+        assert_ne!(names[0], names[1]);
+        let prefix = |name: &str| name.split_once('_').unwrap().0.to_owned();
+        assert_eq!(prefix(&names[0]), prefix(&names[1]));
+        assert_ne!(prefix(&names[0]), prefix(&names[2]));
+        assert_eq!(prefix(&names[0]).len(), 25);
+    }
+}

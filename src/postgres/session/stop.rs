@@ -1,0 +1,173 @@
+//! Stops a statement on the server once its call has ended. Closing the connection does not: the server notices that only
+//! when it next writes, which is after it has got its lock and committed.
+//!
+//! The call itself waits a moment for the cancellation, which tells the outcome and keeps the session. Whatever takes
+//! longer is left to a thread, and the session is given up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::net::socket::Raw;
+use crate::net::waker::Waker;
+use crate::pool::driver::Session;
+use crate::pool::opening::RunningThread;
+use crate::postgres::error::{Cause, Failure};
+use crate::postgres::login::connect;
+use crate::postgres::login::startup::Key;
+use crate::postgres::options::ConnectOptions;
+use crate::postgres::response::Response;
+use crate::postgres::session::PostgresSession;
+use crate::thread;
+
+/// The time that the server has to cancel a statement within its call, which may exceed its deadline by this much.
+const STOP_TIMEOUT: Duration = Duration::from_millis(30);
+/// The pause before a batch is cancelled once more. Behind a proxy, the server may learn too late that the connection has
+/// ended, and begin the next statement.
+const BATCH_PAUSE: Duration = Duration::from_millis(100);
+
+/// What it takes to cancel the statements of a session that was given up.
+struct Abandoned {
+    connection: Raw,
+    node: String,
+    options: Arc<ConnectOptions>,
+    key: Key,
+    is_batch: bool,
+}
+
+impl Abandoned {
+    /// Tries for as long as connecting may take. The connection is kept meanwhile, since a pooler forgets its key with it.
+    fn cancel(self) {
+        let call = Call {
+            closing: Some(&self.options.cancellations.closing),
+            ..Call::until(Deadline::after(self.options.connect_timeout))
+        };
+        let cancel = || connect::cancel(&self.node, &self.options, self.key, &call);
+        let mut cancelled = cancel();
+        self.connection.abort();
+        if self.is_batch && cancelled.is_ok() {
+            let (pause, waker) = (call.at_most(Deadline::after(BATCH_PAUSE)), Waker::current());
+            while pause.wait(&waker).is_ok() {}
+            cancelled = cancel();
+        }
+        if let Err(error) = cancelled {
+            self.options.logger.debug(format_args!(
+                "{}: a statement whose call has ended cannot be cancelled: {error}",
+                self.node
+            ));
+        }
+    }
+}
+
+impl PostgresSession {
+    /// Adds to a failure the outcome of its request. If the call has ended, has the server cancel the request.
+    #[cold]
+    pub(crate) fn failed_request(
+        &mut self,
+        mut failure: Failure,
+        response: &mut Response,
+    ) -> Failure {
+        let mut outcome = self.channel.outcome(response.request_end);
+        match failure.cause {
+            Cause::Answered | Cause::Stale | Cause::Unsendable => return failure,
+            Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(Some(response)),
+            // A request that was not sent completely must not be sent later.
+            Cause::CallEnded | Cause::Broken => self.give_up_after(&failure.error),
+        }
+        failure.error = failure.error.with_outcome(outcome);
+        failure
+    }
+
+    /// Ends a request whose response is not awaited any longer, for this reason.
+    pub(crate) fn abandon(&mut self, failure: &Failure) {
+        match failure.cause {
+            Cause::CallEnded => {
+                self.stop(None);
+            }
+            Cause::Broken => self.give_up_after(&failure.error),
+            Cause::Answered | Cause::Stale | Cause::Unsendable => {}
+        }
+    }
+
+    /// Has the server cancel the running statement, and returns the outcome that the rest of its `response` proves. Gives
+    /// the session up if the server does not respond in time.
+    fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
+        let call = Call::until(Deadline::after(STOP_TIMEOUT));
+        if self.cancel(&call).is_err() {
+            self.give_up();
+            return Outcome::Unknown;
+        }
+        let ended = response.map(|response| response.finish(&mut self.channel, &call));
+        let (outcome, is_in_step) = match ended {
+            Some(Err(failure)) if failure.is_answer() => (failure.error.outcome(), true),
+            Some(Err(_)) => (Outcome::Unknown, false),
+            // The statement had already finished.
+            Some(Ok(_)) | None => (Outcome::Unknown, true),
+        };
+        if !is_in_step || self.channel.drain(&call).is_err() {
+            self.give_up();
+        }
+        outcome
+    }
+
+    /// Asks the server to cancel the running statement; see [`connect::cancel`].
+    pub(crate) fn cancel(&self, call: &Call<'_>) -> Result<()> {
+        let key = self.greeting.key.ok_or_else(|| {
+            Error::new(ErrorKind::Unsupported, "the server cancels no statements")
+        })?;
+        let node = self.node().unwrap_or_default();
+        connect::cancel(node, &self.options, key, call).inspect_err(|error| {
+            self.options
+                .logger
+                .debug(format_args!("{node}: cancelling: {error}"));
+        })
+    }
+
+    /// Like [`give_up`](PostgresSession::give_up). A server that does not keep to the protocol is asked for nothing more.
+    pub(crate) fn give_up_after(&mut self, error: &Error) {
+        self.channel.is_stopped |= error.kind() == ErrorKind::Protocol;
+        self.give_up();
+    }
+
+    /// Marks the session as broken, and stops what the server may still run in it. Never blocks. Responses that were
+    /// received can still be read.
+    pub(crate) fn give_up(&mut self) {
+        self.channel.is_broken = true;
+        let running = self.channel.outstanding();
+        if running == 0
+            || !self.channel.stream.is_ours()
+            || std::mem::replace(&mut self.channel.is_stopped, true)
+        {
+            return;
+        }
+        let connection = self.channel.stream.socket().raw().clone();
+        let Some(key) = self.greeting.key else {
+            return connection.abort();
+        };
+        let is_batch = running > 1;
+        if is_batch {
+            // A cancellation ends one statement. The server drops the others if it cannot send the error of that one.
+            connection.abort();
+        }
+        let abandoned = Abandoned {
+            connection,
+            node: self.node().unwrap_or_default().to_owned(),
+            options: Arc::clone(&self.options),
+            key,
+            is_batch,
+        };
+        let running = RunningThread::enter(&self.options.cancellations.threads);
+        let started = thread::start("quorate-cancel", move || {
+            // This releases the objects of the program among the options.
+            abandoned.cancel();
+            drop(running);
+        });
+        if let Err(error) = started {
+            self.options.logger.warn(format_args!(
+                "a statement whose call has ended may go on: cannot start a thread to cancel it: {error}"
+            ));
+        }
+    }
+}
