@@ -465,12 +465,18 @@ impl Channel {
         if self.is_broken {
             return Idle::Closed;
         }
-        let received = self.stream.fill_now();
-        self.stream.taken();
-        let skipped = received.map_err(Failure::broken);
-        if let Err(failure) = skipped.and_then(|_| self.skip_received()) {
-            self.end_with(failure.error);
-            return Idle::Closed;
+        // After a crash or an immediate shutdown, the end of the connection follows a notice, and takes a second read.
+        for _ in 0..2 {
+            let received = self.stream.fill_now().map_err(Failure::broken);
+            self.stream.taken();
+            match received.and_then(|has_more| self.skip_received().map(|()| has_more)) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(failure) => {
+                    self.end_with(failure.error);
+                    return Idle::Closed;
+                }
+            }
         }
         match self.is_drained() && (self.is_resetting() || self.stream.unread().is_empty()) {
             true => Idle::Ready,
