@@ -85,3 +85,4 @@ include tests/faults/faults.mk
 include benches/peers/peers.mk
 include scripts/make/packages.mk
 include scripts/make/simulation.mk
+include tests/conformance/conformance.mk

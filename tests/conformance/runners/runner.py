@@ -1,0 +1,210 @@
+"""The runner in Python. ../protocol.py describes what it reads and prints."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import json
+import os
+import sys
+import threading
+import uuid
+from collections.abc import Iterable
+from typing import Any
+
+import quorate
+
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+
+
+def decode(word: str) -> Any:
+    kind, _, data = word.partition(":")
+    if kind == "timestamp":
+        seconds, nanoseconds, offset = map(int, data.split(","))
+        zone = datetime.timezone(datetime.timedelta(seconds=offset))
+        return (EPOCH + datetime.timedelta(seconds=seconds, microseconds=nanoseconds // 1000)).astimezone(zone)
+    return {
+        "null": lambda: None,
+        "bool": lambda: data == "1",
+        "int64": lambda: int(data),
+        "double": lambda: float(data),
+        "text": lambda: bytes.fromhex(data).decode(),
+        "long": lambda: "x" * int(data),
+        "blob": lambda: bytes.fromhex(data),
+        "date": lambda: EPOCH.date() + datetime.timedelta(days=int(data)),
+        "uuid": lambda: uuid.UUID(data),
+        "decimal": lambda: decimal.Decimal(bytes.fromhex(data).decode()),
+        "json": lambda: json.loads(bytes.fromhex(data)),
+    }[kind]()
+
+
+def encode(value: Any) -> str:
+    if isinstance(value, datetime.datetime):
+        since = value.replace(tzinfo=value.tzinfo or datetime.timezone.utc) - EPOCH
+        offset = int((value.utcoffset() or datetime.timedelta()).total_seconds())
+        return f"timestamp:{since.days * 86400 + since.seconds},{since.microseconds * 1000},{offset}"
+    return {
+        type(None): lambda: "null:",
+        bool: lambda: f"bool:{value:d}",
+        int: lambda: f"int64:{value}",
+        float: lambda: f"double:{value!r}",
+        str: lambda: f"text:{value.encode().hex()}",
+        bytes: lambda: f"blob:{value.hex()}",
+        datetime.date: lambda: f"date:{(value - EPOCH.date()).days}",
+        uuid.UUID: lambda: f"uuid:{value.hex}",
+        decimal.Decimal: lambda: f"decimal:{format(value, 'f').encode().hex()}",
+        dict: lambda: f"json:{json.dumps(value).encode().hex()}",
+        list: lambda: f"json:{json.dumps(value).encode().hex()}",
+    }[type(value)]()
+
+
+def parameters(words: list[str]) -> Any:
+    if words and "=" in words[0]:
+        return {name: decode(value) for name, value in (word.split("=") for word in words)}
+    return tuple(map(decode, words))
+
+
+def rows(found: Iterable[tuple[Any, ...]]) -> str:
+    return "rows" + "".join("".join(f" {encode(value)}" for value in row) + " ;" for row in found)
+
+
+def failure(error: quorate.Error) -> str:
+    code = error.sqlstate or error.code or "-"
+    return f"error {error.kind} {error.outcome.value} {error.is_retryable:d} {code} {str(error).encode().hex()}"
+
+
+def first(row: tuple[Any, ...] | None) -> str:
+    return "error no_rows - 0 - " if row is None else rows([row])
+
+
+def batch_result(result: object) -> str:
+    return failure(result) if isinstance(result, quorate.Error) else rows(result if isinstance(result, list) else [])
+
+
+def say(reply: str) -> None:
+    print(reply, flush=True)
+
+
+class Runner:
+    pool: quorate.Pool
+
+    def __init__(self) -> None:
+        self.occupied: list[quorate.Connection] = []
+        self.batch: list[tuple[str, Any]] = []
+        self.last: quorate.Error | None = None
+
+    def serve(self, connection: quorate.Connection | None) -> str:
+        """Run calls, on the connection if there is one, and return the word that ends its use."""
+        while line := sys.stdin.readline():
+            verb, limit, cancellable, text, *words = line.rstrip("\n").split(" ")
+            if verb in ("release", "commit", "rollback", "return"):
+                return verb
+            canceller = threading.Thread(target=self.cancel, args=(connection,))
+            if cancellable == "1":
+                canceller.start()
+            try:
+                reply = self.call(connection, verb, int(limit) / 1000 or None, bytes.fromhex(text).decode(), words)
+                self.last = None
+            except quorate.Error as error:
+                reply, self.last = failure(error), error
+            if cancellable == "1":
+                canceller.join()
+            say(reply)
+        sys.exit()
+
+    @staticmethod
+    def cancel(connection: quorate.Connection) -> None:
+        if sys.stdin.readline() == "cancel\n":
+            connection.cancel()
+
+    def call(self, connection: quorate.Connection | None, verb: str, timeout: float | None, text: str, words: list[str]) -> str:
+        if verb in ("exec", "query", "first", "unread", "many"):
+            if connection is not None:
+                return self.on_connection(connection, verb, text, words)
+            return self.on_pool(verb, timeout, text, words)
+        if verb == "open":
+            self.pool = quorate.Pool(text)
+        elif verb == "close":
+            while self.occupied:
+                self.occupied.pop().close()
+            self.pool.close()
+        elif verb == "ping":
+            self.pool.ping(timeout=timeout)
+        elif verb == "occupy":
+            self.occupied.append(self.pool.connection())
+        elif verb == "queue":
+            self.batch.append((text, parameters(words)))
+        elif verb == "send":
+            batch, self.batch = self.batch, []
+            return "\t".join(map(batch_result, self.pool.send_batch(batch, timeout=timeout)))
+        elif verb == "fork":
+            return self.ping_in_child()
+        elif verb == "transaction":
+            self.pool.run_transaction(self.attempt, timeout=timeout)
+        elif verb in ("acquire", "begin"):
+            self.use_connection(verb)
+        else:
+            raise ValueError(f"unknown call {verb}")
+        return "ok"
+
+    def use_connection(self, verb: str) -> None:
+        connection = self.pool.connection(autocommit=verb == "acquire")
+        try:
+            if verb == "begin":
+                connection.begin()
+            say("ok")
+            ending = self.serve(connection)
+            if ending != "release":
+                getattr(connection, ending)()
+        finally:
+            connection.close()
+
+    def attempt(self, connection: quorate.Connection) -> None:
+        self.last = None
+        say("attempt")
+        self.serve(connection)
+        if self.last is not None:
+            raise self.last
+
+    def ping_in_child(self) -> str:
+        reading, writing = os.pipe()
+        if (child := os.fork()) == 0:
+            try:
+                self.pool.ping()
+                os.write(writing, b"ok")
+            except quorate.Error as error:
+                os.write(writing, failure(error).encode())
+            finally:
+                os._exit(0)
+        os.close(writing)
+        os.waitpid(child, 0)
+        with open(reading) as reply:
+            return reply.read()
+
+    def on_pool(self, verb: str, timeout: float | None, sql: str, words: list[str]) -> str:
+        if verb == "many":
+            with self.pool.connection(autocommit=True, timeout=timeout) as connection:
+                return self.on_connection(connection, verb, sql, words)
+        if verb == "exec":
+            return f"changed {self.pool.exec(sql, parameters(words), timeout=timeout).rows_affected}"
+        if verb == "first":
+            return first(self.pool.query_row(sql, parameters(words), timeout=timeout))
+        with self.pool.query(sql, parameters(words), timeout=timeout) as found:
+            return rows(found) if verb == "query" else "ok"
+
+    @staticmethod
+    def on_connection(connection: quorate.Connection, verb: str, sql: str, words: list[str]) -> str:
+        with connection.cursor() as cursor:
+            if verb == "many":
+                cursor.executemany(sql, (parameters(row.split()) for row in " ".join(words).split(";")))
+            else:
+                cursor.execute(sql, parameters(words))
+            if verb == "query":
+                return rows(cursor.fetchall())
+            if verb == "first":
+                return first(cursor.fetchone())
+            return "ok" if verb == "unread" else f"changed {max(cursor.rowcount, 0)}"
+
+
+if __name__ == "__main__":
+    Runner().serve(None)

@@ -1,0 +1,268 @@
+//! The runner in Rust. `../protocol.py` describes what it reads and prints.
+
+use std::io::{Read, Write};
+use std::time::Duration;
+use std::{io, mem, process, thread};
+
+use chrono::{DateTime, FixedOffset, NaiveDate};
+use quorate::{Batch, BatchResults, Connection, Error, Pool, Result, TransactionMode, Value};
+
+struct Call {
+    verb: String,
+    limit: Option<Duration>,
+    is_cancellable: bool,
+    text: String,
+    words: Vec<String>,
+}
+
+fn read_line() -> String {
+    match io::stdin().lines().next() {
+        Some(line) => line.expect("a line of text"),
+        None => process::exit(0),
+    }
+}
+
+fn read_call() -> Call {
+    let line = read_line();
+    let mut words = line.split(' ').map(str::to_owned);
+    let mut next = || words.next().expect("four words");
+    Call {
+        verb: next(),
+        limit: Some(Duration::from_millis(number(&next()))).filter(|limit| !limit.is_zero()),
+        is_cancellable: next() == "1",
+        text: text(&next()),
+        words: words.collect(),
+    }
+}
+
+fn number<T: std::str::FromStr>(word: &str) -> T {
+    word.parse().ok().expect("a number")
+}
+
+fn bytes(hex: &str) -> Vec<u8> {
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex");
+    (0..hex.len()).step_by(2).map(byte).collect()
+}
+
+fn text(hex: &str) -> String {
+    String::from_utf8(bytes(hex)).expect("UTF-8")
+}
+
+fn hex(bytes: impl AsRef<[u8]>) -> String {
+    let bytes = bytes.as_ref().iter();
+    bytes.map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn decode(word: &str) -> Value {
+    match word.split_once(':').expect("a type") {
+        ("null", _) => Value::Null,
+        ("bool", data) => Value::Bool(data == "1"),
+        ("int64", data) => Value::Int(number(data)),
+        ("double", data) => Value::Float(number(data)),
+        ("text", data) => Value::Text(text(data)),
+        ("long", data) => Value::Text("x".repeat(number(data))),
+        ("blob", data) => Value::Blob(bytes(data)),
+        ("timestamp", data) => {
+            let parts: Vec<&str> = data.split(',').collect();
+            let time = DateTime::from_timestamp(number(parts[0]), number(parts[1]));
+            let offset = FixedOffset::east_opt(number(parts[2])).expect("an offset");
+            Value::Timestamp(time.expect("a time").with_timezone(&offset))
+        }
+        ("date", data) => Value::Date(NaiveDate::from_epoch_days(number(data)).expect("a day")),
+        ("uuid", data) => Value::Uuid(data.parse().expect("a UUID")),
+        ("decimal", data) => Value::Decimal(text(data)),
+        ("json", data) => Value::Json(text(data)),
+        (other, _) => panic!("unknown type {other}"),
+    }
+}
+
+fn encode(value: &Value) -> String {
+    match value {
+        Value::Null => "null:".to_owned(),
+        Value::Bool(truth) => format!("bool:{}", u8::from(*truth)),
+        Value::Int(number) => format!("int64:{number}"),
+        Value::Float(number) => format!("double:{number:e}"),
+        Value::Text(text) => format!("text:{}", hex(text)),
+        Value::Blob(bytes) => format!("blob:{}", hex(bytes)),
+        Value::Timestamp(time) => format!(
+            "timestamp:{},{},{}",
+            time.timestamp(),
+            time.timestamp_subsec_nanos(),
+            time.offset().local_minus_utc()
+        ),
+        Value::Date(day) => format!("date:{}", day.to_epoch_days()),
+        Value::Uuid(id) => format!("uuid:{}", id.simple()),
+        Value::Decimal(text) => format!("decimal:{}", hex(text)),
+        Value::Json(text) => format!("json:{}", hex(text)),
+        other => panic!("unknown type of {other:?}"),
+    }
+}
+
+fn values(words: &[String]) -> Vec<Value> {
+    words.iter().map(|word| decode(word)).collect()
+}
+
+fn rows(found: impl IntoIterator<Item = Result<Vec<Value>>>) -> Result<String> {
+    let mut reply = "rows".to_owned();
+    for row in found {
+        reply.extend(row?.iter().map(|value| format!(" {}", encode(value))));
+        reply.push_str(" ;");
+    }
+    Ok(reply)
+}
+
+fn reply(result: &Result<String>) -> String {
+    let error = match result {
+        Ok(reply) => return reply.clone(),
+        Err(error) => error,
+    };
+    let code = error.code().map_or("-".to_owned(), |code| code.to_string());
+    format!(
+        "error {} {} {} {} {}",
+        error.kind() as i32,
+        error.outcome() as i32,
+        u8::from(error.is_retryable()),
+        error.sqlstate().unwrap_or(&code),
+        hex(error.to_string())
+    )
+}
+
+fn ok<T>(_: T) -> String {
+    "ok".to_owned()
+}
+
+/// Runs a statement on a pool or a connection, which have the same methods and no common trait.
+macro_rules! statement {
+    ($on:expr, $call:expr) => {{
+        let named = $call.words.iter().map_while(|word| word.split_once('='));
+        let named: Vec<_> = named.map(|(name, word)| (name, decode(word))).collect();
+        match named.is_empty() {
+            true => statement!($on, $call, values(&$call.words)),
+            false => statement!($on, $call, named),
+        }
+    }};
+    ($on:expr, $call:expr, $params:expr) => {{
+        let (sql, params) = (&$call.text, $params);
+        match $call.verb.as_str() {
+            "exec" => Ok(format!("changed {}", $on.execute(sql, params)?)),
+            "query" => rows($on.query(sql, params)?.typed()),
+            "first" => rows([$on.query_row(sql, params)]),
+            "integer" => rows([Ok(vec![Value::Int($on.query_row(sql, params)?)])]),
+            "unread" => $on.query(sql, params)?.close().map(ok),
+            other => panic!("unknown call {other}"),
+        }
+    }};
+}
+
+fn on_connection(connection: &mut Connection, call: &Call) -> Result<String> {
+    if call.verb != "many" {
+        return statement!(connection, call);
+    }
+    let rows = call.words.split(|word| word == ";").map(values);
+    let changed = connection.exec_many(&call.text, rows)?;
+    Ok(format!("changed {changed}"))
+}
+
+fn results(mut results: BatchResults<'_>) -> String {
+    let count = 0..results.left();
+    let next = |_| reply(&results.query().and_then(|found| rows(found.typed())));
+    count.map(next).collect::<Vec<_>>().join("\t")
+}
+
+#[allow(unsafe_code)]
+fn ping_in_child(pool: &Pool) -> String {
+    let (mut reading, mut writing) = io::pipe().expect("a pipe");
+    // SAFETY: the child allocates, which libc allows after a fork, calls the library, which expects forks, and ends.
+    let child = unsafe { libc::fork() };
+    if child == 0 {
+        let written = writing.write_all(reply(&pool.ping().map(ok)).as_bytes());
+        // SAFETY: ends the child without the exit handlers of the parent.
+        unsafe { libc::_exit(i32::from(written.is_err())) };
+    }
+    drop(writing);
+    let mut reply = String::new();
+    reading.read_to_string(&mut reply).expect("the reply");
+    // SAFETY: the status may be null.
+    unsafe { libc::waitpid(child, std::ptr::null_mut(), 0) };
+    reply
+}
+
+#[derive(Default)]
+struct Runner {
+    pool: Option<Pool>,
+    occupied: Vec<Connection>,
+    batch: Batch,
+}
+
+impl Runner {
+    /// Runs calls, on the connection if there is one. Returns the word that ends its use, and the last call's error.
+    fn serve(&mut self, mut connection: Option<&mut Connection>) -> (String, Option<Error>) {
+        let mut last = None;
+        loop {
+            let call = read_call();
+            if ["release", "commit", "rollback", "return"].contains(&call.verb.as_str()) {
+                return (call.verb, last);
+            }
+            let result = match connection.as_deref_mut() {
+                None => self.on_pool(&call),
+                Some(connection) if call.is_cancellable => thread::scope(|scope| {
+                    let handle = connection.cancel_handle();
+                    scope.spawn(move || (read_line() == "cancel").then(|| handle.cancel()));
+                    on_connection(connection, &call)
+                }),
+                Some(connection) => on_connection(connection, &call),
+            };
+            println!("{}", reply(&result));
+            last = result.err();
+        }
+    }
+
+    fn on_pool(&mut self, call: &Call) -> Result<String> {
+        if call.verb == "open" {
+            self.pool = Some(Pool::open(&call.text)?);
+            return Ok(ok(()));
+        }
+        let pool = self.pool.clone().expect("an open pool");
+        let pool = match call.limit {
+            Some(limit) => pool.within(limit),
+            None => pool,
+        };
+        match call.verb.as_str() {
+            "close" => {
+                self.occupied.clear();
+                pool.close().map(ok)
+            }
+            "ping" => pool.ping().map(ok),
+            "occupy" => {
+                self.occupied.push(pool.acquire()?);
+                Ok(ok(()))
+            }
+            "queue" => self.batch.queue(&call.text, values(&call.words)).map(ok),
+            "send" => pool.send_batch(&mem::take(&mut self.batch)).map(results),
+            "fork" => Ok(ping_in_child(&pool)),
+            "many" => on_connection(&mut pool.acquire()?, call),
+            "acquire" => {
+                let mut connection = pool.acquire()?;
+                println!("ok");
+                Ok(ok(self.serve(Some(&mut connection))))
+            }
+            "begin" => {
+                let mut transaction = pool.begin(TransactionMode::Configured)?;
+                println!("ok");
+                match self.serve(Some(&mut transaction)).0.as_str() {
+                    "commit" => transaction.commit().map(ok),
+                    _ => transaction.rollback().map(ok),
+                }
+            }
+            "transaction" => pool.transaction(TransactionMode::Configured, |transaction| {
+                println!("attempt");
+                self.serve(Some(transaction)).1.map_or(Ok(ok(())), Err)
+            }),
+            _ => statement!(pool, call),
+        }
+    }
+}
+
+fn main() {
+    Runner::default().serve(None);
+}

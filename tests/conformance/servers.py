@@ -1,0 +1,188 @@
+"""The servers of each database, what a case may know of them, and the faults that stop them."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+from protocol import ROOT
+
+sys.path.insert(0, str(ROOT / "bindings/testing"))
+
+import dqlite_nodes
+from cluster import STANDIN, loopback
+from picodata_servers import SETTINGS, PicodataServers
+from processes import wait_for
+
+# An election then begins after 1.5 s of silence, which a busy machine does not cause.
+dqlite_nodes.LATENCY_MS = 100
+# How long a restarted server stays down at least, in seconds: long enough for several attempts to fail.
+DOWNTIME = 0.3
+HOST: str = loopback()
+ACCESS = """host all guarded all scram-sha-256
+host all cleartext all password
+hostssl all certified all cert
+host all postgres all trust
+"""
+ROLES = "".join(f"CREATE ROLE {name} LOGIN PASSWORD 'T0psecret';" for name in ("guarded", "cleartext", "certified"))
+
+
+class Server:
+    """`url` has the place `{hosts}`, and `variables` are for the cases."""
+
+    url: str
+    addresses: list[str]
+
+    def __init__(self) -> None:
+        self.stopped: list[int] = []
+        self.restarting: Future[None] | None = None
+        # A server ends with the thread that has started it, so one thread that stays starts them again.
+        self.starter = ThreadPoolExecutor(1)
+        self.variables: dict[str, str] = {}
+
+    def command(self, word: str, index: int) -> None:
+        """Run `kill` or `restart` for one instance."""
+        raise NotImplementedError
+
+    def leader(self) -> int:
+        return 0
+
+    def end(self) -> None:
+        raise NotImplementedError
+
+    def stop(self, indexes: list[int]) -> None:
+        for index in indexes:
+            self.command("kill", index)
+            self.stopped.append(index)
+
+    def start(self, delay: float) -> None:
+        time.sleep(delay)
+        while self.stopped:
+            self.command("restart", self.stopped.pop(0))
+
+    def restore(self) -> None:
+        if self.restarting is not None:
+            self.restarting.result()
+            self.restarting = None
+        self.starter.submit(self.start, 0).result()
+        self.leader()
+
+    def fault(self, name: str) -> None:
+        everyone = list(range(len(self.addresses)))
+        if name == "stop":
+            self.stop(everyone)
+        elif name == "start":
+            self.restore()
+        elif name == "restart":
+            self.stop(everyone)
+            self.restarting = self.starter.submit(self.start, DOWNTIME)
+        elif name == "kill-leader":
+            self.stop([self.leader()])
+        else:
+            raise ValueError(f"unknown fault {name}")
+
+
+class Dqlite(Server):
+    url = "dqlite://{hosts}/{t}"
+
+    def __init__(self, directory: Path, count: int, first_port: int) -> None:
+        super().__init__()
+        self.nodes = dqlite_nodes.DqliteNodes(directory, HOST, count)
+        self.nodes.first_port = first_port
+        self.addresses = self.nodes.addresses()
+        self.nodes.start()
+
+    def command(self, word: str, index: int) -> None:
+        getattr(self.nodes, word)(index)
+
+    def leader(self) -> int:
+        return int(self.nodes.leader())
+
+    def fault(self, name: str) -> None:
+        if name != "kill-followers":
+            super().fault(name)
+            return
+        leader = self.leader()
+        self.stop([index for index in range(len(self.addresses)) if index != leader])
+        wait_for("the leader to step down", lambda: True if self.nodes.named_leader(leader) == "" else None)
+
+    def end(self) -> None:
+        self.nodes.end()
+
+
+class Postgres(Server):
+    """One plain server with TLS. Its certificate is for the name `localhost`; the user `certified` needs one too."""
+
+    url = "postgres://postgres@{hosts}/postgres"
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__()
+        self.servers = PicodataServers(directory, HOST, 1)
+        self.addresses = self.servers.addresses()
+        data = directory / "0"
+        data.mkdir()
+        self.servers.give_away(data)
+        self.servers.run("initdb", "--no-sync", "--encoding=UTF8", "--locale=C", "--auth=trust", "-U", "postgres", "-D", data)
+        for name in ("localhost", "certified"):
+            make_certificate(directory, name)
+            shutil.copy(directory / f"{name}.crt", data)
+        shutil.copy(directory / "localhost.key", data)
+        tls = "ssl = on\nssl_cert_file = 'localhost.crt'\nssl_key_file = 'localhost.key'\nssl_ca_file = 'certified.crt'\n"
+        (data / "postgresql.auto.conf").write_text(SETTINGS.format(host=HOST, port=self.servers.port(0)) + tls)
+        (data / "pg_hba.conf").write_text(ACCESS)
+        (directory / "passfile").touch(0o600)
+        (directory / "passfile").write_text("*:*:*:guarded:T0psecret\n")
+        self.servers.give_away(data)
+        self.servers.restart(0)
+        self.servers.psql(0, ROLES)
+        self.variables = {"files": str(directory)}
+
+    def command(self, word: str, index: int) -> None:
+        (self.servers.end_process if word == "kill" else self.servers.restart)(index)
+
+    def end(self) -> None:
+        self.servers.end()
+
+
+def make_certificate(directory: Path, name: str) -> None:
+    command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
+    command += ["-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name}", "-addext", "basicConstraints=CA:FALSE"]
+    subprocess.run([*command, "-keyout", f"{name}.key", "-out", f"{name}.crt"], cwd=directory, check=True, capture_output=True)
+
+
+class StandIn(Server):
+    """Two instances of the stand-in for Picodata."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.process = subprocess.Popen([STANDIN, "2"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        url = self.reply("ready")
+        hosts = url.partition("@")[2].partition("/")[0]
+        self.url, self.addresses = url.replace(hosts, "{hosts}"), hosts.split(",")
+
+    def reply(self, first_word: str) -> str:
+        assert self.process.stdout
+        word, _, rest = str(self.process.stdout.readline()).strip().partition(" ")
+        if word != first_word:
+            raise RuntimeError(f"the stand-in for Picodata replied: {word} {rest}")
+        return rest
+
+    def command(self, word: str, index: int) -> None:
+        print(word, index, file=self.process.stdin, flush=True)
+        self.reply("ok")
+
+    def end(self) -> None:
+        self.process.communicate()
+
+
+def start(database: str, directory: Path) -> Server:
+    directory.mkdir()
+    if database == "picodata":
+        return StandIn()
+    if database == "postgres":
+        return Postgres(directory)
+    return Dqlite(directory, 3, 9011) if database == "cluster" else Dqlite(directory, 1, 9001)
