@@ -83,12 +83,12 @@ impl Batch {
 /// [`close`](BatchResults::close). Dropping the results reads the remaining ones.
 pub struct BatchResults<'c> {
     connection: Held<'c>,
-    progress: Progress,
+    progress: BatchProgress,
 }
 
 /// How far the results of a batch have been read, without the connection that they are read from.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub(crate) struct BatchProgress {
     len: usize,
     left: usize,
     in_rows: bool,
@@ -104,9 +104,9 @@ pub(crate) struct Progress {
     unread_error: Option<Error>,
 }
 
-impl Progress {
+impl BatchProgress {
     pub(crate) fn new(len: usize, rolls_back: bool) -> Self {
-        Progress {
+        BatchProgress {
             len,
             left: len,
             in_rows: false,
@@ -290,12 +290,12 @@ impl Progress {
 impl<'c> BatchResults<'c> {
     pub(crate) fn new(connection: Held<'c>, batch: &Batch) -> Self {
         BatchResults {
-            progress: Progress::new(batch.len(), matches!(connection, Held::Owned(_))),
+            progress: BatchProgress::new(batch.len(), matches!(connection, Held::Owned(_))),
             connection,
         }
     }
 
-    pub(super) fn parts(&mut self) -> (&mut Progress, &mut Connection) {
+    pub(super) fn parts(&mut self) -> (&mut BatchProgress, &mut Connection) {
         (&mut self.progress, &mut self.connection)
     }
 
@@ -453,7 +453,7 @@ impl Connection {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;
             self.run_until(deadline, now, "", Reads::Whole, |_, _| Ok(()))?;
-            self.begun = Some(deadline);
+            self.next_call = Some(deadline);
         }
         let open = self
             .session

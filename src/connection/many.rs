@@ -1,7 +1,7 @@
 //! One statement with many sets of parameters, which are sent in several batches.
 
 use crate::connection::Connection;
-use crate::connection::batch::{Batch, BatchResults, Progress};
+use crate::connection::batch::{Batch, BatchProgress, BatchResults};
 use crate::connection::bounds::KeepsDeadline;
 use crate::connection::rows::Held;
 use crate::connection::transaction::{begin, end, run_body};
@@ -64,7 +64,11 @@ impl Many {
         Ok(())
     }
 
-    fn add_result(&mut self, progress: &mut Progress, connection: &mut Connection) -> Result<()> {
+    fn add_result(
+        &mut self,
+        progress: &mut BatchProgress,
+        connection: &mut Connection,
+    ) -> Result<()> {
         let (total, rows) = match progress.step(connection)? {
             BatchStep::Done(result) => {
                 self.result.last_insert_id = result.last_insert_id;

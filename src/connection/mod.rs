@@ -59,7 +59,7 @@ pub struct Connection {
     reading: Option<Deadline>,
     /// The deadline of a call that has begun and has not run its statement yet. It has checked out the connection, or
     /// sent the statement ahead.
-    begun: Option<Deadline>,
+    next_call: Option<Deadline>,
 }
 
 /// The handles that can cancel the calls of a connection.
@@ -97,13 +97,13 @@ impl Connection {
             deadline,
             timeout: None,
             reading: None,
-            begun: Some(begun),
+            next_call: Some(begun),
         })
     }
 
     /// Ends the call that has checked the connection out, so that its first statement has a timeout of its own.
     pub(crate) fn end_checkout(&mut self) {
-        self.begun = None;
+        self.next_call = None;
     }
 
     /// Closes the connection instead of returning it to the pool. This ends its session on the server: its
@@ -145,7 +145,7 @@ impl Connection {
     /// Removes the deadline and the cancel handle that the connection was checked out with.
     pub(crate) fn release_bounds(&mut self) {
         self.deadline = None;
-        self.begun = None;
+        self.next_call = None;
         self.release_cancel();
     }
 
@@ -294,7 +294,7 @@ impl Connection {
     /// Returns the deadline of the call that runs a statement now, and the current time.
     #[inline]
     fn begin_run(&mut self) -> Result<(Deadline, Moment)> {
-        if let Some(begun) = self.begun.take() {
+        if let Some(begun) = self.next_call.take() {
             return Ok(match self.deadline {
                 Some(own) if own.min(begun) != begun => (own, Moment::now()),
                 // The checkout may have used up the time.
@@ -365,7 +365,7 @@ impl Connection {
             return None;
         }
         let (deadline, now) = self.begin_run().ok()?;
-        self.begun = Some(deadline);
+        self.next_call = Some(deadline);
         Call::within(deadline, self.cancel.get())
             .check_at(now)
             .ok()?;

@@ -87,7 +87,7 @@ impl RecoveringSession {
         call: &Call<'_>,
         mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
-        let mut repetition = Repetition::default();
+        let mut retries = Retries::default();
         self.note_ended();
         loop {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
@@ -110,13 +110,13 @@ impl RecoveringSession {
                 },
             };
             if self.begun == Begun::Next {
-                match self.run_first(sql, call, &mut repetition, &mut operation)? {
+                match self.run_first(sql, call, &mut retries, &mut operation)? {
                     Some(result) => return Ok(result),
                     None => continue,
                 }
             }
-            if !is_submitted && repetition.writer.is_none() && lease.meets_writers(sql) {
-                repetition.wait_for_turn(lease, self.pool.config.busy_timeout(), call)?;
+            if !is_submitted && retries.writer.is_none() && lease.meets_writers(sql) {
+                retries.wait_for_turn(lease, self.pool.config.busy_timeout(), call)?;
             }
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
@@ -129,7 +129,7 @@ impl RecoveringSession {
                         cluster.answered(lease.endpoint(), system::elapsed(began));
                     }
                     if !lease.writers().is_empty() {
-                        repetition.end_turn(lease, sql, was_in_transaction);
+                        retries.end_turn(lease, sql, was_in_transaction);
                     }
                     return Ok(result);
                 }
@@ -137,11 +137,11 @@ impl RecoveringSession {
             };
             if error.kind() != ErrorKind::Busy {
                 // A retry may go to another endpoint.
-                repetition.writer = None;
-            } else if repetition.writer.is_none() && lease.needs_write_lock(sql) {
-                repetition.writer = Some(lease.writers().enter());
+                retries.writer = None;
+            } else if retries.writer.is_none() && lease.needs_write_lock(sql) {
+                retries.writer = Some(lease.writers().enter());
             }
-            let failed = self.failed(error, was_in_transaction, call, &mut repetition);
+            let failed = self.failed(error, was_in_transaction, call, &mut retries);
             // Settings that this call would have made are not lost: they were not made, or a retry makes them again.
             self.lost_session_state |= was_marked && self.lease.is_none();
             failed?;
@@ -159,7 +159,7 @@ impl RecoveringSession {
         error: Error,
         was_in_transaction: bool,
         call: &Call<'c>,
-        repetition: &mut Repetition<'c>,
+        retries: &mut Retries<'c>,
     ) -> Result<()> {
         let Some(lease) = &mut self.lease else {
             return Err(error);
@@ -181,13 +181,13 @@ impl RecoveringSession {
             return Err(error);
         }
         if error.has_suspect_text() {
-            return self.retry_suspect_text(error, &endpoint, call, repetition);
+            return self.retry_suspect_text(error, &endpoint, call, retries);
         }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
-            let waited = repetition.wait_for_lock(self.pool.config.busy_timeout(), call);
+            let waited = retries.wait_for_lock(self.pool.config.busy_timeout(), call);
             return waited.map_err(|_| error);
         }
-        let backoff = repetition.backoff.get_or_insert_with(retry_backoff);
+        let backoff = retries.backoff.get_or_insert_with(retry_backoff);
         if !gone || !is_transient(&error) || backoff.pause(call).is_err() {
             return Err(error);
         }
@@ -204,9 +204,9 @@ impl RecoveringSession {
         error: Error,
         endpoint: &Arc<str>,
         call: &Call<'_>,
-        repetition: &mut Repetition<'_>,
+        retries: &mut Retries<'_>,
     ) -> Result<()> {
-        let is_first = !std::mem::replace(&mut repetition.has_suspect_text, true);
+        let is_first = !std::mem::replace(&mut retries.has_suspect_text, true);
         let again = is_first.then(|| self.pool.lease_again(endpoint, call));
         self.lease = again
             .flatten()
@@ -281,7 +281,7 @@ impl RecoveringSession {
 
 /// The pauses between the retries of a statement.
 #[derive(Default)]
-pub(super) struct Repetition<'a> {
+pub(super) struct Retries<'a> {
     /// Before a new session is tried.
     backoff: Option<Backoff>,
     /// After the statement met the lock of another connection, until the end of this call. Servers refuse such a
@@ -293,7 +293,7 @@ pub(super) struct Repetition<'a> {
     has_suspect_text: bool,
 }
 
-impl<'a> Repetition<'a> {
+impl<'a> Retries<'a> {
     /// Returns the pauses and the limits of the wait for a lock. `timeout` counts from the first call of this method.
     fn busy(&mut self, timeout: Duration, call: &Call<'a>) -> &mut (Backoff, Call<'a>) {
         self.busy.get_or_insert_with(|| {

@@ -55,7 +55,7 @@ pub(crate) struct Attempts {
 impl Attempts {
     /// Starts the attempts. From now on, all calls on the connection share their deadline.
     pub(crate) fn start(connection: &mut Connection) -> Self {
-        let begun = connection.begun;
+        let begun = connection.next_call;
         let deadline = begun.unwrap_or_else(|| connection.next_deadline());
         connection.set_deadline(Some(deadline));
         Attempts {

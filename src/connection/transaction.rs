@@ -125,7 +125,7 @@ impl Connection {
         mode: TransactionMode,
         body: impl FnMut(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
-        repeat(self, mode, body, |_, error| (error, None))
+        retry(self, mode, body, |_, error| (error, None))
     }
 
     /// Like [`transaction`](Connection::transaction), with an error type of the program: any type that an [`Error`]
@@ -172,7 +172,7 @@ impl Connection {
     ) -> Result<T, E> {
         // The reason of such an error cannot be seen, so the last call of the body decides whether the transaction is
         // retried.
-        repeat(self, mode, body, |connection, error| {
+        retry(self, mode, body, |connection, error| {
             let last = connection.session.last_error.take();
             let given_up = || {
                 let text = "the program has given up the transaction";
@@ -410,7 +410,7 @@ pub(crate) fn undo_statements(depth: u32) -> [String; 2] {
 
 /// Runs a transaction until it is committed or has failed for good. `judge` returns the [`Error`] that decides about
 /// a retry, and the error of the body if that is another one.
-fn repeat<T, E: From<Error>>(
+fn retry<T, E: From<Error>>(
     connection: &mut Connection,
     mode: TransactionMode,
     mut body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,

@@ -12,7 +12,7 @@
 //! applied, whatever was sent, so the statement is retried on another connection.
 
 use crate::connection::Connection;
-use crate::connection::recovery::{RecoveringSession, Repetition};
+use crate::connection::recovery::{RecoveringSession, Retries};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -173,7 +173,7 @@ impl RecoveringSession {
         &mut self,
         sql: &str,
         call: &Call<'c>,
-        repetition: &mut Repetition<'c>,
+        retries: &mut Retries<'c>,
         operation: &mut impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<Option<R>> {
         let Some(lease) = &mut self.lease else {
@@ -190,7 +190,7 @@ impl RecoveringSession {
                     self.begun = Begun::At(session.transactions_ended());
                     Ok(None)
                 }
-                Err(error) => self.begin_failed(error, was_marked, call, repetition),
+                Err(error) => self.begin_failed(error, was_marked, call, retries),
             };
         }
         let ended = session.transactions_ended();
@@ -207,11 +207,9 @@ impl RecoveringSession {
             }
             (BeginStatus::Open, Err(error)) => {
                 self.begun = Begun::At(ended);
-                self.failed(error, true, call, repetition).map(|()| None)
+                self.failed(error, true, call, retries).map(|()| None)
             }
-            (BeginStatus::Lost, Err(error)) => {
-                self.begin_failed(error, was_marked, call, repetition)
-            }
+            (BeginStatus::Lost, Err(error)) => self.begin_failed(error, was_marked, call, retries),
         }
     }
 
@@ -223,9 +221,9 @@ impl RecoveringSession {
         error: Error,
         was_marked: bool,
         call: &Call<'c>,
-        repetition: &mut Repetition<'c>,
+        retries: &mut Retries<'c>,
     ) -> Result<Option<R>> {
-        let failed = self.failed(error.into_rolled_back(), false, call, repetition);
+        let failed = self.failed(error.into_rolled_back(), false, call, retries);
         self.lost_session_state |= was_marked && self.lease.is_none();
         if failed.is_err() {
             self.lose_unbegun();

@@ -164,7 +164,7 @@ impl ClusterClient {
     ///
     /// [`ErrorKind::NoLeader`](crate::ErrorKind::NoLeader) with the answer of each node.
     pub fn leader(&self) -> Result<String> {
-        self.repeat(|backend, call| {
+        self.retry(|backend, call| {
             let (leader, _) = backend.leader_channel(NO_POOL, call)?;
             Ok(leader.to_string())
         })
@@ -178,8 +178,7 @@ impl ClusterClient {
     /// The error of asking the leader, if no other node returns a list either.
     pub fn nodes(&self) -> Result<Vec<NodeInfo>> {
         let client = self.within(self.call().deadline);
-        let ask_leader =
-            |client: &Self| client.repeat(|backend, call| backend.nodes(NO_POOL, call));
+        let ask_leader = |client: &Self| client.retry(|backend, call| backend.nodes(NO_POOL, call));
         let answer_timeout = client.at_most(LEADER_TIMEOUT);
         match ask_leader(&answer_timeout) {
             Err(error) if error.kind() == ErrorKind::NoLeader => client
@@ -322,7 +321,7 @@ impl ClusterClient {
     ///
     /// The error from the leader. Newer servers refuse a name that does not exist; older ones return empty files.
     pub fn dump(&self, name: &str) -> Result<Vec<DatabaseFile>> {
-        self.repeat(|backend, call| {
+        self.retry(|backend, call| {
             let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
             channel
                 .request(&Request::Dump { name }, call)
@@ -361,7 +360,7 @@ impl ClusterClient {
     /// Asks the leader for a change that it acknowledges with EMPTY. `refused` is the context of the error for any
     /// other answer.
     fn change(&self, request: &Request<'_>, refused: fmt::Arguments<'_>) -> Result<()> {
-        self.repeat(|backend, call| {
+        self.retry(|backend, call| {
             let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
             channel
                 .request(request, call)
@@ -375,7 +374,7 @@ impl ClusterClient {
     }
 
     /// Runs an operation, and retries it after a transient error if it cannot have been applied.
-    fn repeat<R>(
+    fn retry<R>(
         &self,
         mut operation: impl FnMut(&DqliteBackend, &Call<'_>) -> Result<R>,
     ) -> Result<R> {

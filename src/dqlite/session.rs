@@ -507,7 +507,7 @@ impl Session for DqliteSession {
         self.abandon_rows(call)
     }
 
-    fn part(mut self: Box<Self>) {
+    fn close(mut self: Box<Self>) {
         // Closing the connection stops a write without rows, which is better than waiting for its commit.
         let may_send_rows = self.savepoint.is_some_and(|savepoint| savepoint.has_rows);
         let mut has_savepoint = may_send_rows || self.is_ending_savepoint;

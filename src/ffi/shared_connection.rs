@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::api::pool::Pool;
 use crate::connection::Connection;
-use crate::connection::batch::Progress;
+use crate::connection::batch::BatchProgress;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::kept::KeptRows;
@@ -53,7 +53,7 @@ pub(super) struct State {
     kept: KeptRows,
     /// The error of the last query, if its rows were freed before they reached it.
     unread_error: Option<Error>,
-    batch: Option<(HandleId, Progress)>,
+    batch: Option<(HandleId, BatchProgress)>,
     transaction: HandleId,
     savepoints: u32,
     /// The bounds of all calls together, if they are parts of one call.
@@ -355,7 +355,7 @@ impl State {
         let handle_id = self.next_handle_id();
         // The error that ended earlier rows is not that of the batch.
         self.cursor = Cursor::default();
-        self.batch = Some((handle_id, Progress::new(len, of_pool)));
+        self.batch = Some((handle_id, BatchProgress::new(len, of_pool)));
         handle_id
     }
 
@@ -364,7 +364,7 @@ impl State {
     pub(super) fn batch(
         &mut self,
         handle_id: HandleId,
-    ) -> FfiResult<(&mut Progress, &mut Connection)> {
+    ) -> FfiResult<(&mut BatchProgress, &mut Connection)> {
         if self
             .batch
             .as_ref()

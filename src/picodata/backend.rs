@@ -58,12 +58,12 @@ pub(crate) struct PicodataBackend {
     topology: bool,
     discovering: SingleFlight,
     /// The session that last read the topology.
-    reader: Mutex<Option<Reader>>,
+    reader: Mutex<Option<TopologySession>>,
     /// The sessions that read the bucket maps of other instances for comparison.
-    comparing: Mutex<Vec<Reader>>,
+    comparing: Mutex<Vec<TopologySession>>,
 }
 
-struct Reader {
+struct TopologySession {
     address: Arc<str>,
     session: Box<dyn Session>,
 }
@@ -184,7 +184,7 @@ impl PicodataBackend {
     /// Reads the topology from the first source that responds, beginning with the session that read it last time.
     fn read_topology(&self, call: &Call<'_>) -> Result<()> {
         let mut causes = Vec::new();
-        let is_trusted = |reader: &Reader| !self.cluster.is_left_out(&reader.address);
+        let is_trusted = |reader: &TopologySession| !self.cluster.is_left_out(&reader.address);
         let kept = self.reader.lock().take().filter(is_trusted);
         if let Some(mut reader) = kept {
             let limited = call.at_most(Deadline::after(SOURCE_TIMEOUT));
@@ -223,7 +223,7 @@ impl PicodataBackend {
                 self.serve_substitutes();
                 return Ok(());
             }
-            let reader = Reader {
+            let reader = TopologySession {
                 address: Arc::clone(address),
                 session: Box::new(session),
             };
@@ -274,7 +274,7 @@ impl PicodataBackend {
     }
 
     /// Applies the topology that was read, and reads what depends on it over the same session.
-    fn take(&self, topology: Option<Snapshot>, mut reader: Reader, call: &Call<'_>) {
+    fn take(&self, topology: Option<Snapshot>, mut reader: TopologySession, call: &Call<'_>) {
         let Some(snapshot) = topology else {
             // There is no topology to read again.
             return self.serve_substitutes();
@@ -383,7 +383,7 @@ impl PicodataBackend {
                 Some(reader) => Ok(reader),
                 None => (self.postgres.login)
                     .connect((&*address).into(), Attempt::ALONE, &limited)
-                    .map(|session| Reader {
+                    .map(|session| TopologySession {
                         address: Arc::clone(&address),
                         session: Box::new(session),
                     }),
@@ -532,7 +532,10 @@ impl Backend for PicodataBackend {
 impl Instances for PicodataBackend {
     fn may_return(&self, error: &Error) -> bool {
         error.kind() == ErrorKind::Connect
-            && error.causes().iter().any(|cause| is_passing(&cause.error))
+            && error
+                .causes()
+                .iter()
+                .any(|cause| may_be_restarting(&cause.error))
             && self.is_picodata()
     }
 
@@ -586,7 +589,7 @@ fn is_permanent_refusal(error: &Error) -> bool {
 }
 
 /// Reports whether an instance that returned this error may respond a moment later.
-fn is_passing(error: &Error) -> bool {
+fn may_be_restarting(error: &Error) -> bool {
     let is_transient = matches!(
         error.kind(),
         ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Timeout | ErrorKind::Busy

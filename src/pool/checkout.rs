@@ -124,7 +124,7 @@ impl PoolInner {
         first: Result<Option<Route>>,
     ) -> Result<Lease> {
         let mut first = Some(first);
-        self.repeat(call, || match first.take() {
+        self.retry(call, || match first.take() {
             Some(route) => self.search(hint, call, now, route?),
             None => self.search(hint, call, Moment::recent(), None),
         })
@@ -162,7 +162,7 @@ impl PoolInner {
             avoid,
             load: &|endpoint| self.in_use(endpoint),
             hint,
-            refresh: &|| self.signal.poke(),
+            refresh: &|| self.signal.wake(),
             ask: &|address, call| self.ask_idle(address, call),
         };
         self.backend.route(&target, call)

@@ -311,7 +311,7 @@ pub(crate) trait Session: Send {
     fn ping(&mut self, call: &Call<'_>) -> Result<()>;
 
     /// Closes the connection. If the server's replies must be read first, a separate thread does that. Never blocks.
-    fn part(self: Box<Self>) {}
+    fn close(self: Box<Self>) {}
 }
 
 /// Passes every row of a query to `take`.

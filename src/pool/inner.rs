@@ -152,12 +152,12 @@ impl PoolInner {
             .map_or(0, |endpoint| endpoint.queue.in_use())
     }
 
-    /// Makes an attempt to reach the servers, and repeats it until the call ends if all of them may be restarting.
+    /// Makes an attempt to reach the servers, and retries it until the call ends if all of them may be restarting.
     ///
     /// # Errors
     ///
     /// The error of the last attempt that the end of the call did not cut short.
-    pub(super) fn repeat<T>(
+    pub(super) fn retry<T>(
         &self,
         call: &Call<'_>,
         mut attempt: impl FnMut() -> Result<T>,
@@ -204,7 +204,7 @@ impl PoolInner {
             self.config.pool.acquire_timeout,
         ));
         if let Some(instances) = self.backend.instances() {
-            self.repeat(&search, || instances.discover(&search))?;
+            self.retry(&search, || instances.discover(&search))?;
         }
         let endpoints = self.cluster.addresses();
         let mut causes = Vec::new();
@@ -284,7 +284,7 @@ impl PoolInner {
                     "{endpoint}: {error}; reading the topology again"
                 )),
             }
-            self.signal.poke();
+            self.signal.wake();
         }
         if self.cluster.is_left_out(endpoint) {
             let active = self.endpoints.lock().active.get(endpoint).cloned();
@@ -292,7 +292,7 @@ impl PoolInner {
                 endpoint.eject();
             }
             // The worker probes it from now on.
-            self.signal.poke();
+            self.signal.wake();
         }
     }
 
@@ -306,9 +306,9 @@ impl PoolInner {
             return Ok(());
         };
         let waker = Waker::current();
-        while let Some(reason) = self.repeat(call, || instances.rebalancing_reason(call))? {
+        while let Some(reason) = self.retry(call, || instances.rebalancing_reason(call))? {
             // The worker reads the data that the decision is based on.
-            self.signal.poke();
+            self.signal.wake();
             let pause = call.at_most(Deadline::after(BALANCE_CHECK_PERIOD));
             while pause.wait(&waker).is_ok() {}
             call.check().map_err(|end| match end.kind() {

@@ -55,7 +55,7 @@ pub(super) type Permit<'g> = queue::Permit<'g, Pooled>;
 impl Drop for PooledSession {
     fn drop(&mut self) {
         if let Some(session) = self.session.take() {
-            session.part();
+            session.close();
         }
     }
 }
@@ -145,7 +145,7 @@ impl Lease {
     /// Closes the connection instead of returning it.
     pub(crate) fn discard(mut self) {
         if let Some(session) = self.slot.as_mut().and_then(|slot| slot.session.take()) {
-            session.part();
+            session.close();
         }
     }
 }
@@ -179,14 +179,14 @@ pub(crate) struct NodePool {
 }
 
 /// The permit for a connection that is being opened. It passes to the connection.
-pub(super) struct Place {
+pub(super) struct OpeningPermit {
     pub(super) endpoint: Arc<NodePool>,
     /// The generation of the endpoint when the attempt began.
     generation: u64,
     is_filled: bool,
 }
 
-impl Place {
+impl OpeningPermit {
     /// Returns the opened connection, in use.
     pub(super) fn fill(mut self, session: Box<dyn Session>) -> Lease {
         self.is_filled = true;
@@ -205,7 +205,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for OpeningPermit {
     fn drop(&mut self) {
         if !self.is_filled {
             self.endpoint.queue.leave(None);
@@ -280,9 +280,9 @@ impl NodePool {
     }
 
     /// Turns a permit into the right to open a connection.
-    pub(super) fn place(self: &Arc<Self>, permit: Permit<'_>) -> Place {
+    pub(super) fn place(self: &Arc<Self>, permit: Permit<'_>) -> OpeningPermit {
         permit.keep();
-        Place {
+        OpeningPermit {
             endpoint: Arc::clone(self),
             generation: self.generation(),
             is_filled: false,

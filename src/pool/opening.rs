@@ -13,7 +13,7 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::pool::driver::{Attempt, Session, login_pending};
 use crate::pool::inner::PoolInner;
-use crate::pool::node_pool::{Lease, NodePool, Place, Unavailable};
+use crate::pool::node_pool::{Lease, NodePool, OpeningPermit, Unavailable};
 use crate::pool::queue::Queue;
 use crate::thread;
 use crate::value::params::ParamsRef;
@@ -55,11 +55,11 @@ impl Drop for RunningThread {
 /// A caller that waits for a connection.
 struct Waiter {
     waker: Arc<Waker>,
-    progress: Mutex<Progress>,
+    progress: Mutex<WaiterState>,
 }
 
 #[derive(Default)]
-struct Progress {
+struct WaiterState {
     /// When the attempt began to wait for the server itself, and no longer for another thread.
     begun: Option<Moment>,
     done: Option<Result<Lease>>,
@@ -182,7 +182,7 @@ impl PoolInner {
     pub(super) fn open(
         self: &Arc<Self>,
         endpoint: &Arc<NodePool>,
-        place: Place,
+        place: OpeningPermit,
         time_limit: Option<Duration>,
         call: &Call<'_>,
     ) -> Result<Lease, Unavailable> {
@@ -223,7 +223,7 @@ impl PoolInner {
     fn finish(
         self: Arc<Self>,
         endpoint: &Arc<NodePool>,
-        place: Place,
+        place: OpeningPermit,
         time_limit: Option<Duration>,
         waiter: &Arc<Waiter>,
     ) {
@@ -259,7 +259,12 @@ impl PoolInner {
         }
     }
 
-    fn connect(&self, place: Place, attempt: Attempt<'_>, call: &Call<'_>) -> Result<Lease> {
+    fn connect(
+        &self,
+        place: OpeningPermit,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<Lease> {
         let address = &place.endpoint.address;
         let session = self
             .backend
@@ -272,7 +277,7 @@ impl PoolInner {
     /// Runs the statements of the option `on_connect` on a new session.
     pub(super) fn prepare(
         &self,
-        place: Place,
+        place: OpeningPermit,
         mut session: Box<dyn Session>,
         call: &Call<'_>,
     ) -> Result<Lease> {

@@ -39,7 +39,7 @@ pub(crate) struct Signal {
 
 impl Signal {
     /// Sends the request. Blocks only while another thread does the same.
-    pub(crate) fn poke(&self) {
+    pub(crate) fn wake(&self) {
         if !self.asked.swap(true, Ordering::AcqRel)
             && let Some(waker) = &*self.waker.lock()
         {
@@ -283,8 +283,8 @@ mod tests {
     #[test]
     fn a_signal_is_taken_once() {
         let signal = Signal::default();
-        signal.poke();
-        signal.poke();
+        signal.wake();
+        signal.wake();
         assert!(signal.take());
         assert!(!signal.take());
     }

@@ -20,7 +20,7 @@ use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::postgres::login::startup::Greeting;
-use crate::postgres::login::{Login, Place};
+use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -198,7 +198,7 @@ impl Search<'_> {
         dialer: &Dialer,
         call: &Call<'_>,
     ) -> Result<Option<PostgresSession>> {
-        let place = Place {
+        let place = Destination {
             address: host,
             dialer: Some(dialer),
         };
@@ -224,11 +224,11 @@ impl Search<'_> {
 
     /// Records the error of a server, or returns it if no other server can do better.
     fn failed(&mut self, host: &Arc<str>, error: Error, call: &Call<'_>) -> Result<()> {
-        let is_passing = matches!(
+        let is_transient = matches!(
             error.kind(),
             ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Timeout
         );
-        if !is_passing || call.check().is_err() {
+        if !is_transient || call.check().is_err() {
             return Err(error);
         }
         self.causes.push(NodeCause {

@@ -505,7 +505,7 @@ impl Session for PostgresSession {
         self.run_internal("SELECT 1", call)
     }
 
-    fn part(mut self: Box<Self>) {
+    fn close(mut self: Box<Self>) {
         self.give_up();
     }
 }

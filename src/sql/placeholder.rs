@@ -119,7 +119,7 @@ pub(crate) fn placeholders(sql: &str, dialect: Dialect) -> Result<Vec<Range<usiz
 
 /// A replacement: the range that was removed from the old text, and the range that was inserted
 /// into the new one, in bytes.
-struct Change {
+struct Replacement {
     taken: Range<usize>,
     put: Range<usize>,
 }
@@ -135,7 +135,7 @@ struct Rewriter<'a> {
     /// How much of `sql` has been copied to `output`, in bytes.
     copied: usize,
     /// The replacements, recorded only if this is `Some`.
-    changes: Option<Vec<Change>>,
+    changes: Option<Vec<Replacement>>,
 }
 
 impl<'a> Rewriter<'a> {
@@ -258,7 +258,7 @@ impl<'a> Rewriter<'a> {
         self.output.push_str(text);
         self.copied = end;
         if let Some(changes) = &mut self.changes {
-            changes.push(Change {
+            changes.push(Replacement {
                 taken: start..end,
                 put: put..self.output.len(),
             });

@@ -192,7 +192,7 @@ pub(crate) fn shape(sql: &str, dialect: Dialect) -> Shape {
         parameters: ParameterStyle::None,
     };
     let mut tokens = Tokens::new(sql, dialect);
-    let mut reader = Reader {
+    let mut reader = ShapeScanner {
         dialect,
         look: Look::Keyword,
         before: Before::Other,
@@ -248,7 +248,7 @@ enum Look {
     Nothing,
 }
 
-struct Reader {
+struct ShapeScanner {
     dialect: Dialect,
     look: Look,
     before: Before,
@@ -257,7 +257,7 @@ struct Reader {
     verb_depth: usize,
 }
 
-impl Reader {
+impl ShapeScanner {
     #[inline]
     fn take(&mut self, token: Token, sql: &str, found: &mut Shape) {
         let before = match token.kind {

@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::dqlite::ClusterClient;
 use crate::dqlite::backend::DqliteBackend;
 use crate::embedded::app::files::{record_joining, store_path};
-use crate::embedded::app::roles::{Change, Member, Roles, wants_copy};
+use crate::embedded::app::roles::{Member, RoleChange, Roles, wants_copy};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, NodeCause, Result};
 use crate::lock::Mutex;
@@ -454,7 +454,7 @@ impl Run {
 }
 
 /// Assigns a role to the first candidate that accepts it.
-fn assign(cluster: &ClusterClient, change: &Change) -> Result<()> {
+fn assign(cluster: &ClusterClient, change: &RoleChange) -> Result<()> {
     let mut failure = None;
     for candidate in &change.candidates {
         match cluster.assign(candidate.id, change.role) {

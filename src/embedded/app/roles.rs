@@ -43,19 +43,19 @@ impl Member {
 
 /// A role that one of several nodes should get: the first one that accepts it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct RoleChange {
     pub(super) role: NodeRole,
     /// The candidates in order of preference, at least one.
     pub(super) candidates: Vec<NodeInfo>,
 }
 
-impl Change {
-    fn to(role: NodeRole, candidates: Vec<&Member>) -> Option<Change> {
+impl RoleChange {
+    fn to(role: NodeRole, candidates: Vec<&Member>) -> Option<RoleChange> {
         let candidates: Vec<_> = candidates
             .into_iter()
             .map(|member| member.info.clone())
             .collect();
-        (!candidates.is_empty()).then_some(Change { role, candidates })
+        (!candidates.is_empty()).then_some(RoleChange { role, candidates })
     }
 }
 
@@ -84,7 +84,7 @@ impl Roles {
     }
 
     /// Returns the nodes that should take the role of a node that is about to stop.
-    pub(super) fn on_handover(&self, id: u64) -> Option<Change> {
+    pub(super) fn on_handover(&self, id: u64) -> Option<RoleChange> {
         let own = self.members.iter().find(|member| member.info.id == id)?;
         let role = own.info.role;
         let mut candidates = match role {
@@ -95,11 +95,11 @@ impl Roles {
         candidates.extend(self.online(NodeRole::Spare));
         let mut peers = self.online(role);
         peers.retain(|peer| peer.info.id != id);
-        Change::to(role, by_preference(candidates, &domains(&peers)))
+        RoleChange::to(role, by_preference(candidates, &domains(&peers)))
     }
 
     /// Returns the next change that the leader should make, or `None` if all roles are as they should be.
-    pub(super) fn adjustment(&self, leader: u64) -> Option<Change> {
+    pub(super) fn adjustment(&self, leader: u64) -> Option<RoleChange> {
         let not_leader = |members: Vec<_>| -> Vec<&Member> {
             let others = members.into_iter();
             others
@@ -109,7 +109,7 @@ impl Roles {
         if self.members.len() < LEAST_NODES {
             let mut voters = self.online(NodeRole::Voter);
             voters.extend(self.offline(NodeRole::Voter));
-            return Change::to(NodeRole::Spare, not_leader(voters));
+            return RoleChange::to(NodeRole::Spare, not_leader(voters));
         }
         let voters = self.online(NodeRole::Voter);
         let standbys = self.online(NodeRole::StandBy);
@@ -122,30 +122,30 @@ impl Roles {
             let mut elsewhere = idle.clone();
             elsewhere.retain(|member| !member.domain().is_some_and(|one| covered.contains(&one)));
             if !elsewhere.is_empty() {
-                return Change::to(NodeRole::Voter, by_preference(elsewhere, &covered));
+                return RoleChange::to(NodeRole::Voter, by_preference(elsewhere, &covered));
             }
         }
         if voters.len() < self.voters {
-            return Change::to(NodeRole::Voter, by_preference(idle, &covered));
+            return RoleChange::to(NodeRole::Voter, by_preference(idle, &covered));
         }
         if voters.len() > self.voters {
-            return Change::to(NodeRole::Spare, to_demote(not_leader(voters)));
+            return RoleChange::to(NodeRole::Spare, to_demote(not_leader(voters)));
         }
         let lost = self.offline(NodeRole::Voter);
         if !lost.is_empty() {
-            return Change::to(NodeRole::Spare, lost);
+            return RoleChange::to(NodeRole::Spare, lost);
         }
         if standbys.len() < self.standbys {
             let spares = self.online(NodeRole::Spare);
-            return Change::to(
+            return RoleChange::to(
                 NodeRole::StandBy,
                 by_preference(spares, &domains(&standbys)),
             );
         }
         if standbys.len() > self.standbys {
-            return Change::to(NodeRole::Spare, not_leader(standbys));
+            return RoleChange::to(NodeRole::Spare, not_leader(standbys));
         }
-        Change::to(NodeRole::Spare, self.offline(NodeRole::StandBy))
+        RoleChange::to(NodeRole::Spare, self.offline(NodeRole::StandBy))
     }
 
     /// Returns the nodes that have a role and answer.
@@ -224,7 +224,7 @@ mod tests {
         }
     }
 
-    fn ids(change: Option<Change>) -> Option<(NodeRole, Vec<u64>)> {
+    fn ids(change: Option<RoleChange>) -> Option<(NodeRole, Vec<u64>)> {
         let change = change?;
         let ids = change.candidates.iter().map(|node| node.id).collect();
         Some((change.role, ids))

@@ -61,7 +61,7 @@ pub(crate) struct Login {
 
 /// The place at which a session is opened.
 #[derive(Clone, Copy)]
-pub(crate) struct Place<'a> {
+pub(crate) struct Destination<'a> {
     pub(crate) address: &'a str,
     /// Connects to one of the addresses that the host name resolves to; any of them if `None`.
     pub(crate) dialer: Option<&'a Dialer>,
@@ -132,7 +132,7 @@ impl Login {
     /// Opens a session, unless the server has refused the user before.
     pub(crate) fn connect(
         &self,
-        place: Place<'_>,
+        place: Destination<'_>,
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
@@ -178,7 +178,7 @@ impl Login {
 
     fn open(
         &self,
-        place: Place<'_>,
+        place: Destination<'_>,
         turn: &mut PasswordTurn<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
@@ -247,9 +247,9 @@ impl Login {
     }
 }
 
-impl<'a> From<&'a str> for Place<'a> {
+impl<'a> From<&'a str> for Destination<'a> {
     fn from(address: &'a str) -> Self {
-        Place {
+        Destination {
             address,
             dialer: None,
         }

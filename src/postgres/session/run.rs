@@ -88,9 +88,8 @@ impl PostgresSession {
     ) -> Result<Started> {
         let mut backoff = Backoff::new(READ_RETRY_PAUSES.0, READ_RETRY_PAUSES.1);
         loop {
-            let may_repeat =
-                !self.is_broken() && !self.in_transaction() && self.kind_of(sql)?.reads;
-            if !may_repeat || backoff.pause(call).is_err() {
+            let may_retry = !self.is_broken() && !self.in_transaction() && self.kind_of(sql)?.reads;
+            if !may_retry || backoff.pause(call).is_err() {
                 return Err(error);
             }
             let node = self.node().unwrap_or_default();
@@ -157,9 +156,9 @@ impl PostgresSession {
         }
         let kind = old.kind;
         // In a transaction, the server's error has aborted the transaction.
-        let may_repeat =
+        let may_retry =
             is_stale && failure.error.outcome() == Outcome::Rejected && !self.in_transaction();
-        if !may_repeat && !has_misfit {
+        if !may_retry && !has_misfit {
             let error = self.error_of(sql, old, failure);
             return Err(if is_stale { retryable(error) } else { error });
         }
