@@ -345,7 +345,7 @@ impl Pool {
     /// Returns the same pool with a deadline for the calls made through the returned value:
     /// `pool.within(Duration::from_secs(2)).exec(…)`.
     ///
-    /// A [`Duration`] counts from now. The deadline applies to each call and to reading the rows that it returns.
+    /// A [`Duration`](std::time::Duration) counts from now. The deadline applies to each call and to reading the rows that it returns.
     #[must_use = "the bounds hold for calls made through the value that is returned"]
     pub fn within(&self, deadline: impl Into<Deadline>) -> Pool {
         Pool {
