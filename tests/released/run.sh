@@ -21,7 +21,7 @@ find "$work" -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
 of_tests='^(tests|examples|benches|ffi-tests|bindings/testing|bindings/python/tests)/|_test\.go$|/testcluster/|README\.md$'
 # These test private parts: the sources, how the header and the wheel are made, and internal packages of Go.
 private='^benches/|^tests/(header|rooms)\.rs$|/test_package\.py$|/internal/(scan|sqldriver)/.*_test\.go$'
-git ls-files | grep -Ev "$of_tests" | xargs cp --parents --target-directory "$work"
+git ls-files | grep -Ev "$of_tests" | xargs cp --preserve=timestamps --parents --target-directory "$work"
 git ls-tree -r --name-only "$released" | grep -E "$of_tests" | grep -Ev "$private" |
     xargs git archive "$released" | tar -x --touch -C "$work"
 mkdir "$work/released"
