@@ -21,6 +21,7 @@ help:
 	@echo "make quick         the lints and the tests of the core"
 	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
 	@echo "make rust-test     the tests of the crate and the program, with real servers"
+	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
 	@echo "make test-released   the tests of the last release, against today's library and bindings"

@@ -78,6 +78,8 @@ need_libpq() {
 }
 
 need_go() {
+    # Makes the certificates of the conformance suite.
+    has openssl || need openssl openssl
     need_compiler
     need_libdqlite
     need_pkg_config

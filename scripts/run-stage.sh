@@ -28,5 +28,5 @@ status=$?
 [ "$how" = shown ] || cat "$log"
 result=ok
 [ $status = 0 ] || result=FAILED
-printf '== %-15s %5d s  %s\n' "$stage" $(($(date +%s) - start)) $result | tee -a target/stages/times
+printf '== %-16s %5d s  %s\n' "$stage" $(($(date +%s) - start)) $result | tee -a target/stages/times
 exit $status

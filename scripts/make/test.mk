@@ -3,9 +3,9 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - rust-test - faults-quick -+- ffi-test ----+- go-test
-#                   |                           +- python-test -+
-#                   +- test-libraries - go-check - check
+#     test-programs - rust-test - conformance - faults-quick -+- ffi-test ----+- go-test
+#                   |                                         +- python-test -+
+#                   +- test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time.
 RUST_TEST_THREADS ?= 4
@@ -19,19 +19,21 @@ test: export CARGO_PROFILE_RELEASE_LTO = off
 test: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
 test: install-deps
 	@rm -rf target/stages
-	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/check; status=$$?; \
+	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
 		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
 stage/rust-test stage/test-libraries: stage/test-programs
-stage/faults-quick: stage/rust-test
+stage/conformance: stage/rust-test
+stage/faults-quick: stage/conformance
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
 stage/go-test: stage/ffi-test stage/python-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
+stage/conformance-lint: stage/check stage/conformance
 
-stage/test-programs stage/rust-test stage/faults-quick stage/python-test stage/go-test: HOW = shown
+stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test: HOW = logged
-stage/test-libraries stage/go-check stage/check: HOW = idle
+stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
 # repeating an earlier one.
