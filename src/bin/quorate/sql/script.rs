@@ -7,6 +7,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use quorate::Database;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::commands;
 use super::fault::Fault;
 use super::shell::{Shell, begins_with, note};
 use super::text_reader::{self, TextReader};
@@ -158,7 +159,7 @@ fn run_pieces(shell: &mut Shell, input: &mut Input, place: &str) -> Result<(), F
         && let Some((piece, line)) = input.next()
     {
         let before = format!("{}: {place}line {line}", shell.error_prefix);
-        let result = shell.run(&piece, &before);
+        let result = piece.run(shell, &before);
         if result.is_err() && matches!(&piece, Piece::Statement(sql) if is_followed_by_data(sql)) {
             input.skip_data();
             note(
@@ -191,6 +192,20 @@ pub(crate) enum Piece {
     Statement(String),
     /// A line that begins with a dot or a backslash, or one of the words of [`is_word`].
     Command(String),
+}
+
+impl Piece {
+    /// Runs it, and writes its result, or its error after `before`.
+    pub(super) fn run(&self, shell: &mut Shell, before: &str) -> Result<(), Fault> {
+        match self {
+            Piece::Statement(sql) => shell.run(sql, before),
+            Piece::Command(line) => {
+                let result = commands::run(shell, line);
+                shell.report(result.as_ref().err(), None, before);
+                result
+            }
+        }
+    }
 }
 
 /// The text that has arrived and has not been run.

@@ -9,12 +9,10 @@ use quorate::{
 };
 
 use super::catalog::{self, Server, Texts};
-use super::commands;
 use super::fault::{self, Fault};
 use super::interrupt::Interrupt;
 use super::output::text::{escape, rows};
 use super::output::{Format, Output};
-use super::script::Piece;
 use crate::common::{Stop, Warnings, ask_all, instance_pool, tell, written_duration};
 
 /// The time limit for rolling back an open transaction when the shell ends.
@@ -101,76 +99,81 @@ impl Shell {
             .is_some_and(Connection::in_transaction)
     }
 
-    /// Runs a statement or a command, and writes its result, or its error after `before`.
-    pub(crate) fn run(&mut self, piece: &Piece, before: &str) -> Result<(), Fault> {
+    /// Runs a statement, and writes its result, or its error after `before`.
+    pub(super) fn run(&mut self, sql: &str, before: &str) -> Result<(), Fault> {
         let start = Instant::now();
-        let result = match piece {
-            Piece::Command(line) => commands::run(self, line),
-            Piece::Statement(sql) => self.statement(sql),
-        };
-        if self.is_timed && matches!(piece, Piece::Statement(_)) {
+        let result = self.statement(sql);
+        if self.is_timed {
             self.note(&format!("{:.1} ms", start.elapsed().as_secs_f64() * 1000.0));
         }
+        self.report(result.as_ref().err(), Some(sql), before);
+        result
+    }
+
+    /// Ends a statement, or a command if there is no `sql`: writes its error after `before`, and then the notes.
+    pub(super) fn report(&mut self, fault: Option<&Fault>, sql: Option<&str>, before: &str) {
         let warnings = self.warnings.take();
-        if let Err(fault) = &result {
+        if let Some(fault) = fault {
             self.has_failed = true;
             if !fault.needs_no_message() {
-                let mut text = match self.is_terminal {
-                    true => fault.brief(),
-                    false => fault.to_string(),
-                };
-                // In a short statement above the message, the user finds the place without help.
-                if let (Fault::Library(error), Piece::Statement(sql)) = (fault, piece)
-                    && (!self.is_terminal || sql.contains('\n') || sql.len() > SHORT)
-                    && let Some(place) = fault::place(error, sql)
-                {
-                    let first = text.find('\n').unwrap_or(text.len());
-                    text.insert_str(first, &place);
-                }
-                tell(&format!("{before}: {text}"));
+                tell(&format!("{before}: {}", self.message(fault, sql)));
                 // Warnings are useful only after a failure.
                 self.notes.extend(warnings);
             }
-            if let Fault::Cancelled(_) = fault {
-                self.note_running_statement();
-            }
-            if let Fault::Library(error) = fault
-                && exceeds_limit(error)
-            {
-                self.note(&format!(
-                    "to lift this limit, append {UNLIMITED} to the statement; the instance responds to no other client \
-                     until it is done"
-                ));
-            }
-            if let (Fault::Library(error), Piece::Statement(sql)) = (fault, piece)
-                && error.kind() == ErrorKind::Unsupported
-                && begins_with(sql, &["copy"])
-            {
-                self.note(
-                    "in this shell, .export FILE TABLE writes a CSV file, and .import FILE TABLE reads one; - is standard \
-                     output or input",
-                );
-            }
-            if let Fault::Library(error) = fault
-                && error.kind() == ErrorKind::Timeout
-                && let Some(limit) = self.timeout()
-            {
-                self.note(&format!(
-                    "the time limit is {limit:?}; .timeout TIME or the option --timeout sets another one, and 0 means none"
-                ));
-            }
-            if let (Fault::Library(_), Piece::Statement(sql)) = (fault, piece)
-                && let Some(odd) = sql.chars().find(|c| is_lookalike(*c))
-            {
-                self.note(&format!(
-                    "the statement contains the character U+{:04X}, which texts from web pages and documents often \
-                     have; SQL accepts only plain spaces and quotes",
-                    u32::from(odd)
-                ));
+            match fault {
+                Fault::Cancelled(_) => self.note_running_statement(),
+                Fault::Library(error) => self.advise(error, sql.unwrap_or_default()),
+                _ => {}
             }
         }
         self.notes.drain(..).for_each(|text| note(&text));
-        result
+    }
+
+    /// Returns the text of an error, with its place in the statement.
+    fn message(&self, fault: &Fault, sql: Option<&str>) -> String {
+        let mut text = match self.is_terminal {
+            true => fault.brief(),
+            false => fault.to_string(),
+        };
+        // In a short statement above the message, the user finds the place without help.
+        if let (Fault::Library(error), Some(sql)) = (fault, sql)
+            && (!self.is_terminal || sql.contains('\n') || sql.len() > SHORT)
+            && let Some(place) = fault::place(error, sql)
+        {
+            let first = text.find('\n').unwrap_or(text.len());
+            text.insert_str(first, &place);
+        }
+        text
+    }
+
+    /// Notes what the user can do about an error.
+    fn advise(&mut self, error: &Error, sql: &str) {
+        if exceeds_limit(error) {
+            self.note(&format!(
+                "to lift this limit, append {UNLIMITED} to the statement; the instance responds to no other client \
+                 until it is done"
+            ));
+        }
+        if error.kind() == ErrorKind::Unsupported && begins_with(sql, &["copy"]) {
+            self.note(
+                "in this shell, .export FILE TABLE writes a CSV file, and .import FILE TABLE reads one; - is standard \
+                 output or input",
+            );
+        }
+        if error.kind() == ErrorKind::Timeout
+            && let Some(limit) = self.timeout()
+        {
+            self.note(&format!(
+                "the time limit is {limit:?}; .timeout TIME or the option --timeout sets another one, and 0 means none"
+            ));
+        }
+        if let Some(odd) = sql.chars().find(|c| is_lookalike(*c)) {
+            self.note(&format!(
+                "the statement contains the character U+{:04X}, which texts from web pages and documents often \
+                 have; SQL accepts only plain spaces and quotes",
+                u32::from(odd)
+            ));
+        }
     }
 
     /// Shows a message after the result or the error.

@@ -123,7 +123,7 @@ fn run_pieces(shell: &mut Shell, input: &mut Input) -> Result<(), Stop> {
     while !shell.has_ended
         && let Some((piece, _)) = input.next()
     {
-        match shell.run(&piece, "error") {
+        match piece.run(shell, "error") {
             Ok(()) => {}
             Err(fault) if fault.is_broken_pipe() => return Err(Stop::Reported),
             // The rest of the line was meant to run only after a success.
