@@ -191,13 +191,14 @@ impl DqliteSession {
 
     /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
     fn converse(&mut self, request: &Request<'_>, call: &Call<'_>) -> Result<()> {
-        self.converse_within(None, request, call)
+        self.converse_within(None, "", request, call)
     }
 
-    /// Like [`converse`](Self::converse), with a savepoint around the request if there is one.
+    /// Like [`converse`](Self::converse), for the request that runs `sql`, within a savepoint if there is one.
     fn converse_within(
         &mut self,
         savepoint: Option<Savepoint>,
+        sql: &str,
         request: &Request<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
@@ -220,7 +221,7 @@ impl DqliteSession {
                 stmt: prepared.id,
             })?;
         }
-        let end = match self.queue_within(savepoint, request) {
+        let end = match self.queue_within(savepoint, sql, request) {
             Ok(end) => end,
             Err(error) => {
                 self.channel.unqueue(start);
@@ -449,7 +450,7 @@ impl Session for DqliteSession {
         }
         self.used = now;
         let queued = statement.bind(params, |params| {
-            self.queue_within(savepoint, &statement.request(kind.rows, params))
+            self.queue_within(savepoint, sql, &statement.request(kind.rows, params))
         });
         // The call itself reports an error in the parameters.
         let Ok(end) = queued else {

@@ -60,7 +60,8 @@ impl Tap {
             client.read_exact(&mut message[8..])?;
             let kind = message[4];
             // Only some versions get the savepoint around a write.
-            let is_savepoint = String::from_utf8_lossy(&message).contains(" quorate_write");
+            let is_savepoint =
+                String::from_utf8_lossy(&message).contains("SAVEPOINT quorate_write");
             if (PREPARE..=INTERRUPT).contains(&kind) && !is_savepoint {
                 self.kinds.lock().unwrap().push(kind);
             }

@@ -1,7 +1,7 @@
 //! Values that would end the server when they are read back are refused before they are sent.
 
 use crate::common::database::{TestDatabase, assert_error};
-use crate::common::tap::{EXEC, PREPARE, QUERY_SQL};
+use crate::common::tap::{EXEC, EXEC_SQL, PREPARE, QUERY_SQL};
 use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode, Value};
 
 const TABLE: &str = "CREATE TABLE v (id INTEGER, b BOOLEAN, \"the day\" DATETIME, x)";
@@ -126,8 +126,10 @@ fn the_types_are_read_once_and_again_before_a_value_is_refused() {
     tap.take();
     let insert = "INSERT INTO v (b, x) VALUES (?, ?)";
     pool.exec(insert, (1, 2)).unwrap();
-    assert_eq!(tap.take(), [PREPARE, EXEC], "numbers do no harm");
-    for expected in [&[QUERY_SQL, EXEC][..], &[EXEC], &[EXEC]] {
+    // A newer server gets the text, with the end of its savepoint.
+    let write = if db.is_old() { EXEC } else { EXEC_SQL };
+    assert_eq!(tap.take(), [PREPARE, write], "numbers do no harm");
+    for expected in [&[QUERY_SQL, write][..], &[write], &[write]] {
         pool.exec(insert, (1, "text")).unwrap();
         assert_eq!(tap.take(), expected);
     }

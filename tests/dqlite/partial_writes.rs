@@ -54,7 +54,7 @@ fn take_rows(connection: &mut Connection) -> i64 {
     let (rows,) = connection.query_row(&count, ()).unwrap();
     if rows > 0 {
         let deletes = TABLES.map(|table| format!("DELETE FROM {table};"));
-        connection.exec(&deletes.concat(), ()).unwrap();
+        connection.exec(deletes.concat(), ()).unwrap();
     }
     rows
 }
@@ -189,4 +189,24 @@ fn a_write_without_a_row_is_not_rejected() {
     assert_eq!(take_rows(&mut db.acquire().unwrap()), 1);
     let error = db.query_row::<(i64,)>("SELECT n FROM log", ()).unwrap_err();
     assert_eq!(error.outcome(), Outcome::Rejected);
+}
+
+#[test]
+fn a_write_that_meets_a_lock_does_not_wait_for_it() {
+    let db = database();
+    let pool = db.pool_with("busy_timeout=0&pool_max_conns=1");
+    let insert = "INSERT INTO log VALUES (1)";
+    pool.exec(insert, ()).unwrap();
+    let mut holder = db.acquire().unwrap();
+    holder.exec("BEGIN IMMEDIATE", ()).unwrap();
+    let mut connection = pool.acquire().unwrap();
+    let script = format!("{insert}; {insert}");
+    for sql in [insert, "DROP TABLE log", &script] {
+        let error = connection.exec(sql, ()).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Busy, "{sql}: {error}");
+    }
+    assert_eq!(in_batch(&mut connection, insert).kind(), ErrorKind::Busy);
+    holder.exec("ROLLBACK", ()).unwrap();
+    connection.exec(insert, ()).unwrap();
+    assert_eq!(take_rows(&mut holder), 2);
 }

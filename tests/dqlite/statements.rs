@@ -127,7 +127,9 @@ fn a_statement_is_prepared_once_and_the_oldest_is_finalized() {
     // A write is prepared too, but a change of the schema is not worth preparing.
     pool.exec("INSERT INTO t VALUES (?, ?)", (1, 1)).unwrap();
     pool.exec("INSERT INTO t VALUES (?, ?)", (2, 2)).unwrap();
-    assert_eq!(tap.take(), [PREPARE, FINALIZE, EXEC, EXEC]);
+    // A newer server gets the text, with the end of its savepoint.
+    let write = if db.is_old() { EXEC } else { EXEC_SQL };
+    assert_eq!(tap.take(), [PREPARE, FINALIZE, write, write]);
     pool.exec("CREATE TABLE u (x)", ()).unwrap();
     assert_eq!(tap.take(), [EXEC_SQL]);
     assert_eq!(pool.stats().connects, 1);

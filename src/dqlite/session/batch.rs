@@ -209,7 +209,7 @@ impl DqliteSession {
             has_other_columns |= kind.changes_columns || may_undo && changes_schema;
             let queued = item.params.with_values(|params| {
                 statement.bind(params, |params| {
-                    self.queue_within(savepoint, &statement.request(kind.rows, params))
+                    self.queue_within(savepoint, &item.sql, &statement.request(kind.rows, params))
                 })
             });
             let end = queued.map_err(|error| error.with_item(index))?;

@@ -31,8 +31,13 @@ impl DqliteSession {
             kind.may_fail_partly && self.may_autocommit() && self.needs_savepoints(call)?;
         let savepoint = savepoint.then(|| Savepoint::new(kind, false));
         statement.bind(params, |params| {
-            self.converse_within(savepoint, &statement.request(is_query, params), call)
-                .inspect_err(|_| self.schema.note_unanswered(kind))
+            self.converse_within(
+                savepoint,
+                statement.sql,
+                &statement.request(is_query, params),
+                call,
+            )
+            .inspect_err(|_| self.schema.note_unanswered(kind))
         })?;
         match kind.may_fail_partly {
             true => self.conclude_write(statement.sql, kind, call),
@@ -110,7 +115,7 @@ impl DqliteSession {
         if kind.several
             && (self.may_autocommit() || kind.effect != Effect::None)
             && self.needs_savepoints(call)?
-            && let Cow::Owned(sql) = self.with_savepoints(statement.sql)?
+            && let Cow::Owned(sql) = self.with_savepoints(statement.sql, call)?
         {
             let script = Statement {
                 sql: &sql,
@@ -120,8 +125,9 @@ impl DqliteSession {
                 },
                 prepared: None,
             };
-            self.send(&script, false, params, call)?;
-            return (self.take_result(kind)).inspect_err(|error| self.end_script(error, call));
+            return (self.send(&script, false, params, call))
+                .and_then(|()| self.take_result(kind))
+                .inspect_err(|error| self.end_script(error, call));
         }
         self.send(statement, false, params, call)?;
         self.take_result(kind)

@@ -3,9 +3,11 @@
 //! SQLite commits the earlier changes of a statement that ends with FAIL. These versions do not replicate what a failed
 //! statement has committed (`EXEC_RUNNING` in `src/leader.c`): the database stays locked, or the node aborts. A trigger
 //! or a constraint can have FAIL, and another connection can add one at any time, so every such write is sent between
-//! SAVEPOINT and RELEASE, in one round trip. The RELEASE, which succeeds, then commits.
+//! SAVEPOINT and RELEASE. The RELEASE, which succeeds, then commits.
 //!
-//! A savepoint is used instead of BEGIN because it also does no harm if a transaction is open.
+//! A savepoint is used instead of BEGIN because it also does no harm if a transaction is open. Statements are joined in
+//! one text only after one that takes the write lock: each later statement of a text waits for that lock without a time
+//! limit, even if it does not need it (`leader_exec` in `src/leader.c`).
 
 use std::borrow::Cow;
 
@@ -22,11 +24,7 @@ use crate::sql::{self, Dialect, Effect};
 
 const SAVEPOINT: &str = "SAVEPOINT quorate_write";
 const RELEASE: &str = "RELEASE quorate_write";
-/// Releases the savepoint if the write has changed rows, and fails with [`NO_CHANGES`] otherwise. SQLite counts 0 rows
-/// for a write that it means to undo, so the savepoint is then kept, with the write lock, until the driver has decided.
-const RELEASE_IF_CHANGED: &str =
-    "SELECT 1 WHERE abs(changes() - 9223372036854775807 - 1) < 0; RELEASE quorate_write";
-const NO_CHANGES: &str = "integer overflow";
+const ROLLBACK_TO: &str = "ROLLBACK TO quorate_write";
 /// Fails without an effect if the savepoint was released.
 const UNDO: &str = "ROLLBACK TO quorate_write; RELEASE quorate_write";
 /// A statement that the versions which need the savepoint refuse to prepare, and no earlier one does. It is never run.
@@ -37,17 +35,32 @@ const REFUSED_SINCE_1_18_2: &str = "ATTACH 'quorate' AS quorate";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Savepoint {
     pub(super) has_rows: bool,
-    /// Whether the statement is one of a batch, whose next one does not wait for a decision of the driver.
-    in_batch: bool,
+    release: Release,
     /// Whether SAVEPOINT has succeeded, once it is answered.
     is_set: Option<bool>,
 }
 
+/// When RELEASE is sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Release {
+    /// In the text of the write, so that it runs only if the write succeeds, in the same round trip.
+    Joined,
+    /// After the answer. A text with rows has only one statement, and DROP TABLE IF EXISTS may take no lock.
+    Later,
+    /// As the next request, because the next statement of a batch does not wait for a decision of the driver.
+    Pipelined,
+}
+
 impl Savepoint {
     pub(super) fn new(kind: Kind, in_batch: bool) -> Self {
+        let release = match kind.counts && !kind.rows {
+            _ if in_batch => Release::Pipelined,
+            true => Release::Joined,
+            false => Release::Later,
+        };
         Savepoint {
             has_rows: kind.rows,
-            in_batch,
+            release,
             is_set: None,
         }
     }
@@ -59,11 +72,6 @@ fn request(sql: &str) -> Request<'_> {
         sql,
         params: &[],
     }
-}
-
-/// Reports whether the error of [`RELEASE_IF_CHANGED`] means that the savepoint is kept.
-fn is_kept(error: &Error) -> bool {
-    error.code() == Some(SQLITE_ERROR) && error.message() == NO_CHANGES
 }
 
 impl DqliteSession {
@@ -102,26 +110,37 @@ impl DqliteSession {
         Ok(*self.since_1_18_2.insert(is_refused))
     }
 
-    /// Queues a request, within the savepoint if there is one, and returns the position of the end of that request.
+    /// Queues the request that runs `sql`, within the savepoint if there is one, and returns the position of its end.
     pub(super) fn queue_within(
         &mut self,
         savepoint: Option<Savepoint>,
+        sql: &str,
         statement: &Request<'_>,
     ) -> Result<u64> {
         let Some(savepoint) = savepoint else {
             return self.channel.queue(statement);
         };
-        let after: &[&str] = match savepoint.in_batch {
-            // RELEASE fails for a deferred foreign key, and leaves the transaction open.
-            true => &[RELEASE, UNDO],
-            false => &[RELEASE_IF_CHANGED],
-        };
         let start = self.channel.stream.queued();
         let mut queue = || {
             self.channel.queue(&request(SAVEPOINT))?;
-            let end = self.channel.queue(statement)?;
-            for sql in after {
-                self.channel.queue(&request(sql))?;
+            let end = match (savepoint.release, statement) {
+                (
+                    Release::Joined,
+                    Request::Exec { params, .. } | Request::ExecSql { params, .. },
+                ) => {
+                    let write = sql::statements(sql, Dialect::Sqlite).next().unwrap_or(sql);
+                    self.channel.queue(&Request::ExecSql {
+                        db: u64::from(DB),
+                        sql: &[write, ";", RELEASE].concat(),
+                        params,
+                    })?
+                }
+                _ => self.channel.queue(statement)?,
+            };
+            if savepoint.release == Release::Pipelined {
+                self.channel.queue(&request(RELEASE))?;
+                // RELEASE fails for a deferred foreign key, and leaves the transaction open.
+                self.channel.queue(&request(UNDO))?;
             }
             Ok(end)
         };
@@ -151,6 +170,10 @@ impl DqliteSession {
         sql: Option<&str>,
         call: &Call<'_>,
     ) -> Result<()> {
+        if savepoint.release == Release::Joined && !self.channel.is_failure() {
+            self.savepoint = None;
+            return Ok(());
+        }
         let response = self.channel.hold();
         let failure = (self.channel.is_failure())
             .then(|| correct_tail_error(self.channel.unexpected("RESULT"), true));
@@ -171,62 +194,68 @@ impl DqliteSession {
         failure: Option<Error>,
         call: &Call<'_>,
     ) -> Result<()> {
-        self.channel.stream.expect(ResponsePattern::Many);
-        let mut released = self.receive_result(call);
-        if savepoint.in_batch && !self.channel.is_broken() {
+        // Without the savepoint, the server has run the write as it runs any other.
+        let is_set = savepoint.is_set == Some(true);
+        let mut released = Ok(());
+        if savepoint.release == Release::Pipelined {
+            self.channel.stream.expect(ResponsePattern::Many);
+            released = self.receive_result(call);
             let undone = self.receive_result(call);
             self.break_unless_ended(&undone);
         }
-        let is_set = savepoint.is_set == Some(true);
-        let kept = is_set && released.as_ref().is_err_and(is_kept);
+        let is_open = is_set && savepoint.release != Release::Pipelined;
         let Some(error) = failure else {
-            if kept {
-                released = self.run_result(RELEASE, call);
-            }
-            if is_set && released.is_err() && !savepoint.in_batch {
-                self.undo(call);
-            }
-            // Without the savepoint, the write has committed by itself.
-            return if is_set { released } else { Ok(()) };
+            return match is_open {
+                true => self.release(call),
+                false => released.or_else(|error| if is_set { Err(error) } else { Ok(()) }),
+            };
         };
-        let doubt = Doubt::of(&error, true);
-        let unsettled = match doubt {
-            None => None,
-            // Outside of a transaction, SQLite would have undone the statement.
-            Some(Doubt::NoJournal) if kept => None,
-            Some(doubt) if kept || savepoint.in_batch || !is_set => {
-                let has_undone = sql.is_some_and(|sql| self.has_undone(sql, doubt, call));
-                (!has_undone).then_some(doubt)
+        if !is_set && savepoint.release == Release::Joined && error.code() == Some(SQLITE_ERROR) {
+            // This may be the error of RELEASE, after the write.
+            return Err(error.with_outcome(Outcome::Unknown));
+        }
+        // The rollback to an open savepoint does what a statement journal would.
+        let doubt = Doubt::of(&error, !is_open)
+            .filter(|doubt| !sql.is_some_and(|sql| self.has_undone(sql, *doubt, call)));
+        match doubt {
+            // FAIL keeps the earlier changes, unless their commit fails too.
+            Some(_)
+                if is_open
+                    && self
+                        .release(call)
+                        .is_err_and(|error| error.outcome() != Outcome::Unknown) =>
+            {
+                Err(error)
             }
-            // The write has counted rows, so it has kept them.
-            doubt => doubt,
-        };
-        if kept && unsettled.is_some() {
-            // FAIL keeps what the triggers have written.
-            released = self.run_result(RELEASE, call);
+            Some(doubt) => Err(doubt.unsettled(error)),
+            None => {
+                if is_open {
+                    self.undo(call);
+                }
+                Err(error)
+            }
         }
-        if is_set && released.is_err() && !savepoint.in_batch {
-            self.undo(call);
-        }
-        Err(match unsettled {
-            Some(doubt) => doubt.unsettled(error),
-            None => error,
-        })
+    }
+
+    /// Releases the savepoint, or undoes it if that fails.
+    fn release(&mut self, call: &Call<'_>) -> Result<()> {
+        self.run_result(RELEASE, call)
+            .inspect_err(|_| self.undo(call))
     }
 
     /// Rolls back to the savepoint and releases it, or breaks the connection, whose end does the same.
     fn undo(&mut self, call: &Call<'_>) {
-        if self.channel.is_broken() {
-            return;
-        }
-        // Releasing a savepoint after a rollback to it would write unchanged pages to the log.
-        let sql = if self.transaction.is_open {
-            UNDO
-        } else {
-            "ROLLBACK"
+        let undone = match self.transaction.is_open {
+            true => self.roll_back_and_release(call),
+            // Releasing a savepoint after a rollback to it would write unchanged pages to the log.
+            false => self.run_result("ROLLBACK", call),
         };
-        let undone = self.run_result(sql, call);
         self.break_unless_ended(&undone);
+    }
+
+    fn roll_back_and_release(&mut self, call: &Call<'_>) -> Result<()> {
+        self.run_result(ROLLBACK_TO, call)?;
+        self.run_result(RELEASE, call)
     }
 
     /// Breaks the connection unless the savepoint is gone: a rollback has succeeded, or has found none.
@@ -259,9 +288,14 @@ impl DqliteSession {
         }
     }
 
-    /// Returns a text of several statements in which each write outside of a transaction has the savepoint. The server
-    /// stops at the first error, after which [`end_script`](Self::end_script) is needed.
-    pub(super) fn with_savepoints<'a>(&self, script: &'a str) -> Result<Cow<'a, str>> {
+    /// Returns a text of several statements in which each write outside of a transaction has the savepoint, and sets
+    /// that of the first statement. The server stops at the first error, after which [`end_script`](Self::end_script) is
+    /// needed.
+    pub(super) fn with_savepoints<'a>(
+        &mut self,
+        script: &'a str,
+        call: &Call<'_>,
+    ) -> Result<Cow<'a, str>> {
         let mut autocommits = self.may_autocommit();
         let (mut text, mut has_savepoint) = (String::new(), false);
         for statement in sql::statements(script, Dialect::Sqlite) {
@@ -281,6 +315,15 @@ impl DqliteSession {
                 _ => {}
             }
         }
+        if let Some(rest) = text
+            .strip_prefix(SAVEPOINT)
+            .and_then(|rest| rest.strip_prefix(';'))
+        {
+            self.converse(&request(SAVEPOINT), call)
+                .and_then(|()| self.result())
+                .map_err(as_not_sent)?;
+            return Ok(rest.to_owned().into());
+        }
         Ok(match has_savepoint {
             true => text.into(),
             false => script.into(),
@@ -293,7 +336,7 @@ impl DqliteSession {
         if self.channel.is_broken() || may_keep && self.run_result(RELEASE, call).is_ok() {
             return;
         }
-        let undone = self.run_result(UNDO, call);
+        let undone = self.roll_back_and_release(call);
         self.break_unless_ended(&undone);
     }
 }

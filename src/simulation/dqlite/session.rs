@@ -140,7 +140,12 @@ impl Dqlite {
                 .open(connection, network)
                 .map(|_| Done::Answered(RESULT)),
             Request::ExecSql { sql, .. } if sql.ends_with(WRITE_SAVEPOINT) => {
-                self.around_write(connection, sql, network)
+                match sql.split_once(";RELEASE") {
+                    Some((write, _)) => self
+                        .run(connection, Some(known(write)), &params, network)
+                        .and_then(|_| self.around_write(connection, "RELEASE", network)),
+                    None => self.around_write(connection, sql, network),
+                }
             }
             Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => {
                 self.run(connection, Some(known(sql)), &params, network)
