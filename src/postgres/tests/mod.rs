@@ -10,6 +10,22 @@ mod running;
 mod scripted_server;
 mod values;
 
+// Not from the crate `quorate-testing`, which links a second copy of this library, with the same C functions.
+#[allow(
+    dead_code,
+    unreachable_pub,
+    reason = "integration tests use the rest of it"
+)]
+#[path = "../../../tests/common/basic.rs"]
+mod basic;
+#[allow(
+    dead_code,
+    unreachable_pub,
+    reason = "integration tests use the rest of it"
+)]
+#[path = "../../../tests/common/postgres.rs"]
+mod postgres;
+
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -24,8 +40,8 @@ use crate::postgres::session::PostgresSession;
 use crate::value::Value;
 use crate::value::params::{Params, ParamsRef};
 use crate::value::row::Row;
-use quorate_testing::postgres::{Auth, PostgresCluster, PostgresOptions};
-use quorate_testing::{basic, postgres};
+use basic::build_directory;
+use postgres::{Auth, PostgresCluster, PostgresOptions};
 
 /// The password of every user except `postgres`.
 const PASSWORD: &str = "correct horse";
