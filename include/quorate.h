@@ -1738,7 +1738,9 @@ quorate_status quorate_config_new(const char *url,
  * Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are
  * written as `1h30m`, `500ms` or, as a number alone, in seconds.
  *
- * Options of both databases:
+ * The options are those of docs/options.md.
+ *
+ * Options of all databases:
  *
  * - `timeout` (default 30s): the deadline of each call that sets none; 0 is no deadline
  * - `acquire_timeout` (default 10s): the longest time that a call waits for a connection, including the lookup of the leader; 0 is no separate limit
@@ -1750,7 +1752,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
  * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
- * - `sslmode` (default see below): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; dqlite does not support `allow` and `prefer`
+ * - `sslmode` (default disable): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; dqlite does not support `allow` and `prefer`. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is. `allow` and `prefer` protect only against attackers who listen
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
  * - `sslservername`: the name to look for in the server's certificate instead of the host
@@ -1760,14 +1762,6 @@ quorate_status quorate_config_new(const char *url,
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
- *
- * Without `sslmode`, connections to dqlite are plain text. For Picodata the default is `verify-full` if
- * `sslrootcert` is given, `require` if only `sslcert` is given, and `disable` otherwise.
- *
- * `prefer` uses TLS if the server offers it, and plain text otherwise. `allow` uses plain text, and TLS if the
- * server refuses plain text. Both are as in libpq, and protect only against eavesdroppers: an attacker who can alter
- * the traffic can force plain text. They verify no certificate, while `require` does if `sslrootcert` is given. The
- * second attempt is made only if the server has not yet asked for authentication, so a password is sent once.
  *
  * Options of dqlite:
  *

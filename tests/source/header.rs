@@ -85,7 +85,7 @@ fn header() -> String {
             text = with_heading(&text, group);
         }
     }
-    let text = with_versions(&text);
+    let text = with_versions(&with_options(&text));
     // The inline functions belong between the types and the functions.
     let inline = fs::read_to_string(root().join("src/ffi/inline.h")).unwrap();
     let heading = heading(&fs::read_to_string(source("value")).unwrap());
@@ -98,6 +98,32 @@ fn header() -> String {
         .collect::<Vec<_>>()
         .join("\n")
         + "\n"
+}
+
+/// Inserts the tables of docs/options.md as lists, because the header is installed without that page.
+fn with_options(header: &str) -> String {
+    let mention = " * The options are those of docs/options.md.\n";
+    assert_eq!(header.matches(mention).count(), 1);
+    let page = fs::read_to_string(root().join("docs/options.md")).unwrap();
+    let mut list = mention.to_owned();
+    for section in page.split("\n## ") {
+        let Some((text, table)) = section.split_once("| option | default | meaning |\n") else {
+            continue;
+        };
+        let title = text.lines().next().unwrap();
+        let title = title.trim_start_matches("Options of ");
+        list += &format!(" *\n * Options of {title}:\n *\n");
+        for row in table.lines().skip(1).take_while(|row| !row.is_empty()) {
+            list += &match row.split('|').map(str::trim).collect::<Vec<_>>()[..] {
+                ["", names, "", meaning, ""] => format!(" * - {names}: {meaning}\n"),
+                ["", names, default, meaning, ""] => {
+                    format!(" * - {names} (default {default}): {meaning}\n")
+                }
+                _ => panic!("a row of options has three cells: {row}"),
+            };
+        }
+    }
+    header.replace(mention, &list)
 }
 
 /// Returns the comment that a group begins with as its heading.

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use crate::config::options::*;
 use crate::config::postgres::Scheme;
 use crate::error::ErrorKind;
@@ -14,46 +16,70 @@ fn postgres() -> Config {
     Config::parse_in("postgres://app@localhost", &|_| None).unwrap()
 }
 
-#[test]
-fn every_documented_option_exists_and_every_option_is_documented() {
-    let text = include_str!("../mod.rs");
-    let mut documented: Vec<_> = text
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("/// | `"))
-        .flat_map(|line| {
-            let names = line.split(" | ").next().unwrap_or_default();
-            names
-                .split(", ")
-                .map(|name| name.trim_matches('`'))
-                .collect::<Vec<_>>()
+/// Returns the name and the default of each option in a section of docs/options.md.
+fn documented(title: &str) -> Vec<(&'static str, &'static str)> {
+    let page = include_str!("../../../docs/options.md");
+    let section = page.split("\n## ").find(|text| text.starts_with(title));
+    let rows = section.expect(title).lines();
+    rows.filter(|row| row.starts_with("| `"))
+        .flat_map(|row| {
+            let cells: Vec<_> = row.split('|').map(str::trim).collect();
+            let names = cells[1].split(", ").map(|name| name.trim_matches('`'));
+            // A row has a default for each of its options, or one for all of them.
+            names.zip(cells[2].split(", ").cycle())
         })
-        .collect();
-    let mut known: Vec<_> = all().map(|entry| entry.name).collect();
-    documented.sort_unstable();
-    known.sort_unstable();
-    assert_eq!(documented, known);
-    known.dedup();
-    assert_eq!(known.len(), all().count());
+        .collect()
+}
+
+/// Returns the options that the page gives a database, with their defaults.
+fn documented_for(database: Database) -> Vec<(&'static str, &'static str)> {
+    let own = match database {
+        Database::Dqlite => "dqlite",
+        Database::Picodata => "Picodata and PostgreSQL",
+    };
+    [documented("Options of all databases"), documented(own)].concat()
 }
 
 #[test]
-fn the_c_header_documents_every_option_alike() {
-    let header = include_str!("../../ffi/config.rs");
-    let rows = include_str!("../mod.rs")
-        .lines()
-        .filter_map(|line| line.strip_prefix("/// | `")?.strip_suffix(" |"));
-    let mut count = 0;
-    for row in rows {
-        let (names, rest) = row.split_once(" |").expect("a row has three cells");
-        let (default, meaning) = rest.split_once("| ").expect("a row has three cells");
-        let line = match default.trim() {
-            "" => format!("/// - `{names}: {meaning}\n"),
-            default => format!("/// - `{names} (default {default}): {meaning}\n"),
-        };
-        assert!(header.contains(&line), "src/ffi/config.rs lacks {line:?}");
-        count += 1;
+fn the_page_of_options_has_those_of_each_database_and_no_others() {
+    for database in [Database::Dqlite, Database::Picodata] {
+        let documented = documented_for(database).into_iter();
+        let mut documented: Vec<_> = documented.map(|(name, _)| name).collect();
+        let mut known: Vec<_> = options(database).map(|entry| entry.name).collect();
+        documented.sort_unstable();
+        known.sort_unstable();
+        assert_eq!(documented, known);
     }
-    assert!(count > 40, "{count} rows only");
+    let names: BTreeSet<_> = all().map(|entry| entry.name).collect();
+    assert_eq!(names.len(), all().count());
+}
+
+#[test]
+fn the_page_of_options_has_their_defaults() {
+    // Their defaults come from the system, and the page describes them.
+    let described = ["user", "dbname", "passfile"];
+    let values = |config: &Config| -> Vec<_> {
+        let entries = options(config.database);
+        entries
+            .map(|entry| (entry.name, (entry.get)(config)))
+            .collect()
+    };
+    for start in [config(), picodata(), postgres()] {
+        for (name, default) in documented_for(start.database) {
+            if described.contains(&name) {
+                continue;
+            }
+            if default.is_empty() {
+                let value = get(&start, name).unwrap();
+                assert_eq!(value.unwrap_or_default(), "", "the default of {name}");
+                continue;
+            }
+            // All options are compared, because some are other names and have no value of their own.
+            let mut changed = start.clone();
+            set(&mut changed, name, default).unwrap();
+            assert_eq!(values(&changed), values(&start), "{name}={default}");
+        }
+    }
 }
 
 #[test]
