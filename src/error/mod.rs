@@ -98,6 +98,20 @@ impl Error {
         }
     }
 
+    /// Creates the error of a call that got no connection, with the error of each attempt. `several` is its message
+    /// unless all attempts failed to reach one server, which need not belong to a cluster.
+    pub(crate) fn unreachable(several: &str, causes: Vec<NodeCause>) -> Self {
+        let is_one = causes.first().is_some_and(|first| {
+            let mut causes = causes.iter();
+            causes.all(|cause| cause.node == first.node && cause.error.kind() == ErrorKind::Connect)
+        });
+        let message = match is_one {
+            true => "the server cannot be reached",
+            false => several,
+        };
+        Error::new(ErrorKind::Connect, message).with_causes(causes)
+    }
+
     /// Sets the index of the statement that kept a batch from being sent.
     pub(crate) fn with_item(mut self, index: usize) -> Self {
         self.detail.item = Some(index);
@@ -180,7 +194,11 @@ impl Error {
     }
 
     /// Sets the error of each node that was asked.
-    pub fn with_causes(mut self, causes: Vec<NodeCause>) -> Self {
+    pub fn with_causes(mut self, mut causes: Vec<NodeCause>) -> Self {
+        for NodeCause { node, error } in &mut causes {
+            // The address is shown before the error, which would repeat it.
+            error.detail.node.take_if(|own| own == node);
+        }
         self.detail.causes = causes;
         self
     }

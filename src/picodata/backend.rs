@@ -270,7 +270,7 @@ impl PicodataBackend {
             let first = causes.swap_remove(0);
             return Err(first.error.with_node(first.node));
         }
-        Err(Error::new(ErrorKind::Connect, fault).with_causes(causes))
+        Err(Error::unreachable(fault, causes))
     }
 
     /// Applies the topology that was read, and reads what depends on it over the same session.

@@ -51,7 +51,7 @@ impl Search {
         if self.waits || self.full == 0 {
             let text = "no instance of the cluster can be reached";
             let causes = std::mem::take(&mut self.causes);
-            return Err(Error::new(ErrorKind::Connect, text).with_causes(causes));
+            return Err(Error::unreachable(text, causes));
         }
         self.waits = true;
         self.avoid.truncate(self.avoid.len() - self.full);

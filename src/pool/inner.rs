@@ -232,7 +232,10 @@ impl PoolInner {
             causes.len(),
             endpoints.len()
         );
-        Err(Error::new(ErrorKind::Connect, text).with_causes(causes))
+        Err(match endpoints.len() {
+            1 => Error::unreachable(&text, causes),
+            _ => Error::new(ErrorKind::Connect, text).with_causes(causes),
+        })
     }
 
     pub(super) fn ping_one(self: &Arc<Self>, address: &Arc<str>, call: &Call<'_>) -> Result<()> {

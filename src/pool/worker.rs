@@ -141,9 +141,9 @@ fn run(inner: &Arc<PoolInner>, stop: &CancelHandle, waker: &Arc<Waker>) {
             inner.counters.refreshed(refreshed.is_ok());
             match &refreshed {
                 Ok(()) if failing => logger.info(format_args!("the topology can be read again")),
-                Err(error) if !failing => logger.warn(format_args!(
-                    "the topology cannot be read, the last one is kept: {error}"
-                )),
+                Err(error) if !failing => {
+                    logger.warn(format_args!("the topology cannot be read: {error}"))
+                }
                 _ => {}
             }
             failing = refreshed.is_err();

@@ -261,3 +261,27 @@ fn a_silent_host_delays_one_call() {
     assert_eq!(spread(&pool, 5), [(pair.primary.address(), 5)].into());
     assert_eq!(proxy.stats().connections, tries);
 }
+
+#[test]
+fn the_error_of_one_unreachable_server_names_it_once_and_no_cluster() {
+    for scheme in ["postgres", "picodata"] {
+        for topology in ["on", "off"] {
+            let url = format!("{scheme}://u@127.0.0.1:1/d?topology={topology}&acquire_timeout=1s");
+            let pool = Pool::open(&url).unwrap();
+            for error in [
+                pool.exec("SELECT 1", ()).unwrap_err(),
+                pool.ping().unwrap_err(),
+            ] {
+                assert_eq!(error.kind(), ErrorKind::Connect, "{url}: {error}");
+                assert_eq!(error.causes()[0].node, "127.0.0.1:1", "{url}: {error}");
+                let text = error.to_string();
+                assert!(
+                    text.contains("the server cannot be reached"),
+                    "{url}: {text}"
+                );
+                assert!(text.contains("refused"), "{url}: {text}");
+                assert_eq!(text.matches("127.0.0.1:1").count(), 1, "{url}: {text}");
+            }
+        }
+    }
+}
