@@ -39,7 +39,7 @@ fn draw(file: &str, latency: &str) -> Result<(), Box<dyn Error>> {
     pool.exec("CREATE TABLE beat (id INTEGER PRIMARY KEY)", ())?;
     let measured = writes::measure(&pool, || cluster.kill_leader())?;
     let found: usize = pool.query_row("SELECT count(*) FROM beat", ())?;
-    fs::write(file, plot::svg(&measured))?;
+    fs::write(file, plot::svg(&measured, latency))?;
     println!("{measured}, {found} rows found; {file} is written");
     Ok(())
 }

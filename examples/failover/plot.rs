@@ -31,7 +31,7 @@ const STYLE: &str = "
     }
 ";
 
-pub(crate) fn svg(measured: &Measured) -> String {
+pub(crate) fn svg(measured: &Measured, latency: &str) -> String {
     let times = measured
         .writes
         .iter()
@@ -97,7 +97,7 @@ pub(crate) fn svg(measured: &Measured) -> String {
         "How long a write takes while the leader is lost",
     );
     let text = format!(
-        "One write begins every {} ms, and usually takes {:.0} ms.",
+        "The nodes run with --network-latency {latency}. One write begins every {} ms, and usually takes {:.0} ms.",
         PACE.as_millis(),
         measured.usual() * 1000.0
     );

@@ -2,9 +2,9 @@
 //!
 //! The last known leader is asked first, alone, on the caller's thread. If that fails, or takes longer than
 //! `probe_delay`, all nodes are asked at once, on threads of their own. The pause between two rounds is 50 to 100 ms at
-//! first, and up to 250 ms later (`backoff_factor`, `backoff_cap`): an election takes about a second, and go-dqlite's
-//! pauses of up to a second add half a second to it on average. A node that others name as the leader has `probe_delay`
-//! to answer in the first round, and twice as long in each further round.
+//! first, and up to 250 ms later (`backoff_factor`, `backoff_cap`), because go-dqlite's pauses of up to a second add
+//! half a second to an election on average. A node that others name as the leader has `probe_delay` to answer in the
+//! first round, and twice as long in each further round.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeStore, order_for_lookup};
 use crate::thread;
 
-/// How long an election may take. Until then, the pauses double only once, unless there is a limit of retries, which
+/// How long an election takes at most if the nodes are set to a low network latency, such as 30 ms.
+/// Until then, the pauses double only once, unless there is a limit of retries, which
 /// would be reached too early.
 const ELECTION: Duration = Duration::from_secs(2);
 

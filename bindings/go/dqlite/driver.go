@@ -70,7 +70,7 @@ func WithConnectionBackoffFactor(factor time.Duration) DriverOption {
 }
 
 // WithConnectionBackoffCap sets the longest pause between two attempts to find the leader. The default is 250
-// milliseconds: an election takes about a second, and longer pauses add to it.
+// milliseconds: a longer pause delays the first call after an election.
 func WithConnectionBackoffCap(cap time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("backoff_cap", cap.String()) }
 }

@@ -39,6 +39,7 @@
 //! - After a `fork`, the child has the object but not the thread. In the child, [`Node::stop`] and dropping the node
 //!   do nothing; the parent's node continues.
 //! - The first node registers an exit handler. It acts only in forked children, which libuv would crash when they exit.
+//!   It also registers fork handlers, which hold SQLite's locks during a fork, so that the child finds them free.
 //! - A data directory belongs to one node. It records the node's id and address, and a start with others is refused.
 //! - libdqlite checks its own invariants with assertions, and a failed one ends the process. Releases after 1.11 may
 //!   fail one when a node that has run is destroyed (1.18.6, after a cancelled query). With them, a stopped node's
