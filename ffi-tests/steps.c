@@ -110,7 +110,9 @@ static void many_rows(quorate_pool *pool, const quorate_connection *connection)
     bool whole = false;
     OK(quorate_connection_begin(connection, QUORATE_TRANSACTION_MODE_CONFIGURED, DEFAULT, &transaction, &error));
     OK(insert(connection, &undone, 4, 5));
-    CHECK(!undone.applied);
+    CHECK(!undone.applied && quorate_many_stays(&undone));
+    undone.rolls_back = true;
+    CHECK(!quorate_many_stays(&undone) && quorate_many_stays(&many));
     OK(quorate_connection_can_roll_back(connection, DEFAULT, &whole, &error));
     CHECK(whole);
     OK(quorate_connection_exec(connection, TEXT("COMMIT"), NULL, 0, DEFAULT, NULL, &error));

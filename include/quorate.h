@@ -1398,8 +1398,7 @@ typedef struct quorate_many {
      */
     uint64_t returned;
     /**
-     * Whether something was applied that no rollback undoes, or may have been. If so, the outcome of an error of your
-     * own that ends the loop is unknown too.
+     * Whether something was applied that no rollback undoes, or may have been.
      */
     bool applied;
     /**
@@ -2243,6 +2242,15 @@ quorate_status quorate_connection_close(const struct quorate_connection *connect
  */
 quorate_status quorate_connection_discard(const struct quorate_connection *connection,
                                           struct quorate_error **out_error);
+
+/**
+ * Tells a connection that a pool of your own passes it to its next user. With `session_reset=always`, this resets its
+ * session; otherwise, and in a transaction, it does nothing. Never blocks.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_change_user(const struct quorate_connection *connection,
+                                              struct quorate_error **out_error);
 
 /**
  * Reports whether the connection is open. Returns false for NULL, and while another thread uses it.
@@ -3316,6 +3324,22 @@ quorate_status quorate_connection_exec_pickle(const struct quorate_connection *c
                                               struct quorate_result *out_result,
                                               struct quorate_error **out_error);
 
+/**
+ * Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
+ * `quorate_connection_exec_many` does.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_exec_many_pickle(const struct quorate_connection *connection,
+                                                   const char *sql,
+                                                   size_t sql_len,
+                                                   const uint8_t *sets,
+                                                   size_t sets_len,
+                                                   struct quorate_many *many,
+                                                   int64_t timeout_ms,
+                                                   const struct quorate_cancel *cancel,
+                                                   struct quorate_error **out_error);
+
 /* =======================
  * Rows as an Arrow stream
  * =======================
@@ -3558,6 +3582,14 @@ quorate_status quorate_connection_exec_many(const struct quorate_connection *con
                                             int64_t timeout_ms,
                                             const struct quorate_cancel *cancel,
                                             struct quorate_error **out_error);
+
+/**
+ * Reports whether rows stay written if an error of your own ends the loop now. If so, the outcome of that error is
+ * unknown. Returns false for NULL.
+ *
+ * Since 0.2.0.
+ */
+bool quorate_many_stays(const struct quorate_many *many);
 
 /* ==============
  * Cancel handles

@@ -140,7 +140,6 @@ impl Connection {
 
     /// Tells a connection that another pool than the driver's passes it to its next user. Users of such pools expect
     /// their settings to stay, so the session is reset only with `session_reset=always`. Never blocks.
-    #[allow(dead_code)]
     pub(crate) fn change_user(&mut self) {
         let pool = &self.session.pool;
         if pool.config.pool.session_reset != SessionReset::Always

@@ -41,6 +41,52 @@ impl Many {
         sent.map_err(|error| self.with_outcome(connection, error))
     }
 
+    /// Like [`send`](Many::send), for one statement with each of the sets. Rows are discarded. Where the server can, all
+    /// sets share one request, so that an error undoes them together.
+    pub(crate) fn send_each(
+        &mut self,
+        connection: &mut Connection,
+        sql: &str,
+        sets: &[&[ValueRef<'_>]],
+    ) -> Result<()> {
+        let done = connection.run(sql, |session, call| match session.typed_params() {
+            Some(session) => session.exec_each(sql, sets, call),
+            None => Ok(None),
+        });
+        match done {
+            Ok(Some(result)) => {
+                self.statements = self.statements.saturating_add(sets.len() as u64);
+                let rows = &mut self.result.rows_affected;
+                *rows = rows.saturating_add(result.rows_affected);
+                match connection.in_transaction() {
+                    true => self.pending = true,
+                    false => self.applied = true,
+                }
+                Ok(())
+            }
+            Ok(None) => {
+                let mut batch = Batch::new();
+                let mut sets = sets.iter();
+                let queued = sets.try_for_each(|set| batch.push(sql, ParamsRef::Positional(set)));
+                queued.map_err(|error| self.with_outcome(connection, error))?;
+                self.send(connection, &batch)
+            }
+            Err(mut error) => {
+                if let Some(index) = error.take_item() {
+                    let number = self.statements.saturating_add(index as u64 + 1);
+                    self.failed = Some(number);
+                    error = error.context(format_args!("set {number}"));
+                }
+                Err(self.with_outcome(connection, error))
+            }
+        }
+    }
+
+    /// Reports whether rows stay written if the caller stops now, for a reason of its own.
+    pub(crate) fn stays(&self) -> bool {
+        self.applied || self.pending && !self.rolls_back
+    }
+
     fn try_send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
         let before = self.statements;
         let number = |index: usize| before.saturating_add(index as u64 + 1);
@@ -93,15 +139,14 @@ impl Many {
 
     /// Returns an error that ends the rows, with the outcome of all of them.
     fn with_outcome(&self, connection: &Connection, error: Error) -> Error {
-        let may_stay = self.pending && !self.rolls_back && connection.can_commit_after(&error);
-        match self.applied || may_stay {
+        match self.applied || self.stays() && connection.can_commit_after(&error) {
             true => error.with_outcome(Outcome::Unknown),
             false => error,
         }
     }
 
     /// Adds to an error that other rows stay written, if they do.
-    fn with_written(&self, error: Error) -> Error {
+    pub(crate) fn with_written(&self, error: Error) -> Error {
         match self.applied {
             true => error.and("other rows were written"),
             false => error,
@@ -204,29 +249,5 @@ impl Connection {
                 })
             })?;
         }
-    }
-
-    /// Runs a statement once with each of the sets, in one round trip, and returns their combined result. Rows are
-    /// discarded. Returns the first error. Only the caller's transaction is certain to undo the other sets.
-    pub(crate) fn exec_each(&mut self, sql: &str, sets: &[&[ValueRef<'_>]]) -> Result<ExecResult> {
-        let done = self.run(sql, |session, call| match session.typed_params() {
-            Some(session) => session.exec_each(sql, sets, call),
-            None => Ok(None),
-        })?;
-        if let Some(result) = done {
-            return Ok(result);
-        }
-        let mut batch = Batch::new();
-        for set in sets {
-            batch.push(sql, ParamsRef::Positional(set))?;
-        }
-        let mut many = Many::default();
-        many.send(self, &batch).map_err(|error| {
-            many.with_written(match error.item() {
-                Some(index) => error.context(format_args!("statement {} of the batch", index + 1)),
-                None => error,
-            })
-        })?;
-        Ok(many.result)
     }
 }

@@ -123,6 +123,11 @@ impl Error {
         self.detail.item
     }
 
+    /// Like [`item`](Error::item), for a caller that names the statement in the message itself.
+    pub(crate) fn take_item(&mut self) -> Option<usize> {
+        self.detail.item.take()
+    }
+
     /// Sets whether the text of the statement may have crashed the server, which was preparing it.
     pub(crate) fn with_suspect_text(mut self, is_suspect: bool) -> Self {
         self.detail.has_suspect_text = is_suspect;

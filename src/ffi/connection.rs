@@ -287,6 +287,20 @@ pub unsafe extern "C" fn quorate_connection_discard(
     })
 }
 
+/// Tells a connection that a pool of your own passes it to its next user. With `session_reset=always`, this resets its
+/// session; otherwise, and in a transaction, it does nothing. Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_change_user(
+    connection: *const quorate_connection,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        inside.connection()?.change_user();
+        Ok(())
+    })
+}
+
 /// Reports whether the connection is open. Returns false for NULL, and while another thread uses it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_is_open(connection: *const quorate_connection) -> bool {

@@ -26,6 +26,7 @@
 use std::ffi::c_char;
 use std::ptr::null_mut;
 
+use crate::connection::many::Many;
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::{quorate_connection, quorate_result};
@@ -35,6 +36,7 @@ use crate::ffi::pickle::sets::Sets;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::Inside;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
+use crate::ffi::steps::quorate_many;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{slice, slice_mut, text};
 
@@ -198,8 +200,40 @@ pub unsafe extern "C" fn quorate_connection_exec_pickle(
         let sql = text(sql, sql_len, "sql")?;
         let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
         let bounds = bounds(timeout_ms, cancel)?;
-        let result = inside.begin(&bounds)?.exec_each(sql, &sets.all())?;
-        Ok(result.into())
+        let mut many = Many::default();
+        let sent = many.send_each(inside.begin(&bounds)?, sql, &sets.all());
+        sent.map_err(|error| {
+            many.with_written(match error.item() {
+                Some(index) => error.context(format_args!("statement {} of the batch", index + 1)),
+                None => error,
+            })
+        })?;
+        Ok(many.result.into())
+    })
+}
+
+/// Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
+/// `quorate_connection_exec_many` does.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
+    connection: *const quorate_connection,
+    sql: *const c_char,
+    sql_len: usize,
+    sets: *const u8,
+    sets_len: usize,
+    many: *mut quorate_many,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let sql = text(sql, sql_len, "sql")?;
+        let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
+        let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        let connection = inside.begin(&bounds)?;
+        Ok(many.add(|all| all.send_each(connection, sql, &sets.all()))?)
     })
 }
 

@@ -93,8 +93,7 @@ pub struct quorate_many {
     pub result: quorate_result,
     /// The number of rows that the statements have returned, other than changed ones.
     pub returned: u64,
-    /// Whether something was applied that no rollback undoes, or may have been. If so, the outcome of an error of your
-    /// own that ends the loop is unknown too.
+    /// Whether something was applied that no rollback undoes, or may have been.
     pub applied: bool,
     /// Whether something was written in the open transaction.
     pub pending: bool,
@@ -122,20 +121,42 @@ pub unsafe extern "C" fn quorate_connection_exec_many(
         let batch = borrow(batch, "batch")?.lock();
         let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
         let bounds = bounds(timeout_ms, cancel)?;
-        let mut all = Many {
-            statements: many.statements,
+        let connection = inside.begin(&bounds)?;
+        Ok(many.add(|all| all.send(connection, &batch))?)
+    })
+}
+
+/// Reports whether rows stay written if an error of your own ends the loop now. If so, the outcome of that error is
+/// unknown. Returns false for NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_many_stays(many: *const quorate_many) -> bool {
+    answer(false, || Some(many.as_ref()?.read().stays()))
+}
+
+impl quorate_many {
+    fn read(&self) -> Many {
+        Many {
+            statements: self.statements,
             failed: None,
             result: ExecResult {
-                last_insert_id: many.result.last_insert_id,
-                rows_affected: many.result.rows_affected,
+                last_insert_id: self.result.last_insert_id,
+                rows_affected: self.result.rows_affected,
             },
-            returned: many.returned,
-            applied: many.applied,
-            pending: many.pending,
-            rolls_back: many.rolls_back,
-        };
-        let sent = all.send(inside.begin(&bounds)?, &batch);
-        *many = quorate_many {
+            returned: self.returned,
+            applied: self.applied,
+            pending: self.pending,
+            rolls_back: self.rolls_back,
+        }
+    }
+
+    /// Adds what `send` sends.
+    pub(super) fn add(
+        &mut self,
+        send: impl FnOnce(&mut Many) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut all = self.read();
+        let sent = send(&mut all);
+        *self = quorate_many {
             statements: all.statements,
             failed: all.failed.unwrap_or(0),
             result: all.result.into(),
@@ -144,8 +165,8 @@ pub unsafe extern "C" fn quorate_connection_exec_many(
             pending: all.pending,
             rolls_back: all.rolls_back,
         };
-        sent.map_err(|error| described(error, many).into())
-    })
+        sent.map_err(|error| described(error, self))
+    }
 }
 
 /// Adds to an error which statement could not be sent, and what stays written.

@@ -12,11 +12,11 @@ import (
 )
 
 // openPostgres opens one of the PostgreSQL servers of a cluster.
-func openPostgres(t *testing.T, cluster *testcluster.Cluster) *sql.DB {
+func openPostgres(t *testing.T, cluster *testcluster.Cluster, options ...string) *sql.DB {
 	t.Helper()
 	hosts, rest, _ := strings.Cut(cluster.URL, ",")
 	_, database, _ := strings.Cut(rest, "/")
-	db, err := sql.Open("quorate", hosts+"/"+database+"?topology=off")
+	db, err := sql.Open("quorate", hosts+"/"+database+"?"+strings.Join(append(options, "topology=off"), "&"))
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })
 	return db
@@ -128,6 +128,23 @@ func TestStatementsWorkAfterReadOnlyTransactions(t *testing.T) {
 	for i := 0; i < 2*sessions; i++ {
 		if one := ask[int](t, db, "SELECT 1"); one != 1 {
 			t.Fatal(one)
+		}
+	}
+}
+
+func TestOnlyAlwaysResetsASessionInThePoolOfDatabaseSQL(t *testing.T) {
+	cluster := testcluster.Picodata(t)
+	for option, want := range map[string]string{"auto": "1MB", "always": "4MB"} {
+		db := openPostgres(t, cluster, "session_reset="+option)
+		db.SetMaxOpenConns(1)
+		before := ask[int](t, db, "SELECT pg_backend_pid()")
+		_, err := db.Exec("SET work_mem = '1MB'")
+		must(t, err)
+		if got := ask[string](t, db, "SHOW work_mem"); got != want {
+			t.Errorf("%s: work_mem is %s, not %s", option, got, want)
+		}
+		if ask[int](t, db, "SELECT pg_backend_pid()") != before {
+			t.Errorf("%s: the session was replaced", option)
 		}
 	}
 }

@@ -159,7 +159,8 @@ def test_another_thread_cancels_a_call(picodata: str) -> None:
         assert rows.fetchone() == (1,)
         for _ in range(2):
             error = cancelled(connection, lambda: connection.execute("SELECT pg_sleep(60)"))
-            assert error.outcome == quorate.Outcome.REJECTED
+            # Which of the two depends on how soon the server confirms the cancellation.
+            assert error.outcome in (quorate.Outcome.REJECTED, quorate.Outcome.UNKNOWN)
             assert connection.execute("SELECT 1").fetchall() == [(1,)]
             # No call is running now, and the next one is not cancelled.
             connection.cancel()

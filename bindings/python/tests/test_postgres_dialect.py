@@ -204,3 +204,14 @@ def test_isolation_levels(postgres: sa.Engine, table: str) -> None:
     with postgres.connect() as connection:
         assert connection.scalar(sa.text("SHOW transaction_isolation")) == "read committed"
         assert sa.inspect(connection).has_table(table)
+
+
+@pytest.mark.parametrize(("option", "expected"), [("auto", "1MB"), ("always", "4MB")])
+def test_only_always_resets_a_session_in_the_pool_of_sqlalchemy(picodata: str, option: str, expected: str) -> None:
+    url = sa.make_url(picodata.replace("postgres://", "quorate+postgres://")).update_query_dict({"session_reset": option})
+    engine = sa.create_engine(url)
+    with engine.begin() as connection:
+        connection.exec_driver_sql("SET work_mem = '1MB'")
+    with engine.connect() as connection:
+        assert connection.exec_driver_sql("SHOW work_mem").scalar() == expected
+    engine.dispose()

@@ -394,7 +394,7 @@ impl PostgresSession {
         let queued = self.queue_prepared(|requests| {
             for (index, set) in sets.iter().enumerate() {
                 let written = prepared.write(ParamsRef::Positional(set), requests.messages);
-                written.map_err(|error| error.context(format_args!("set {}", index + 1)))?;
+                written.map_err(|error| error.with_item(index))?;
             }
             message::sync(requests.messages)?;
             let count = u32::try_from(sets.len()).unwrap_or(u32::MAX);

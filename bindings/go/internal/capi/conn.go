@@ -227,11 +227,12 @@ func (c *Conn) InTransaction() bool {
 	return c.handle != nil && bool(C.qg_in_transaction(c.handle))
 }
 
-// IsOpen reports whether the connection has not been closed.
-func (c *Conn) IsOpen() bool {
+// ChangeUser tells the connection that database/sql passes it to its next user. It reports whether the connection is
+// open and in no transaction.
+func (c *Conn) ChangeUser() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.handle != nil
+	return c.handle != nil && bool(C.qg_change_user(c.handle))
 }
 
 // Close returns the connection to the pool. It first rolls back an open transaction. Close may be called more than

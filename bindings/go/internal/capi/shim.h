@@ -412,6 +412,11 @@ static inline bool qg_in_transaction(const quorate_connection *connection)
     return is_open;
 }
 
+static inline bool qg_change_user(const quorate_connection *connection)
+{
+    return !qg_in_transaction(connection) && quorate_connection_change_user(connection, NULL) == QUORATE_STATUS_OK;
+}
+
 static inline qg_rows_buffer *qg_rows_buffer_new(size_t values, size_t bytes)
 {
     qg_rows_buffer *memory = (qg_rows_buffer *)calloc(1, sizeof *memory);

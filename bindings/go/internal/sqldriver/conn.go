@@ -188,9 +188,9 @@ func (c *Conn) ResetSession(context.Context) error {
 }
 
 // IsValid reports whether the connection is open, unchanged and in no transaction. database/sql closes one that is
-// not.
+// not. It asks between two users, so this is also where session_reset=always takes effect.
 func (c *Conn) IsValid() bool {
-	return !c.tainted && c.conn.IsOpen() && !c.conn.InTransaction()
+	return !c.tainted && c.conn.ChangeUser()
 }
 
 // Close ends the session on the server, with everything that belongs to it: a transaction, temporary tables,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -26,8 +25,6 @@ if TYPE_CHECKING:
 BATCH = 256
 # The same for statements whose results are not read one by one.
 _LARGE_BATCH = 1024
-# Where the library's message names one of the statements that were sent at once.
-_PLACE = re.compile(r"\b(set|statement) (\d+)(?=: | of the batch: )")
 # The types that the library reads from a pickle (src/ffi/pickle.rs).
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 # The parameters that are sent at once, and what is sent.
@@ -43,6 +40,8 @@ class Many:
         self.operation = operation
         self._all = c.Many()
         """What the library knows of the round trips so far."""
+        self._is_sending = False
+        """Whether a round trip is under way, whose error has the outcome of all of them."""
         self._text = operation.encode()
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
@@ -95,9 +94,7 @@ class Many:
             self.connection._roll_back_after(error)
             error.rows_written = None if error.outcome == Outcome.UNKNOWN else 0
         else:
-            # The library judges only its own round trip if that was a pickle, and no error of this package.
-            may_stay = self._all.statements > 0 and error.sqlstate is None and not error.is_retryable
-            if self._all.applied or may_stay:
+            if not self._is_sending and library.quorate_many_stays(byref(self._all)):
                 mark_unknown(error)
             if not self.connection.pool.has_transactions:
                 error.rows_written = self.rows
@@ -118,7 +115,7 @@ class Many:
         self.connection._keep_open_rows()
         if isinstance(part, Batch):
             self._send(part)
-        elif not self._send_pickled(part, len(sets)):
+        elif not self._send_pickled(part):
             self._send(self._queued(sets))
 
     def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
@@ -134,33 +131,28 @@ class Many:
             batch.queue(self.operation, self._text, parameters)
         return batch
 
-    def _send_pickled(self, pickled: bytes, count: int) -> bool:
-        """Send `count` statements whose results are not read one by one, and wait for them, in one call. Return false if
-        nothing was sent, because the library does not read one of the values from a pickle."""
-        connection, text, result, known = self.connection, self._text, c.Result(), self._all
-        run, timeout, carried = library.quorate_connection_exec_pickle, connection._time_left(), connection._turn.handle
+    def _send_pickled(self, pickled: bytes) -> bool:
+        """Send statements whose results are not read one by one. Return false if nothing was sent, because the library
+        does not read one of the values from a pickle."""
         try:
-            invoke_interruptible(
-                run, connection._handle, text, len(text), pickled, len(pickled), timeout, carried, byref(result)
-            )
+            self._invoke(library.quorate_connection_exec_many_pickle, self._text, len(self._text), pickled, len(pickled))
         except Error as error:
-            if error.kind == "conversion" and error.outcome == Outcome.NOT_SENT:
-                return False
-            if error.kind in ("misuse", "unsupported"):
-                # The library counts from the first statement of this round trip.
-                error.args = (_PLACE.sub(lambda found: f"{found[1]} {int(found[2]) + known.statements}", str(error), count=1),)
-            raise
-        known.statements += count
-        known.result = c.Result(result.last_insert_id, known.result.rows_affected + result.rows_affected)
-        known.applied = known.applied or not connection._has_transaction()
+            if error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
+                raise
+            self._is_sending = False
+            return False
         return True
 
     def _send(self, batch: Batch) -> None:
         """Send a batch, and raise the first error among its results."""
-        connection, send = self.connection, library.quorate_connection_exec_many
-        invoke_interruptible(
-            send, connection._handle, batch.handle, byref(self._all), connection._time_left(), connection._turn.handle
-        )
+        self._invoke(library.quorate_connection_exec_many, batch.handle)
+
+    def _invoke(self, send: Any, *statements: Any) -> None:
+        connection = self.connection
+        bounds = connection._time_left(), connection._turn.handle
+        self._is_sending = True
+        invoke_interruptible(send, connection._handle, *statements, byref(self._all), *bounds)
+        self._is_sending = False
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

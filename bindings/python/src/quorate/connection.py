@@ -342,6 +342,12 @@ class Connection(Owner, Settings):
         """Return the lock that keeps other threads out."""
         return self._turn
 
+    def _change_user(self) -> None:
+        """Tell the library that another pool passes the connection to its next user."""
+        with self._inside():
+            error = c_void_p()
+            check_call(library.quorate_connection_change_user(self._handle, byref(error)), error)
+
     def _has_transaction(self) -> bool:
         open_, error = c_bool(), c_void_p()
         status = library.quorate_connection_in_transaction(self._handle, byref(open_), byref(error))

@@ -10,6 +10,8 @@ from sqlalchemy import event, exc
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.pool import Pool, QueuePool
 
+from quorate.connection import Connection
+
 
 class OverQuorate:
     """A dialect that uses quorate. Its `driver` is the scheme of the driver's connection strings."""
@@ -31,6 +33,7 @@ class OverQuorate:
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
         event.listen(engine, "checkout", _leave_to_parent)
+        event.listen(engine, "checkin", _change_user)
 
     @staticmethod
     def own(dbapi_connection: Any) -> Any:
@@ -45,6 +48,12 @@ def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
     """Make SQLAlchemy's pool open a new connection in place of one that was opened before this process was forked."""
     if getattr(dbapi_connection, "inherited", False):
         raise exc.DisconnectionError("the connection belongs to the parent of this process")
+
+
+def _change_user(dbapi_connection: Any, record: Any) -> None:
+    """Have the session reset, if the option `session_reset` is `always`. A connection that was invalidated is None."""
+    if isinstance(dbapi_connection, Connection) and not dbapi_connection.closed and not dbapi_connection.inherited:
+        dbapi_connection._change_user()
 
 
 def connection_string(url: URL, scheme: str) -> str:
