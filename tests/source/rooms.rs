@@ -80,7 +80,9 @@ fn modules() -> BTreeMap<Module, Vec<Module>> {
             continue;
         }
         let text = fs::read_to_string(&file).unwrap();
-        let end = text.find("#[cfg(test)]\nmod tests").unwrap_or(text.len());
+        let tests = ["mod tests", "pub(crate) mod tests", "mod simulated"];
+        let starts = tests.map(|module| text.find(&format!("#[cfg(test)]\n{module}")));
+        let end = starts.into_iter().flatten().min().unwrap_or(text.len());
         let is_code = |line: &&str| {
             !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::embedded")
         };
