@@ -34,17 +34,21 @@ fn output(command: &mut Command, input: &str) -> Option<String> {
 fn the_manual_page_has_each_option_of_the_help() {
     let page = quorate(&["--generate", "man"]);
     let plain = page.replace("\\-", "-");
+    let fonts = ["\\fB", "\\fI", "\\fR"];
+    let plain = fonts
+        .iter()
+        .fold(plain, |text, font| text.replace(font, ""));
     for command in COMMANDS {
         let section = format!(".SH \"QUORATE {}\"\n", command.to_uppercase());
         let (_, section) = plain.split_once(&section).expect(command);
         let section = section.split(".SH").next().unwrap_or_default();
         let help = quorate(&[command, "--help"]);
-        let options = help.lines().filter(|line| line.starts_with("  -"));
-        for option in options.filter_map(|line| line.trim().split("  ").next()) {
-            assert!(
-                section.contains(&format!(".TP\n\\fB{option}\\fR\n")),
-                "{option}"
-            );
+        let options = help
+            .lines()
+            .map(str::trim)
+            .filter(|line| line.starts_with("--") || line.contains(", --"));
+        for option in options.filter_map(|line| line.split("  ").next()) {
+            assert!(section.contains(&format!(".TP\n{option}")), "{option}");
         }
     }
     // groff succeeds on any input, so its warnings are what counts.
@@ -59,8 +63,8 @@ fn bash_completes_commands_options_and_their_values() {
     let script = quorate(&["--generate", "bash"]);
     let completed = |words: &str| {
         let asked = format!(
-            "{script}\nCOMP_WORDS=(quorate {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _quorate; \
-             echo \"${{COMPREPLY[*]}}\""
+            "{script}\nCOMP_WORDS=(quorate {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); \
+             _quorate quorate \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[*]}}\""
         );
         output(Command::new("bash").args(["--norc", "-s"]), &asked)
             .map(|text| text.trim().to_owned())
@@ -68,15 +72,14 @@ fn bash_completes_commands_options_and_their_values() {
     for (words, expected) in [
         (
             "''",
-            "check demo dump node restore sql top help --help --version",
+            "-h -V --generate --help --version check demo dump node restore sql top help",
         ),
         ("re", "restore"),
         ("sql --f", "--file --format"),
         ("sql --format ''", "expanded table csv json list"),
         ("node --auto-recovery t", "true"),
         // No completions of ours, so that bash offers files.
-        ("sql -f ''", ""),
-        ("dump ''", ""),
+        ("restore back", ""),
     ] {
         assert_eq!(
             completed(words).as_deref().unwrap_or(expected),
@@ -91,7 +94,7 @@ fn fish_and_zsh_accept_their_completions() {
     let script = quorate(&["--generate", "fish"]);
     let asked = format!("{script}\ncomplete -C 'quorate sql --for'");
     if let Some(told) = output(Command::new("fish").arg("--no-config"), &asked) {
-        assert_eq!(told, "--format\toutput format\n");
+        assert!(told.starts_with("--format\tOutput format"), "{told}");
     }
     output(
         Command::new("zsh").args(["-f", "-n"]),

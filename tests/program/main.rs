@@ -1,5 +1,6 @@
 //! The program `quorate`.
 
+mod arguments;
 mod check;
 mod csv;
 mod demo;

@@ -5,21 +5,18 @@ mod dqlite;
 mod picodata;
 mod postgres;
 
-use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use lexopt::prelude::*;
+use clap::Args;
 use quorate::Database;
 use serde_json::json;
 
-use crate::common::{Stop, config, duration, text, unexpected, with_time_limit};
+use crate::common::{Stop, config, duration, with_time_limit};
 use crate::sql::output::text::{escape, for_terminal};
 
-const HELP: &str = "\
-Usage: quorate check [options] [URL]
-
+const DESCRIPTION: &str = "\
 Checks each node or server in URL, and the nodes that those know of, and prints
 what is wrong and how to fix it. It changes nothing. Without URL, QUORATE_URL is
 used.
@@ -29,37 +26,36 @@ nodes that lag behind, differing versions and clocks, certificates that have
 expired or soon will, a wrong password, a password file that is ignored, missing
 privileges, and Picodata instances that are not online.
 
-Options:
-  --json          print one JSON object, for scripts: ok, and findings with
-                  level, code, subject, message and advice
-  --timeout TIME  how long to wait for each node: 500ms, 5s (default 3s)
-
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
-arguments are wrong. Warnings do not count as problems.
-";
+arguments are wrong. Warnings do not count as problems.";
 
 /// The largest clock difference that is not reported. Certificates, and times that servers write, depend on clocks.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
 
-pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    let (mut url, mut json, mut time_limit) = (None, false, Duration::from_secs(3));
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("json") => json = true,
-            Long("timeout") => time_limit = duration(&mut parser, "--timeout")?,
-            Long("help") | Short('h') => return Err(Stop::Text(HELP.into())),
-            Value(given) if url.is_none() => url = Some(text(given)?),
-            other => return Err(unexpected(&other, HELP)),
-        }
-    }
-    let config = with_time_limit(&config(url)?, time_limit)?;
+/// Find problems in a cluster
+#[derive(Args)]
+#[command(before_help = DESCRIPTION)]
+pub(crate) struct Options {
+    /// Connection string of the cluster
+    #[arg(value_name = "URL")]
+    url: Option<String>,
+    /// Print one JSON object, for scripts: ok, and findings with level, code, subject, message and advice
+    #[arg(long)]
+    json: bool,
+    /// How long to wait for each node: 500ms, 5s
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = duration)]
+    timeout: Duration,
+}
+
+pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    let time_limit = options.timeout;
+    let config = with_time_limit(&config(options.url)?, time_limit)?;
     let mut report = Report::default();
     match config.database() {
         Database::Dqlite => dqlite::check(&config, time_limit, &mut report),
         _ => postgres::check(&config, time_limit, &mut report),
     }
-    let written = match json {
+    let written = match options.json {
         true if io::stdout().is_terminal() => for_terminal(&report.json(), true),
         true => report.json(),
         false => report.text(io::stdout().is_terminal()),

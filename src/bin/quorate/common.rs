@@ -1,25 +1,21 @@
-//! What the subcommands share: parsing of arguments, the connection string, queries of several nodes at once, and the
-//! errors that end a command.
+//! What the subcommands share: durations, the connection string, queries of several nodes at once, and the errors that
+//! end a command.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs::DirBuilder;
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use lexopt::{Arg, Parser};
 use parking_lot::Mutex;
 use quorate::dqlite::ClusterClient;
 use quorate::node_store::NodeStore;
 use quorate::{Config, Error, ErrorKind, Instance, LogLevel, Pool};
 
-use crate::help_text::HelpText;
 use crate::sql::output::text::for_terminal;
 
 /// The reason a command ends before its work is done.
@@ -47,60 +43,20 @@ impl Stop {
     }
 }
 
-impl From<lexopt::Error> for Stop {
-    fn from(error: lexopt::Error) -> Self {
-        Stop::Usage(error.to_string())
-    }
-}
-
 impl From<Error> for Stop {
     fn from(error: Error) -> Self {
         Stop::Failure(error)
     }
 }
 
-/// Parses the value of `option`. The error names the option and the value, but never repeats a
-/// value that may hold a password.
-pub(crate) fn value<T>(parser: &mut Parser, option: &str) -> Result<T, Stop>
-where
-    T: FromStr,
-    T::Err: Display,
-{
-    let value = parser
-        .value()
-        .map_err(|_| Stop::Usage(format!("{option} needs a value")))?;
-    let text = value
-        .to_str()
-        .ok_or_else(|| Stop::Usage(format!("bad value for {option}: not UTF-8")))?;
-    text.parse().map_err(|error| match may_hold_password(text) {
-        true => Stop::Usage(format!(
-            "bad value for {option}: it looks like a connection string"
-        )),
-        false => Stop::Usage(format!("bad value {text:?} for {option}: {error}")),
-    })
-}
-
-/// Reports whether an argument looks like a connection string or a part of one. No message repeats
-/// such an argument.
-fn may_hold_password(text: &str) -> bool {
-    text.contains("://") || text.contains("password") || text.find('@').is_some_and(|at| at > 0)
-}
-
-/// Parses the value of `option` as a duration, such as `500ms` or `5s`.
-pub(crate) fn duration(parser: &mut Parser, option: &str) -> Result<Duration, Stop> {
-    let text: String = value(parser, option)?;
+/// Parses a duration such as `500ms` or `5s`.
+pub(crate) fn duration(text: &str) -> quorate::Result<Duration> {
     // The library parses durations in connection strings.
-    let read = Config::parse_in("dqlite://localhost:1/x", &|_| None).and_then(|mut config| {
-        config.set("timeout", &text)?;
-        config.get("timeout")
-    });
-    match read {
-        Ok(written) => Ok(written_duration(&written.unwrap_or_default())),
-        Err(error) => Err(Stop::Usage(format!(
-            "bad value {} for {option}: {error}",
-            shown(text.as_ref())
-        ))),
-    }
+    let mut config = Config::parse_in("dqlite://localhost:1/x", &|_| None)?;
+    config.set("timeout", text)?;
+    Ok(written_duration(
+        &config.get("timeout")?.unwrap_or_default(),
+    ))
 }
 
 /// Parses a duration in the form that [`Config::get`] returns: a whole number and a unit.
@@ -116,43 +72,6 @@ pub(crate) fn written_duration(text: &str) -> Duration {
     }
 }
 
-/// Formats an argument for a message, without a connection string's text.
-pub(crate) fn shown(argument: &OsStr) -> String {
-    match may_hold_password(&argument.to_string_lossy()) {
-        true => "(a connection string)".to_owned(),
-        false => format!("{argument:?}"),
-    }
-}
-
-/// Returns an argument as a string, or an error if it is not UTF-8.
-pub(crate) fn text(argument: OsString) -> Result<String, Stop> {
-    // The message omits the argument, which may contain a password.
-    let text = argument.into_string();
-    text.map_err(|_| Stop::Usage("an argument is not UTF-8".into()))
-}
-
-/// Returns the error for an argument that matches no option in `help`, the help text of the command.
-pub(crate) fn unexpected(argument: &Arg<'_>, help: &str) -> Stop {
-    let given = match argument {
-        Arg::Short(letter) => format!("-{letter}"),
-        Arg::Long(name) => format!("--{name}"),
-        Arg::Value(value) => {
-            return Stop::Usage(format!("unexpected argument {}", shown(value)));
-        }
-    };
-    let help = HelpText::parse(help);
-    let options = help.options();
-    let names = options.iter().flat_map(|option| &option.names).copied();
-    let known: Vec<_> = names
-        .filter(|name| name.starts_with("--"))
-        .chain(["--help"])
-        .collect();
-    Stop::Usage(format!(
-        "unknown option {given}{}",
-        suggestion(&given, &known)
-    ))
-}
-
 /// Returns `; did you mean …?` with the closest name in `known`, or nothing if none is close.
 pub(crate) fn suggestion(given: &str, known: &[impl AsRef<str>]) -> String {
     let known = known.iter().map(AsRef::as_ref);
@@ -161,11 +80,6 @@ pub(crate) fn suggestion(given: &str, known: &[impl AsRef<str>]) -> String {
         .min()
         .filter(|(distance, name)| *distance <= name.len() / 3 + 1)
         .map_or_else(String::new, |(_, name)| format!("; did you mean {name}?"))
-}
-
-/// Returns the error for a missing option.
-pub(crate) fn missing(option: &str) -> Stop {
-    Stop::Usage(format!("{option} is missing; see --help"))
 }
 
 /// Writes lines to standard output, for a program that waits for them. Fails if the reader has closed the pipe.
@@ -295,24 +209,6 @@ impl Warnings {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_argument_that_may_hold_a_password_is_not_repeated() {
-        for text in [
-            "postgres://app:s3cret@h/db",
-            "app:s3cret@h",
-            "host=h password=s3cret",
-        ] {
-            let mut parser = Parser::from_args(["--timeout", text]);
-            parser.next().ok();
-            let Err(Stop::Usage(message)) = value::<u32>(&mut parser, "--timeout") else {
-                panic!("{text} was taken");
-            };
-            let more = [message, shown(OsStr::new(text))].concat();
-            assert!(!more.contains("s3cret"), "{more}");
-        }
-        assert_eq!(shown(OsStr::new("@node1")), "\"@node1\"");
-    }
 
     #[test]
     fn durations_are_read_as_a_configuration_writes_them() {

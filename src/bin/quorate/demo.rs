@@ -3,22 +3,19 @@
 mod nodes;
 mod writes;
 
-use std::ffi::OsString;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use lexopt::prelude::*;
+use clap::Args;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::node::library_version;
 use quorate::{Deadline, Error, ErrorKind, Pool};
 
-use crate::common::{Stop, say, unexpected};
+use crate::common::{Stop, say};
 use nodes::{COUNT, Nodes};
 use writes::{Acknowledgement, Report, Table, Writers};
 
-const HELP: &str = "\
-Usage: quorate demo
-
+const DESCRIPTION: &str = "\
 Starts a dqlite cluster of three nodes, each in its own process, with their data
 in a temporary directory. Kills the leader while four threads write, then
 accounts for every write. This takes some seconds and leaves nothing behind.
@@ -27,8 +24,7 @@ The last line of the output is:
   acknowledged=A unknown=U found=F lost=L duplicates=D
 
 The exit status is 0 if no write was lost or duplicated and F is between A and
-A+U.
-";
+A+U.";
 
 /// The time limit for the whole demonstration.
 const LIMIT: Duration = Duration::from_secs(28);
@@ -43,14 +39,12 @@ const DATABASE: &str = "demo";
 const COPY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(20);
 
-pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    if let Some(argument) = parser.next()? {
-        return Err(match argument {
-            Long("help") | Short('h') => Stop::Text(HELP.into()),
-            other => unexpected(&other, HELP),
-        });
-    }
+/// Kill the leader of a cluster under load and account for every write
+#[derive(Args)]
+#[command(before_help = DESCRIPTION)]
+pub(crate) struct Options {}
+
+pub(crate) fn run() -> Result<(), Stop> {
     // Called before anything is created, because its error names a missing package.
     library_version()?;
     let nodes = Nodes::prepare()?;

@@ -7,26 +7,31 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::{Args, ValueHint};
 use indicatif::{ProgressBar, ProgressFinish};
-use lexopt::prelude::*;
 use quorate::dqlite::{ClusterClient, DatabaseFile};
 use quorate::{Config, Database, Deadline, Error, ErrorKind};
 use rusqlite::Connection;
 
-use crate::common::{Stop, unexpected};
+use crate::common::Stop;
 
 const DUMP_HELP: &str = "\
-Usage: quorate dump URL DIR
-
 Copies the database in URL, such as dqlite://host:port/main, to the SQLite file
 DIR/main. The copy is a snapshot of one moment, and the cluster keeps running.
 The whole database is held in memory. An existing file is not overwritten.
 
-To load the file into a cluster, use quorate restore.
-";
+To load the file into a cluster, use quorate restore.";
 
-pub(crate) fn dump(words: Vec<OsString>) -> Result<(), Stop> {
-    let [url, directory] = two_arguments(words, DUMP_HELP)?;
+/// Copy a dqlite database to an SQLite file while its cluster runs
+#[derive(Args)]
+#[command(override_usage = "quorate dump URL DIR", before_help = DUMP_HELP)]
+pub(crate) struct Dump {
+    #[arg(hide = true, value_hint = ValueHint::AnyPath)]
+    places: Vec<OsString>,
+}
+
+pub(crate) fn dump(options: Dump) -> Result<(), Stop> {
+    let [url, directory] = two_arguments(options.places)?;
     let config = dqlite_config(
         &url,
         "dump copies only dqlite databases; for PostgreSQL, use pg_dump; for Picodata, export each table with \
@@ -56,17 +61,22 @@ pub(crate) fn dump(words: Vec<OsString>) -> Result<(), Stop> {
 }
 
 const RESTORE_HELP: &str = "\
-Usage: quorate restore DIR URL
-
 Loads the SQLite file DIR/main into the database in URL, such as
 dqlite://host:port/main, which must be new or empty. Either all of the file is
 loaded or nothing. DIR can also be the path of the file itself.
 
-To create such a file from a cluster, use quorate dump.
-";
+To create such a file from a cluster, use quorate dump.";
 
-pub(crate) fn restore(words: Vec<OsString>) -> Result<(), Stop> {
-    let [place, url] = two_arguments(words, RESTORE_HELP)?;
+/// Load an SQLite file into a new dqlite database
+#[derive(Args)]
+#[command(override_usage = "quorate restore DIR URL", before_help = RESTORE_HELP)]
+pub(crate) struct Restore {
+    #[arg(hide = true, value_hint = ValueHint::AnyPath)]
+    places: Vec<OsString>,
+}
+
+pub(crate) fn restore(options: Restore) -> Result<(), Stop> {
+    let [place, url] = two_arguments(options.places)?;
     let config = dqlite_config(
         &url,
         "restore writes only to dqlite databases; use quorate sql URL -f FILE for a file of statements, and \
@@ -89,17 +99,8 @@ pub(crate) fn restore(words: Vec<OsString>) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Parses the two arguments of `dump` or `restore`.
-fn two_arguments(words: Vec<OsString>, help: &str) -> Result<[OsString; 2], Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    let mut places = Vec::new();
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("help") | Short('h') => return Err(Stop::Text(help.into())),
-            Value(place) => places.push(place),
-            other => return Err(unexpected(&other, help)),
-        }
-    }
+/// Returns the two arguments of `dump` or `restore`.
+fn two_arguments(places: Vec<OsString>) -> Result<[OsString; 2], Stop> {
     let places = places.try_into();
     places.map_err(|_| Stop::Usage("expected two arguments; see --help".into()))
 }

@@ -1,60 +1,51 @@
 //! The program `quorate`: one subcommand per module.
 
+mod arguments;
 mod check;
 mod common;
 mod demo;
 mod dump;
 mod generate;
-mod help_text;
 mod node;
 mod sql;
 mod top;
 
-use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+
 use common::{Stop, tell};
-use generate::{Command, Program};
-use help_text::HelpText;
 
-const HELP: &str = "\
-Usage: quorate <command> [options]
-       quorate URL                  same as quorate sql URL
+/// SQL shell and cluster tools for dqlite, Picodata and PostgreSQL
+#[derive(Parser)]
+#[command(
+    version,
+    args_conflicts_with_subcommands = true,
+    override_usage = "quorate <COMMAND> [OPTIONS]\n       quorate URL [OPTIONS]",
+    after_help = "quorate URL is the same as quorate sql URL.\n\nRun 'quorate <COMMAND> --help' for help on a command."
+)]
+struct Program {
+    /// Print the manual page, or the completions for a shell
+    #[arg(long, value_name = "KIND")]
+    generate: Option<generate::Kind>,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
 
-Commands:
-  check    find problems in a cluster
-  demo     kill the leader of a cluster under load and account for every write
-  dump     copy a dqlite database to an SQLite file while its cluster runs
-  node     run a dqlite node until SIGTERM or SIGINT
-  restore  load an SQLite file into a new dqlite database
-  sql      run SQL statements from the command line, a file or a terminal
-  top      show the state of a cluster, updated live
-
-Options:
-  --version        print the version
-  --generate KIND  print the manual page (man) or the completions for a shell
-                   (bash, zsh, fish)
-
-Run 'quorate <command> --help' for help on a command.
-";
-
-/// Runs a command with the arguments after its name.
-type Run = fn(Vec<OsString>) -> Result<(), Stop>;
-
-const COMMANDS: [(&str, Run); 7] = [
-    ("check", check::run),
-    ("demo", demo::run),
-    ("dump", dump::dump),
-    ("node", node::run),
-    ("restore", dump::restore),
-    ("sql", sql::run),
-    ("top", top::run),
-];
+#[derive(Subcommand)]
+enum Command {
+    Check(check::Options),
+    Demo(demo::Options),
+    Dump(dump::Dump),
+    Node(Box<node::Options>),
+    Restore(dump::Restore),
+    Sql(sql::Options),
+    Top(top::Options),
+}
 
 fn main() -> ExitCode {
-    let mut words = std::env::args_os().skip(1);
-    match run(words.next(), words.collect()) {
+    match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(Stop::Text(text)) => {
             // A write error is ignored: a reader that has closed the pipe has seen enough.
@@ -73,41 +64,23 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: Option<OsString>, rest: Vec<OsString>) -> Result<(), Stop> {
-    let command = command.unwrap_or_default();
-    if let Some((_, run)) = COMMANDS.iter().find(|(name, _)| command == *name) {
-        return run(rest);
+fn run() -> Result<(), Stop> {
+    let definition = arguments::with_common_rules(Program::command());
+    let matches = arguments::parse(definition.clone(), std::env::args_os().skip(1).collect())?;
+    let program = Program::from_arg_matches(&matches)?;
+    if let Some(kind) = program.generate {
+        return Err(generate::run(kind, definition));
     }
-    match command.to_str() {
-        Some("") => Err(Stop::Usage("no command given; see --help".into())),
-        Some("help") if !rest.is_empty() => run(rest.into_iter().next(), vec!["--help".into()]),
-        Some("help" | "--help" | "-h") => Err(Stop::Text(HELP.into())),
-        Some("--generate") => Err(generate::run(rest.first(), &help_texts())),
-        Some("--version" | "-V") => Err(Stop::Text(format!(
-            "quorate {}\n",
-            env!("CARGO_PKG_VERSION")
-        ))),
-        Some(url) if url.contains("://") => {
-            sql::run(std::iter::once(command).chain(rest).collect())
-        }
-        _ => Err(Stop::Usage(format!(
-            "unknown command {}{}",
-            common::shown(&command),
-            common::suggestion(&command.to_string_lossy(), &COMMANDS.map(|(name, _)| name))
-        ))),
-    }
-}
-
-fn help_texts() -> Program {
-    let command = |(name, run): (&'static str, Run)| {
-        let help = match run(vec!["--help".into()]) {
-            Err(Stop::Text(text)) => HelpText::parse(&text),
-            _ => HelpText::parse(""),
-        };
-        Command { name, help }
+    let (Some(command), Some((_, matches))) = (program.command, matches.subcommand()) else {
+        return Err(Stop::Usage("no command given; see --help".into()));
     };
-    Program {
-        overview: HelpText::parse(HELP),
-        commands: COMMANDS.map(command).into(),
+    match command {
+        Command::Check(options) => check::run(options),
+        Command::Demo(_) => demo::run(),
+        Command::Dump(options) => dump::dump(options),
+        Command::Node(options) => node::run(*options),
+        Command::Restore(options) => dump::restore(options),
+        Command::Sql(options) => sql::run(options, matches),
+        Command::Top(options) => top::run(options),
     }
 }

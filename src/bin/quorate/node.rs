@@ -2,13 +2,12 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::Duration;
 
-use lexopt::prelude::*;
+use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
 use quorate::dqlite::node::{Node, NodeBuilder, library_version};
@@ -18,11 +17,10 @@ use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use crate::common::{Stop, missing, say, shown, tell, unexpected, value};
+use crate::arguments::bad_value;
+use crate::common::{Stop, say, tell};
 
-const HELP: &str = "\
-Usage: quorate node --address HOST:PORT --dir DIR [options]
-
+const DESCRIPTION: &str = "\
 Runs a dqlite node. On SIGTERM or SIGINT, stops it and exits with status 0. Once
 the node accepts connections and has joined the cluster, it prints one line to
 standard output:
@@ -31,47 +29,91 @@ standard output:
 To run a cluster of three on one machine, start each node in its own terminal:
   quorate node --address 127.0.0.1:9001 --dir data1
   quorate node --address 127.0.0.1:9002 --dir data2 --join 127.0.0.1:9001
-  quorate node --address 127.0.0.1:9003 --dir data3 --join 127.0.0.1:9001
+  quorate node --address 127.0.0.1:9003 --dir data3 --join 127.0.0.1:9001";
 
-Options:
-  --address HOST:PORT         address at which clients and other nodes reach it
-  --dir DIR                   data directory, created if missing
-  --join HOST:PORT[,...]      nodes of the cluster to join
-  --voters N                  number of voters in the cluster (default 3); must
-                              be the same for all its nodes
-  --standbys N                number of stand-bys in the cluster (default 3);
-                              must be the same for all its nodes
-  --roles-interval MS         how often the leader checks whether roles must
-                              change, in milliseconds (default 30000)
-  --cert FILE, --key FILE     use TLS with this certificate and key; both are
-                              reloaded when they change
-  --ca FILE                   CA certificates for verifying nodes and clients
-  --id N                      run a plain node with this id; 1 starts a new
-                              cluster. A plain node joins as a voter, does not
-                              adjust its role, and hands nothing over when it
-                              stops
-  --bind ADDRESS              listen at HOST:PORT or @NAME instead of --address
-  --moved                     accept an address other than the one recorded in
-                              --dir, because the node has moved
-  --stop-timeout MS           time limit for a stop, in milliseconds (default
-                              10000); the process then exits anyway, and
-                              acknowledged writes are on disk
-  --failure-domain N          failure domain that the node reports
-  --network-latency MS        average one-way latency between nodes, in
-                              milliseconds (default 200); a dead leader is
-                              replaced after about 15 to 30 times this
-  --snapshot-threshold N      log entries between two snapshots (default 1024)
-  --snapshot-trailing N       log entries kept after a snapshot (default 8192)
-  --block-size BYTES          size of a log block (libdqlite 1.15+)
-  --role-management           let the leader change roles (libdqlite 1.15+)
-  --target-voters N           voters the leader aims for (libdqlite 1.15+)
-  --target-standbys N         stand-bys the leader aims for (libdqlite 1.15+)
-  --auto-recovery true|false  allow removal of damaged files (libdqlite 1.16+)
-  --busy-timeout MS           how long a write waits for another one, in
-                              milliseconds (libdqlite 1.18.2+)
-  --library FILE              libdqlite to use instead of the installed one
-  --die-with-parent           kill the node when its parent process ends
-";
+/// Run a dqlite node until SIGTERM or SIGINT
+#[derive(Args)]
+#[command(override_usage = "quorate node --address HOST:PORT --dir DIR [OPTIONS]", before_help = DESCRIPTION)]
+pub(crate) struct Options {
+    /// Address at which clients and other nodes reach it
+    #[arg(long, value_name = "HOST:PORT")]
+    address: String,
+    /// Data directory, created if missing
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    dir: OsString,
+    /// Nodes of the cluster to join
+    #[arg(long, value_name = "HOST:PORT,...")]
+    join: Option<String>,
+    /// Number of voters in the cluster (default 3); must be the same for all its nodes
+    #[arg(long, value_name = "N")]
+    voters: Option<usize>,
+    /// Number of stand-bys in the cluster (default 3); must be the same for all its nodes
+    #[arg(long, value_name = "N")]
+    standbys: Option<usize>,
+    /// How often the leader checks whether roles must change, in milliseconds (default 30000)
+    #[arg(long, value_name = "MS")]
+    roles_interval: Option<u64>,
+    /// Use TLS with this certificate, which is reloaded when it changes
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    cert: Option<OsString>,
+    /// Key of the certificate, which is reloaded when it changes
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    key: Option<OsString>,
+    /// CA certificates for verifying nodes and clients
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    ca: Option<OsString>,
+    /// Run a plain node with this id; 1 starts a new cluster. A plain node joins as a voter, does not adjust its role,
+    /// and hands nothing over when it stops
+    #[arg(long, value_name = "N")]
+    id: Option<u64>,
+    /// Listen at HOST:PORT or @NAME instead of --address
+    #[arg(long, value_name = "ADDRESS")]
+    bind: Option<String>,
+    /// Accept an address other than the one recorded in --dir, because the node has moved
+    #[arg(long)]
+    moved: bool,
+    /// Time limit for a stop, in milliseconds (default 10000); the process then exits anyway, and acknowledged writes
+    /// are on disk
+    #[arg(long, value_name = "MS")]
+    stop_timeout: Option<u64>,
+    /// Failure domain that the node reports
+    #[arg(long, value_name = "N")]
+    failure_domain: Option<u64>,
+    /// Average one-way latency between nodes, in milliseconds (default 200); a dead leader is replaced after about 15
+    /// to 30 times this
+    #[arg(long, value_name = "MS")]
+    network_latency: Option<u64>,
+    /// Log entries between two snapshots (default 1024)
+    #[arg(long, value_name = "N")]
+    snapshot_threshold: Option<u32>,
+    /// Log entries kept after a snapshot (default 8192)
+    #[arg(long, value_name = "N")]
+    snapshot_trailing: Option<u32>,
+    /// Size of a log block (libdqlite 1.15+)
+    #[arg(long, value_name = "BYTES")]
+    block_size: Option<usize>,
+    /// Let the leader change roles (libdqlite 1.15+)
+    #[arg(long)]
+    role_management: bool,
+    /// Voters the leader aims for (libdqlite 1.15+)
+    #[arg(long, value_name = "N")]
+    target_voters: Option<u32>,
+    /// Stand-bys the leader aims for (libdqlite 1.15+)
+    #[arg(long, value_name = "N")]
+    target_standbys: Option<u32>,
+    /// Allow removal of damaged files (libdqlite 1.16+)
+    #[arg(long, value_name = "BOOL")]
+    auto_recovery: Option<bool>,
+    /// How long a write waits for another one, in milliseconds (libdqlite 1.18.2+)
+    #[arg(long, value_name = "MS")]
+    busy_timeout: Option<u64>,
+    /// The libdqlite to use instead of the installed one
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    library: Option<OsString>,
+    /// Kill the node when its parent process ends
+    #[arg(long)]
+    die_with_parent: bool,
+}
 
 /// The time limit for the cluster to take over an app's duties.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -88,10 +130,10 @@ enum Event {
     Joined(quorate::Result<()>),
 }
 
-pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
-    let (work, die_with_parent) = parse(words)?;
+pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    let work = options.work()?;
     let parent = getppid();
-    if die_with_parent {
+    if options.die_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)
             .map_err(Stop::cannot(ErrorKind::Node, "tie the node to its parent"))?;
@@ -233,147 +275,92 @@ enum Work {
     Node(Box<NodeBuilder>, Option<ClusterClient>),
 }
 
-/// An option that is applied once the builder exists.
-type Setting<B> = Box<dyn FnOnce(B) -> B>;
-
-/// Parses the options. Returns the node to run, and whether it is to end with the parent process.
-fn parse(words: Vec<OsString>) -> Result<(Work, bool), Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    let (mut id, mut address, mut directory) = (None, None::<String>, None::<PathBuf>);
-    let (mut threshold, mut trailing) = (None, None);
-    let mut cluster = None::<String>;
-    let mut tls = TlsConfig::new(TlsMode::Disable);
-    let mut die_with_parent = false;
-    let mut set: Vec<Setting<NodeBuilder>> = Vec::new();
-    // The options that only an app has, with their names.
-    let mut of_app: Vec<(&str, Setting<AppBuilder>)> = Vec::new();
-    let mut has_moved = false;
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("id") => id = Some(value::<u64>(&mut parser, "--id")?),
-            Long("address") => address = Some(value(&mut parser, "--address")?),
-            Long("dir") => {
-                directory = Some(parser.value()?.into());
-            }
-            Long("join") => cluster = Some(value(&mut parser, "--join")?),
-            Long("voters") => {
-                let voters = value(&mut parser, "--voters")?;
-                of_app.push(("--voters", Box::new(move |app| app.voters(voters))));
-            }
-            Long("standbys") => {
-                let standbys = value(&mut parser, "--standbys")?;
-                of_app.push(("--standbys", Box::new(move |app| app.standbys(standbys))));
-            }
-            Long("roles-interval") => {
-                let interval = Duration::from_millis(value(&mut parser, "--roles-interval")?);
-                let set = move |app: AppBuilder| app.roles_interval(interval);
-                of_app.push(("--roles-interval", Box::new(set)));
-            }
-            Long("cert") => {
-                tls.set_mode(TlsMode::VerifyCa);
-                tls.client_cert_file(parser.value()?);
-            }
-            Long("key") => {
-                tls.client_key_file(parser.value()?);
-            }
-            Long("ca") => {
-                tls.ca_file(parser.value()?);
-            }
-            Long("bind") => {
-                let bind: String = value(&mut parser, "--bind")?;
-                set.push(Box::new(move |node| node.bind_address(&bind)));
-            }
-            Long("moved") => has_moved = true,
-            Long("stop-timeout") => {
-                let timeout = Duration::from_millis(value(&mut parser, "--stop-timeout")?);
-                set.push(Box::new(move |node| node.stop_timeout(timeout)));
-            }
-            Long("failure-domain") => {
-                let domain = value(&mut parser, "--failure-domain")?;
-                set.push(Box::new(move |node| node.failure_domain(domain)));
-            }
-            Long("network-latency") => {
-                let latency = Duration::from_millis(value(&mut parser, "--network-latency")?);
-                set.push(Box::new(move |node| node.network_latency(latency)));
-            }
-            Long("snapshot-threshold") => {
-                threshold = Some(value(&mut parser, "--snapshot-threshold")?);
-            }
-            Long("snapshot-trailing") => {
-                trailing = Some(value(&mut parser, "--snapshot-trailing")?);
-            }
-            Long("block-size") => {
-                let size = value(&mut parser, "--block-size")?;
-                set.push(Box::new(move |node| node.block_size(size)));
-            }
-            Long("role-management") => {
-                set.push(Box::new(|node| node.role_management(true)));
-            }
-            Long("target-voters") => {
-                let voters = value(&mut parser, "--target-voters")?;
-                set.push(Box::new(move |node| node.target_voters(voters)));
-            }
-            Long("target-standbys") => {
-                let standbys = value(&mut parser, "--target-standbys")?;
-                set.push(Box::new(move |node| node.target_standbys(standbys)));
-            }
-            Long("auto-recovery") => {
-                let enabled = value(&mut parser, "--auto-recovery")?;
-                set.push(Box::new(move |node| node.auto_recovery(enabled)));
-            }
-            Long("busy-timeout") => {
-                let timeout = Duration::from_millis(value(&mut parser, "--busy-timeout")?);
-                set.push(Box::new(move |node| node.busy_timeout(timeout)));
-            }
-            Long("library") => {
-                let path = PathBuf::from(parser.value()?);
-                set.push(Box::new(move |node| node.library(path)));
-            }
-            Long("die-with-parent") => die_with_parent = true,
-            Long("help") | Short('h') => return Err(Stop::Text(HELP.into())),
-            other => return Err(unexpected(&other, HELP)),
-        }
-    }
-    let address = address.ok_or_else(|| missing("--address"))?;
-    let directory = directory.ok_or_else(|| missing("--dir"))?;
-    if threshold.is_some() || trailing.is_some() {
-        let (threshold, trailing) = (threshold.unwrap_or(1024), trailing.unwrap_or(8192));
-        set.push(Box::new(move |node| {
-            node.snapshot_params(threshold, trailing)
-        }));
-    }
-    let client = cluster
-        .as_deref()
-        .map(|nodes| client(nodes, &tls))
-        .transpose()?;
-    let change = |node: NodeBuilder| set.into_iter().fold(node.tls(tls), |node, set| set(node));
-    let work = match id {
-        Some(id) => {
-            if let Some((option, _)) = of_app.first() {
+impl Options {
+    /// Returns the node to run.
+    fn work(&self) -> Result<Work, Stop> {
+        let join = self.join.as_deref();
+        let client = join.map(|nodes| client(nodes, &self.tls())).transpose()?;
+        if let Some(id) = self.id {
+            let of_app = [
+                ("--voters", self.voters.is_some()),
+                ("--standbys", self.standbys.is_some()),
+                ("--roles-interval", self.roles_interval.is_some()),
+            ];
+            if let Some((option, _)) = of_app.iter().find(|(_, is_given)| *is_given) {
                 return Err(Stop::Usage(format!(
                     "{option} cannot be used with --id: such a node does not manage roles"
                 )));
             }
-            let builder = Node::builder(id, &address, directory).moved(has_moved);
-            Work::Node(Box::new(change(builder)), client)
+            let node = Node::builder(id, &self.address, &self.dir).moved(self.moved);
+            return Ok(Work::Node(Box::new(self.configure(node)), client));
         }
-        None if has_moved => {
+        if self.moved {
             return Err(Stop::Usage(
-                "--moved requires --id; without --id, the only node of a cluster can move without this option"
-                    .into(),
+                "--moved requires --id; without --id, the only node of a cluster can move without this option".into(),
             ));
         }
-        None => {
-            let cluster = cluster.iter().flat_map(|nodes| nodes.split(','));
-            let builder = App::builder(directory)
-                .address(&address)
-                .cluster(cluster)
-                .node(change);
-            let set = of_app.into_iter();
-            Work::App(Box::new(set.fold(builder, |app, (_, set)| set(app))))
+        let mut app = App::builder(&self.dir)
+            .address(&self.address)
+            .cluster(join.iter().flat_map(|nodes| nodes.split(',')))
+            .node(|node| self.configure(node));
+        app = set(app, self.voters, AppBuilder::voters);
+        app = set(app, self.standbys, AppBuilder::standbys);
+        app = set(app, millis(self.roles_interval), AppBuilder::roles_interval);
+        Ok(Work::App(Box::new(app)))
+    }
+
+    /// Applies the options that both kinds of node have.
+    fn configure(&self, mut node: NodeBuilder) -> NodeBuilder {
+        node = set(node, self.bind.as_deref(), NodeBuilder::bind_address);
+        node = set(node, millis(self.stop_timeout), NodeBuilder::stop_timeout);
+        node = set(node, self.failure_domain, NodeBuilder::failure_domain);
+        node = set(
+            node,
+            millis(self.network_latency),
+            NodeBuilder::network_latency,
+        );
+        node = set(node, self.block_size, NodeBuilder::block_size);
+        node = set(node, self.target_voters, NodeBuilder::target_voters);
+        node = set(node, self.target_standbys, NodeBuilder::target_standbys);
+        node = set(node, self.auto_recovery, NodeBuilder::auto_recovery);
+        node = set(node, millis(self.busy_timeout), NodeBuilder::busy_timeout);
+        node = set(node, self.library.as_ref(), NodeBuilder::library);
+        if self.role_management {
+            node = node.role_management(true);
         }
-    };
-    Ok((work, die_with_parent))
+        let (threshold, trailing) = (self.snapshot_threshold, self.snapshot_trailing);
+        if threshold.is_some() || trailing.is_some() {
+            node = node.snapshot_params(threshold.unwrap_or(1024), trailing.unwrap_or(8192));
+        }
+        node.tls(self.tls())
+    }
+
+    fn tls(&self) -> TlsConfig {
+        let mut tls = TlsConfig::new(TlsMode::Disable);
+        if let Some(path) = &self.cert {
+            tls.set_mode(TlsMode::VerifyCa);
+            tls.client_cert_file(path);
+        }
+        if let Some(path) = &self.key {
+            tls.client_key_file(path);
+        }
+        if let Some(path) = &self.ca {
+            tls.ca_file(path);
+        }
+        tls
+    }
+}
+
+/// Calls a setter only for an option that was given: an older libdqlite refuses those that it does not have.
+fn set<B, T>(builder: B, value: Option<T>, setter: impl FnOnce(B, T) -> B) -> B {
+    match value {
+        Some(value) => setter(builder, value),
+        None => builder,
+    }
+}
+
+fn millis(number: Option<u64>) -> Option<Duration> {
+    number.map(Duration::from_millis)
 }
 
 /// Returns a client for the cluster of these nodes.
@@ -383,8 +370,5 @@ fn client(nodes: &str, tls: &TlsConfig) -> Result<ClusterClient, Stop> {
         config.set_tls(tls.clone());
         ClusterClient::with_config(config)
     });
-    client.map_err(|error| {
-        let nodes = shown(nodes.as_ref());
-        Stop::Usage(format!("bad value {nodes} for --join: {error}"))
-    })
+    client.map_err(|error| bad_value("--join", nodes, error))
 }

@@ -15,20 +15,18 @@ mod shell;
 mod terminal;
 mod text_reader;
 
-use std::ffi::OsString;
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 
-use lexopt::prelude::*;
+use clap::{ArgMatches, Args, ValueHint};
 
-use crate::common::{Stop, config, is_connection_string, text, unexpected, value};
-pub(crate) use output::FORMATS;
+use crate::arguments::bad_value;
+use crate::common::{Stop, config, is_connection_string};
 use output::Format;
 use script::Source;
 use shell::Shell;
 
-const HELP: &str = "\
-Usage: quorate sql [options] [URL] [STATEMENT…]
-
+const DESCRIPTION: &str = "\
 Runs the statements given as arguments and in files, or else those on standard
 input. If that is a terminal, the shell is interactive: Tab completes, Ctrl-C
 cancels the running statement, and exit or Ctrl-D quits.
@@ -43,26 +41,17 @@ URL is one of:
 
 Connection options follow a question mark. Without URL, QUORATE_URL is used.
 Other users of the machine can see the arguments of a program, so a password for
-Picodata or PostgreSQL is better kept in PGPASSWORD or ~/.pgpass.
+Picodata or PostgreSQL is better kept in PGPASSWORD or ~/.pgpass.";
 
-Options:
-  -c, --command TEXT  run the statements in TEXT; -c and -f can be repeated
-  -f, --file FILE     run the statements in FILE, in UTF-8 or UTF-16; - is
-                      standard input
-  --format FORMAT     output format; the default is table if standard output is
-                      a terminal, and csv if not
-  --no-header         omit the column names (table, csv, list)
-  --timeout TIME      time limit for each statement: 500ms, 5s, 1h30m; 0 for
-                      none (default 30s)
-  --keep-going        continue after an error
-
+// The lines of lists are short enough for the margin of the manual page.
+const NOTES: &str = "\
 Formats:
-  table     aligned columns; long texts are cut, and control characters are
-            shown as \\n or \\x1b
+  table     aligned columns; long texts are cut, and control characters
+            are shown as \\n or \\x1b
   expanded  one line per value
-  csv       RFC 4180, but lines end in LF; NULL is an empty field, and an empty
-            text is \"\"
-  json      one object per line; blobs are strings of hexadecimal digits
+  csv       RFC 4180, but lines end in LF; NULL is an empty field, and
+            an empty text is \"\"
+  json      one object per line; blobs are hexadecimal strings
   list      one row per line, with | between the values
 
 Except in json, a blob is written as x'0aff', and so is a text that is not
@@ -71,54 +60,74 @@ control characters are escaped in every format.
 
 Environment:
   QUORATE_URL      URL to use if none is given
-  QUORATE_HISTORY  history file (default ~/.local/state/quorate/history); empty
-                   for none. Lines with passwords and lines that begin with a
-                   space are not saved
-  PAGER            pager for results longer than the terminal (default less)
+  QUORATE_HISTORY  history file; empty for none. Lines with passwords
+                   and lines that begin with a space are not saved
+                   (default ~/.local/state/quorate/history)
+  PAGER            pager for results longer than the terminal (default
+                   less)
 
 Results go to standard output, everything else to standard error. The run ends
 at the first error, unless --keep-going is given. The exit status is 0 if there
 was no error, 1 if there was one, and 2 if the arguments are wrong. A
-transaction that is still open at the end is rolled back.
-";
+transaction that is still open at the end is rolled back.";
 
-pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    let (mut format, mut timeout) = (None, None::<String>);
-    let (mut header, mut keep_going) = (true, false);
-    let (mut url, mut sources) = (None, Vec::new());
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("format") => format = Some(value(&mut parser, "--format")?),
-            Long("timeout") => timeout = Some(value(&mut parser, "--timeout")?),
-            Long("no-header") => header = false,
-            Long("keep-going") => keep_going = true,
-            // `text` never repeats the argument, which may contain a password.
-            Long("command") | Short('c') => sources.push(Source::Text(text(parser.value()?)?)),
-            Long("file") | Short('f') => sources.push(Source::File(value(&mut parser, "--file")?)),
-            Long("help") | Short('h') => return Err(Stop::Text(HELP.into())),
-            Value(given) => {
-                let given = text(given)?;
-                match url.is_none() && is_connection_string(&given) {
-                    true => url = Some(given),
-                    false => sources.push(Source::Text(given)),
-                }
-            }
-            other => return Err(unexpected(&other, HELP)),
-        }
+/// Run SQL statements from the command line, a file or a terminal
+#[derive(Args)]
+#[command(
+    override_usage = "quorate sql [OPTIONS] [URL] [STATEMENT]...",
+    before_help = DESCRIPTION,
+    after_help = NOTES
+)]
+pub(crate) struct Options {
+    // The URL may stand anywhere among the statements.
+    #[arg(hide = true)]
+    words: Vec<String>,
+    /// Run the statements in TEXT; -c and -f can be repeated
+    #[arg(short, long, value_name = "TEXT")]
+    command: Vec<String>,
+    /// Run the statements in FILE, in UTF-8 or UTF-16; - is standard input
+    #[arg(short, long, value_hint = ValueHint::FilePath)]
+    file: Vec<String>,
+    /// Output format; the default is table if standard output is a terminal, and csv if not
+    #[arg(long)]
+    format: Option<Format>,
+    /// Omit the column names (table, csv, list)
+    #[arg(long)]
+    no_header: bool,
+    /// Time limit for each statement: 500ms, 5s, 1h30m; 0 for none (default 30s)
+    #[arg(long, value_name = "TIME")]
+    timeout: Option<String>,
+    /// Continue after an error
+    #[arg(long)]
+    keep_going: bool,
+}
+
+/// Runs the command. `matches` has the positions of the statements and files, which run in the order given.
+pub(crate) fn run(options: Options, matches: &ArgMatches) -> Result<(), Stop> {
+    let positions = |id| matches.indices_of(id).into_iter().flatten();
+    let mut words: Vec<_> = positions("words").zip(options.words).collect();
+    let url = words
+        .iter()
+        .position(|(_, word)| is_connection_string(word));
+    let mut config = config(url.map(|index| words.remove(index).1))?;
+    let texts = words
+        .into_iter()
+        .chain(positions("command").zip(options.command));
+    let mut sources: BTreeMap<_, _> = texts
+        .map(|(position, text)| (position, Source::Text(text)))
+        .collect();
+    sources.extend(positions("file").zip(options.file.into_iter().map(Source::File)));
+    let mut sources: Vec<_> = sources.into_values().collect();
+    if let Some(timeout) = options.timeout {
+        let set = config.set("timeout", &timeout);
+        set.map_err(|error| bad_value("--timeout", &timeout, error))?;
     }
-    let mut config = config(url)?;
-    if let Some(timeout) = timeout {
-        config.set("timeout", &timeout).map_err(|error| {
-            Stop::Usage(format!("bad value {timeout:?} for --timeout: {error}"))
-        })?;
-    }
-    let format = format.unwrap_or(match io::stdout().is_terminal() {
+    let format = options.format.unwrap_or(match io::stdout().is_terminal() {
         true => Format::Table,
         false => Format::Csv,
     });
-    let mut shell = Shell::open(config, format, header)?;
-    shell.keep_going = keep_going;
+    let mut shell = Shell::open(config, format, !options.no_header)?;
+    shell.keep_going = options.keep_going;
     if sources.is_empty() {
         if io::stdin().is_terminal() {
             return terminal::run(shell);

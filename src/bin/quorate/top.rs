@@ -5,7 +5,6 @@ mod picodata;
 mod picture;
 mod postgres;
 
-use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,31 +12,23 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use lexopt::prelude::*;
+use clap::Args;
 use quorate::{Config, Database, ErrorKind, Pool};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::common::{Stop, config, duration, text, unexpected, with_time_limit};
+use crate::common::{Stop, config, duration, with_time_limit};
 use picture::{Event, Picture, Screen};
 
-const HELP: &str = "\
-Usage: quorate top [options] [URL]
-
+const DESCRIPTION: &str = "\
 Shows the state of a cluster in the terminal, updated every second: who leads,
 and for each node its role, response time, lag, connections, transactions per
 second and errors. Press any key to quit. Without URL, QUORATE_URL is used.
-
-Options:
-  --once           print the state once and exit, as when standard output is not
-                   a terminal
-  --interval TIME  time between updates: 500ms, 5s (default 1s)
 
 A - marks a value that the server does not report. dqlite does not count
 transactions, and its connections are shown only for nodes on this machine.
 Picodata gives its users neither count. Errors are counted from the start of the
 program: the queries that a node did not respond to and, on PostgreSQL, the
-transactions that were rolled back.
-";
+transactions that were rolled back.";
 
 /// The time limit for a node to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,18 +42,27 @@ trait Watch: Send {
     fn look(&mut self) -> Picture;
 }
 
-pub(crate) fn run(words: Vec<OsString>) -> Result<(), Stop> {
-    let mut parser = lexopt::Parser::from_args(words);
-    let (mut url, mut once, mut interval) = (None, false, Duration::from_secs(1));
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("once") => once = true,
-            Long("interval") => interval = duration(&mut parser, "--interval")?,
-            Long("help") | Short('h') => return Err(Stop::Text(HELP.into())),
-            Value(given) if url.is_none() => url = Some(text(given)?),
-            other => return Err(unexpected(&other, HELP)),
-        }
-    }
+/// Show the state of a cluster, updated live
+#[derive(Args)]
+#[command(before_help = DESCRIPTION)]
+pub(crate) struct Options {
+    /// Connection string of the cluster
+    #[arg(value_name = "URL")]
+    url: Option<String>,
+    /// Print the state once and exit, as when standard output is not a terminal
+    #[arg(long)]
+    once: bool,
+    /// Time between updates: 500ms, 5s
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration)]
+    interval: Duration,
+}
+
+pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    let Options {
+        url,
+        once,
+        interval,
+    } = options;
     let mut watch = watch(&config(url)?)?;
     if once || !io::stdout().is_terminal() {
         // A rate needs two observations.

@@ -9,52 +9,38 @@ use std::fmt;
 use std::io::{self, BufWriter, Write};
 use std::str::FromStr;
 
+use clap::ValueEnum;
 use quorate::ValueRef;
 
 use formats::{Csv, Expanded, Json, List};
 use screen::Screen;
 use table::Table;
 
-/// The format of results.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The format of results. The aliases are the names in SQLite's shell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
+    #[value(alias = "line")]
     Expanded,
+    #[value(aliases = ["column", "box"])]
     Table,
     Csv,
     Json,
     List,
 }
 
-/// All formats, by name.
-pub(crate) const FORMATS: [(&str, Format); 5] = [
-    ("expanded", Format::Expanded),
-    ("table", Format::Table),
-    ("csv", Format::Csv),
-    ("json", Format::Json),
-    ("list", Format::List),
-];
-
 impl FromStr for Format {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // SQLite's shell uses these names for two of the formats.
-        let text = match text {
-            "line" => "expanded",
-            "column" | "box" => "table",
-            other => other,
-        };
-        let found = FORMATS.iter().find(|(name, _)| *name == text);
-        found
-            .map(|(_, format)| *format)
-            .ok_or_else(|| "the formats are expanded, table, csv, json and list".to_owned())
+        ValueEnum::from_str(text, false)
+            .map_err(|_| "the formats are expanded, table, csv, json and list".to_owned())
     }
 }
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let found = FORMATS.iter().find(|(_, format)| format == self);
-        f.write_str(found.map_or("", |(name, _)| name))
+        let value = self.to_possible_value();
+        f.write_str(value.as_ref().map_or("", |value| value.get_name()))
     }
 }
 

@@ -77,7 +77,12 @@ pub(super) fn read(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
 
 /// Runs a file, but only if all of it can be read.
 fn run_file(shell: &mut Shell, path: &str) -> Result<(), Fault> {
-    let cannot = |error: io::Error| Fault::Command(format!("nothing was run from {path}: {error}"));
+    // Where the name after `-f` was forgotten, the connection string takes its place.
+    let name = match path.contains("://") {
+        true => "a file that is named like a connection string",
+        false => path,
+    };
+    let cannot = |error: io::Error| Fault::Command(format!("nothing was run from {name}: {error}"));
     let mut file = File::open(path).map_err(cannot)?;
     if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
         text_reader::check(&mut file).map_err(cannot)?;
