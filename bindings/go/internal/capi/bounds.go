@@ -115,7 +115,9 @@ func notSent(cause error) *Failure {
 	if cause == context.DeadlineExceeded {
 		kind, text = KindTimeout, "the deadline passed before it began"
 	}
-	return &Failure{Kind: kind, Message: text, Text: text, Ended: cause}
+	failure := unsent(kind, text)
+	failure.Ended = cause
+	return failure
 }
 
 // because puts a reason in front of the failure's message.

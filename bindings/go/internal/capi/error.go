@@ -129,8 +129,12 @@ var ErrNoRows = errors.New("no rows in result set")
 
 // Errorf returns an error that the binding itself detects, before anything is sent.
 func Errorf(kind Kind, format string, args ...interface{}) error {
-	message := fmt.Sprintf(format, args...)
-	return Publish(&Failure{Kind: kind, Message: message, Text: message})
+	return Publish(unsent(kind, fmt.Sprintf(format, args...)))
+}
+
+// unsent returns the failure of a call that has sent nothing. The library knows which kinds are retryable then.
+func unsent(kind Kind, message string) *Failure {
+	return &Failure{Kind: kind, Message: message, Text: message, Retryable: bool(C.quorate_status_is_transient(C.int32_t(kind)))}
 }
 
 // failed returns the error of a call that is bounded by ctx, and frees the library's error object.

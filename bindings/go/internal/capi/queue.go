@@ -78,7 +78,11 @@ func (q *queue) wait(ctx context.Context, t *waiter) error {
 	case err := <-t.ready:
 		return err
 	case <-ctx.Done():
-		failure = Publish(notSent(ctx.Err()).because("no connection became free"))
+		ended := notSent(ctx.Err()).because("no connection became free")
+		if ended.Kind == KindTimeout {
+			ended.Kind = KindPoolTimeout
+		}
+		failure = Publish(ended)
 	case <-expired:
 		failure = Errorf(KindPoolTimeout, "no connection became free within %v (the option %s)", limit, option)
 	}

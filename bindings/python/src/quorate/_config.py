@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from ctypes import byref, c_size_t, c_void_p
@@ -36,6 +37,11 @@ def runs_here(url: str) -> bool:
     """Return whether a connection string may belong to a node of this process, because it names no host."""
     check_url(url)
     return isinstance(url, OwnUrl) or url.strip().lower().startswith("dqlite:///")
+
+
+def sets_option(url: str, name: str) -> bool:
+    """Return whether a connection string sets an option, as a URL or as `keyword=value` pairs."""
+    return re.search(rf"(?:^|[?&\s]){name}\s*=", url) is not None
 
 
 @contextmanager

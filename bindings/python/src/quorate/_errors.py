@@ -154,6 +154,8 @@ class ProgrammingError(DatabaseError):
 class NotSupportedError(DatabaseError):
     """The server does not support what was requested."""
 
+    kind = "unsupported"
+
 
 KINDS = {value: name.removeprefix("STATUS_").lower() for name, value in vars(c).items() if name.startswith("STATUS_")}
 

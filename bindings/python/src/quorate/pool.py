@@ -20,7 +20,7 @@ from quorate._callbacks import (
     set_event,
 )
 from quorate._closing import Closing
-from quorate._config import check_url, configured, option_of, runs_here, seconds
+from quorate._config import check_url, configured, option_of, runs_here, seconds, sets_option
 from quorate._decode import Buffer
 from quorate._ending import end
 from quorate._errors import Error, OperationalError, invoke
@@ -90,7 +90,7 @@ class Pool(Owner, Closing):
         self.has_transactions = scheme != "picodata" if transactions is None else transactions
         """Whether the database has transactions."""
         self._is_dqlite = scheme == "dqlite"
-        if not self._is_dqlite:
+        if not self._is_dqlite and not sets_option(url, "placeholders"):
             # dqlite accepts `?` as it is.
             options.setdefault("placeholders", "question")
         if isinstance(balance, str):

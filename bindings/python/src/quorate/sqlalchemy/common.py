@@ -41,7 +41,8 @@ class OverQuorate:
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
 
     def create_connect_args(self, url: URL) -> Any:
-        return [connection_string(url, self.driver)], {}
+        # SQLAlchemy writes the parameters as `?`, whatever the URL says.
+        return [connection_string(url, self.driver)], {"placeholders": "question"} if self.driver != "dqlite" else {}
 
 
 def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
