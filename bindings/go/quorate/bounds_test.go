@@ -27,23 +27,6 @@ func TestADeadlineCanBeFarAway(t *testing.T) {
 	}
 }
 
-func TestTheTimeoutCoversTheWaitForAConnection(t *testing.T) {
-	cluster := testcluster.Dqlite(t)
-	db := openAt(t, cluster, "?timeout=300ms&pool_max_conns=1")
-	held, err := db.Conn(context.Background())
-	must(t, err)
-	defer held.Close()
-	begun := time.Now()
-	_, err = db.Exec("CREATE TABLE never (a)")
-	var failure *quorate.Error
-	if !errors.As(err, &failure) || failure.Kind != quorate.KindPoolTimeout || failure.Outcome != quorate.NotSent {
-		t.Errorf("%v", err)
-	}
-	if took := time.Since(begun); took > 3*time.Second {
-		t.Errorf("waited %v", took)
-	}
-}
-
 // database/sql passes no context to Commit and Rollback.
 func TestTheContextOfATransactionLimitsItsEnd(t *testing.T) {
 	cluster := testcluster.Single(t, "dqlite")

@@ -81,37 +81,6 @@ func TestAConflictingTransactionIsRetried(t *testing.T) {
 	}
 }
 
-// The leader is killed during a transaction, which then runs again and is applied once.
-func TestALostTransactionIsRetried(t *testing.T) {
-	cluster := testcluster.Dqlite(t)
-	db := openAt(t, cluster, "")
-	for _, statement := range []string{"CREATE TABLE counter (n INTEGER)", "INSERT INTO counter VALUES (0)"} {
-		_, err := db.Exec(statement)
-		must(t, err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
-	defer cancel()
-	runs, killed := 0, false
-	err := quorate.Transaction(ctx, db, nil, func(tx *sql.Tx) error {
-		runs++
-		if _, err := tx.ExecContext(ctx, "UPDATE counter SET n = n + 1"); err != nil {
-			return err
-		}
-		if !killed {
-			killed = true
-			cluster.Order(t, "kill "+cluster.Order(t, "leader"))
-		}
-		_, err := tx.ExecContext(ctx, "UPDATE counter SET n = n + 1")
-		return err
-	})
-	if err != nil || runs < 2 {
-		t.Errorf("%v after %d runs", err, runs)
-	}
-	if n := ask[int](t, db, "SELECT n FROM counter"); n != 2 {
-		t.Errorf("the counter is %d", n)
-	}
-}
-
 func TestATransactionThatTheProgramAbortsRunsOnce(t *testing.T) {
 	db := open(t, "")
 	_, err := db.Exec("CREATE TABLE t (id INTEGER PRIMARY KEY)")

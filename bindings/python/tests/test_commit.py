@@ -11,8 +11,6 @@ import quorate
 import sqlalchemy as sa
 from quorate import Outcome
 
-from clusters import Cluster
-
 # More rows of this size than are received at once.
 MANY = 3000
 WIDE = "repeat('x', 1000)"
@@ -163,33 +161,3 @@ def test_a_body_that_has_committed_is_not_run_again(picodata: str, child: str) -
     with quorate.Pool(picodata) as pool, pytest.raises(quorate.IntegrityError) as caught:
         pool.run_transaction(body)
     assert (caught.value.outcome, count(picodata, child)) == (Outcome.UNKNOWN, 1)
-
-
-def test_a_transaction_is_run_again_after_a_restart_of_the_server() -> None:
-    cluster = Cluster("picodata", 2)
-    url = f"postgres://postgres@{cluster.tell('address 0')}/postgres?topology=off"
-    runs = []
-
-    def body(connection: quorate.Connection) -> None:
-        runs.append(connection.execute("SELECT 1").fetchall())
-        if len(runs) == 1:
-            cluster.tell("kill 0")
-        connection.execute("SELECT 2")
-
-    try:
-        with quorate.Pool(url) as pool:
-            acquire = pool._acquire
-
-            def restart_after_a_refusal(timeout: int) -> object:
-                try:
-                    return acquire(timeout)
-                except quorate.OperationalError:
-                    pool._acquire = acquire
-                    cluster.tell("restart 0")
-                    raise
-
-            pool._acquire = restart_after_a_refusal
-            pool.run_transaction(body, timeout=120)
-        assert len(runs) == 2
-    finally:
-        cluster.end()

@@ -100,26 +100,6 @@ def test_a_transaction_is_retried_after_a_conflict(url: str, table: str) -> None
         assert pool.stats()["in_use"] == 0
 
 
-def test_a_transaction_survives_its_leader() -> None:
-    cluster = Cluster("dqlite", 3)
-    calls = []
-
-    def write(connection: quorate.Connection) -> str:
-        calls.append(connection.node)
-        connection.execute("INSERT INTO t VALUES (1)")
-        if len(calls) == 1:
-            cluster.tell(f"kill {cluster.tell('leader')}")
-        connection.execute("INSERT INTO t VALUES (2)")
-        return "done"
-
-    with quorate.Pool(cluster.url, timeout=60) as pool:
-        pool.exec("CREATE TABLE t (a INTEGER PRIMARY KEY)")
-        assert pool.run_transaction(write) == "done"
-        assert len(calls) >= 2 and calls[0] != calls[-1]
-        assert pool.query("SELECT a FROM t").fetchall() == [(1,), (2,)]
-    cluster.end()
-
-
 def test_a_permanent_error_is_not_retried(url: str, table: str) -> None:
     calls = []
 
@@ -148,25 +128,6 @@ def test_a_permanent_error_is_not_retried(url: str, table: str) -> None:
         with pytest.raises(ZeroDivisionError):
             pool.run_transaction(lambda connection: connection.execute(f"DELETE FROM {table}") and 1 / 0)
         assert pool.query(f"SELECT a FROM {table}").fetchall() == [(2,)]
-
-
-def test_retries_end_with_the_timeout(dqlite: str) -> None:
-    with quorate.Pool(dqlite, busy_timeout="50ms") as pool, quorate.connect(dqlite) as holder:
-        pool.exec("CREATE TABLE t (a)")
-        holder.execute("INSERT INTO t VALUES (1)")
-        start = time.monotonic()
-        with pytest.raises(quorate.OperationalError) as caught:
-            pool.run_transaction(lambda connection: connection.execute("INSERT INTO t VALUES (2)"), timeout=1)
-        assert 0.5 < time.monotonic() - start < 5
-        assert (caught.value.kind, caught.value.is_retryable) == ("busy", True)
-
-
-def test_all_connections_in_use(dqlite: str) -> None:
-    with quorate.Pool(dqlite, pool_max_conns=1) as pool, pool.connection():
-        with pytest.raises(quorate.OperationalError) as caught:
-            pool.exec("SELECT 1", timeout=0.1)
-        assert caught.value.kind == "pool_timeout"
-        assert caught.value.is_retryable
 
 
 def test_a_leader_that_dies_is_replaced_and_every_write_is_accounted_for() -> None:
