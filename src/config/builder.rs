@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::config::options::OptionText;
+use crate::config::entry::OptionText;
 use crate::config::{Config, bad};
 use crate::error::Result;
 use crate::net::tls::TlsMode;

@@ -4,12 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::options::{
-    Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count,
-    set_read, word,
+use crate::config::bad;
+use crate::config::entry::{
+    Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count, word,
 };
-use crate::config::url::{bad_host, decode, decode_name, fault_of_new_name, split_query};
-use crate::config::{Config, Database, bad};
+use crate::config::text::fault_of_new_name;
 use crate::error::Result;
 use crate::net::address::Address;
 use crate::node_store::NodeStore;
@@ -76,58 +75,6 @@ pub(crate) struct LookupConfig {
     pub(crate) backoff_factor: Duration,
     pub(crate) backoff_cap: Duration,
     pub(crate) retry_limit: u32,
-}
-
-/// Parses the text after `dqlite://`.
-pub(super) fn parse(rest: &str) -> Result<Config> {
-    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (hosts, name) = place.split_once('/').unwrap_or((place, ""));
-    // A name with a path was refused before this process could run a node, and still is if
-    // there is a host or a store.
-    let has_store = query.split('&').any(|pair| pair.starts_with("store="));
-    let (directory, name) = match name.rsplit_once('/') {
-        Some((directory, name)) if hosts.is_empty() && !has_store => (Some(directory), name),
-        _ => (None, name),
-    };
-    let count = hosts.split(',').count();
-    let hosts = hosts
-        .split(',')
-        .filter(|host| !hosts.is_empty() || !host.is_empty())
-        .enumerate()
-        .map(|(index, host)| {
-            let host = decode(host, "host")?;
-            Address::read(&host, None)
-                .map(|address| address.to_string())
-                .map_err(|fault| bad_host(index, count, &fault))
-        })
-        .collect::<Result<Vec<_>>>()?;
-    let mut config = Config::new(Database::Dqlite, hosts, decode_name(name)?);
-    if let Some(directory) = directory {
-        config.dqlite.directory = Some(decode_directory(directory)?);
-    }
-    for (option, value) in split_query(query, Database::Dqlite)? {
-        set_read(&mut config, &option, &value)?;
-    }
-    if config.hosts.is_empty()
-        && config.dqlite.store_path.is_none()
-        && config.dqlite.directory.is_none()
-    {
-        return Err(bad(
-            "the connection string names no host and no store; write dqlite://host:port/database, or \
-             dqlite:///directory/database for a database of this process",
-        ));
-    }
-    Ok(config)
-}
-
-/// Decodes the directory of a database, which is the text between the first and the last `/`.
-fn decode_directory(text: &str) -> Result<String> {
-    let text = decode(text, "directory")?;
-    let directory = format!("/{}", text.trim_matches('/'));
-    match fault_of_new_name(&directory) {
-        Some(fault) => Err(bad(format!("the directory of the database {fault}"))),
-        None => Ok(directory),
-    }
 }
 
 /// Checks the name of a database, which must be a plain file name on the server.

@@ -8,9 +8,10 @@ use ::postgres::config::{
 
 use crate::config::Config;
 use crate::config::duration::format_duration;
-use crate::config::options::OptionText;
+use crate::config::entry::OptionText;
+use crate::config::postgres::Scheme;
+use crate::config::postgres::environment::Environment;
 use crate::config::postgres::settings::{Origin, Settings, resolve};
-use crate::config::postgres::{Environment, Scheme};
 use crate::error::{Error, ErrorKind, Result};
 
 fn refuse(text: impl Into<String>) -> Error {

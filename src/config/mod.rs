@@ -3,24 +3,25 @@
 pub(crate) mod builder;
 mod dqlite;
 mod duration;
+mod entry;
 #[cfg(feature = "postgres")]
 mod from_postgres;
 mod options;
 pub(crate) mod postgres;
 #[cfg(test)]
 mod tests;
+mod text;
 mod url;
 
 pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig};
 pub(crate) use crate::config::duration::parse_duration;
-pub(crate) use crate::config::options::{parse_switch, word};
+pub(crate) use crate::config::entry::{parse_switch, word};
 
 use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::postgres::{Balance, Environment, PostgresConfig};
+use crate::config::postgres::{Balance, PostgresConfig};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Event, LogLevel, Logger};
 use crate::net::deadline::Deadline;
@@ -210,29 +211,6 @@ impl Config {
         Config::new(Database::Dqlite, Vec::new(), "cluster".into())
     }
 
-    /// Parses a connection string.
-    ///
-    /// For Picodata and PostgreSQL, reads the environment and, if a service is named, the
-    /// service file. Does no other I/O.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Config`], which names the wrong part and, for an unknown option, a similar one. Text that may be
-    /// part of a password is not repeated.
-    pub fn parse(url: &str) -> Result<Config> {
-        Config::parse_in(url, &|name| std::env::var(name).ok())
-    }
-
-    /// Parses a connection string as [`parse`](Config::parse) does, with `variable` in place of the environment.
-    /// `|_| None` is an empty environment.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`parse`](Config::parse).
-    pub fn parse_in(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Config> {
-        url::parse(url, &Environment::new(variable))
-    }
-
     /// Returns the configuration of a client of the dqlite database `name`. `store` contains its nodes.
     ///
     /// # Errors
@@ -243,26 +221,6 @@ impl Config {
         config.dqlite.store = Some(Arc::new(store));
         config.validate()?;
         Ok(config)
-    }
-
-    /// Sets an option by name, as in a connection string, but without percent-encoding the value.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Config`], which names the option and, if it is unknown, a similar one.
-    pub fn set(&mut self, option: &str, value: &str) -> Result<&mut Self> {
-        options::set(self, option, value)?;
-        Ok(self)
-    }
-
-    /// Returns the value of an option by name, written as [`set`](Config::set) accepts it. Returns `None` if the
-    /// option has no value, and for a password, which is never returned.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Config`], which names the option and, if it is unknown, a similar one.
-    pub fn get(&self, option: &str) -> Result<Option<String>> {
-        options::get(self, option)
     }
 
     /// Sets the statements that run on each new connection before it is used. Separate several with `;`, such as
@@ -385,15 +343,6 @@ impl Config {
             }
             Database::Picodata => self.postgres.validate(&self.hosts),
         }
-    }
-}
-
-impl FromStr for Config {
-    type Err = Error;
-
-    /// Same as [`Config::parse`].
-    fn from_str(url: &str) -> Result<Config> {
-        Config::parse(url)
     }
 }
 

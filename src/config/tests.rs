@@ -146,7 +146,7 @@ fn no_error_repeats_a_part_of_the_connection_string() {
 #[test]
 fn no_error_repeats_a_variable() {
     let password = HALVES.concat();
-    for variable in crate::config::postgres::variables() {
+    for &(_, variable) in crate::config::postgres::environment::VARIABLES {
         let value = |name: &str| (name == variable).then(|| password.clone());
         if let Err(error) = Config::parse_in("postgres://u@", &value) {
             check(variable, &format!("{error} {error:?}"));

@@ -1,48 +1,18 @@
 //! Connection strings: selects the database, parses the parts that all strings have, and writes a configuration as one.
-//!
-//! Blanks and quotes around a string that was pasted or read from a file are removed, and invisible characters are
-//! found.
 
 use std::fmt;
+use std::str::FromStr;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-
-use crate::config::options::FREE_TEXT_OPTIONS;
-use crate::config::postgres::{Environment, Scheme, from_keywords, from_url};
-use crate::config::{Config, Database, bad, dqlite, options};
+use crate::config::options::{FREE_TEXT_OPTIONS, set_read};
+use crate::config::postgres::Scheme;
+use crate::config::postgres::environment::Environment;
+use crate::config::postgres::url::{from_keywords, from_url};
+use crate::config::text::{
+    QUOTES, bad_host, connection_string, decode, decode_name, encode, fault_of_new_name,
+};
+use crate::config::{Config, Database, bad, options};
 use crate::error::{Error, Result};
-use crate::net::address;
-
-/// The characters that are percent-encoded in a part of a connection string: all except RFC
-/// 3986's unreserved characters.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
-
-/// Decodes a part of a connection string. `what` names the part in errors.
-pub(super) fn decode(text: &str, what: &str) -> Result<String> {
-    let is_hex = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_hexdigit);
-    let broken = text.bytes().enumerate().any(|(at, byte)| {
-        let behind = text.as_bytes().get(at + 1..).unwrap_or_default();
-        byte == b'%' && !(is_hex(behind.first()) && is_hex(behind.get(1)))
-    });
-    if broken {
-        return Err(bad(format!(
-            "the {what} has a `%` that is not followed by two hexadecimal digits; write %25 for a `%`"
-        )));
-    }
-    percent_decode_str(text)
-        .decode_utf8()
-        .map(Into::into)
-        .map_err(|error| bad(format!("the percent-encoded {what} is not UTF-8")).with_source(error))
-}
-
-/// Encodes a part of a connection string.
-fn encode(text: &str) -> impl fmt::Display {
-    utf8_percent_encode(text, RESERVED)
-}
+use crate::net::address::Address;
 
 /// Splits `name=value&name=value` and decodes the parts. Fails if `database` does not have an option.
 pub(super) fn split_query(query: &str, database: Database) -> Result<Vec<(String, String)>> {
@@ -98,27 +68,6 @@ pub(super) fn check_separators(database: Database, name: &str, value: &str) -> R
     }
 }
 
-/// Decodes the name of a database, which follows the hosts.
-///
-/// A character that a URL does not allow there, or that joins options, is a mistake. The resulting name would create
-/// another database, or find none.
-pub(super) fn decode_name(text: &str) -> Result<String> {
-    if let Some(char) = text.chars().find(|char| "&#;=".contains(*char)) {
-        return Err(bad(format!(
-            "the name of the database is followed by {char:?}, and options begin with `?`, as in \
-             /name?option=value&option=value; a {char:?} of the name itself is written %{:02X}",
-            u32::from(char)
-        )));
-    }
-    if let Some(char) = text.chars().find(|char| "\"`<>\\^{}|".contains(*char)) {
-        return Err(bad(format!(
-            "the name of the database has the character {char:?}: remove it, or write %{:02X} if it belongs to the name",
-            u32::from(char)
-        )));
-    }
-    decode(text, "database name")
-}
-
 /// Splits a URL into its scheme and the text after `://`. Returns `None` if the text is not a URL, because a
 /// keyword precedes its first `=`.
 fn split_scheme(text: &str) -> Option<(&str, &str)> {
@@ -140,7 +89,7 @@ pub(super) fn parse(text: &str, environment: &Environment<'_>) -> Result<Config>
         Some((scheme, rest)) => {
             let read: fn(&str, &Environment<'_>) -> Result<Config> =
                 match scheme.to_ascii_lowercase().as_str() {
-                    "dqlite" => |rest, _| dqlite::parse(rest),
+                    "dqlite" => |rest, _| parse_dqlite(rest),
                     "picodata" => |rest, environment| from_url(Scheme::Picodata, rest, environment),
                     "postgres" | "postgresql" => {
                         |rest, environment| from_url(Scheme::Postgres, rest, environment)
@@ -153,6 +102,92 @@ pub(super) fn parse(text: &str, environment: &Environment<'_>) -> Result<Config>
     };
     config.validate()?;
     Ok(config)
+}
+
+/// Parses the text after `dqlite://`.
+fn parse_dqlite(rest: &str) -> Result<Config> {
+    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (hosts, name) = place.split_once('/').unwrap_or((place, ""));
+    // A name with a path was refused before this process could run a node, and still is if
+    // there is a host or a store.
+    let has_store = query.split('&').any(|pair| pair.starts_with("store="));
+    let (directory, name) = match name.rsplit_once('/') {
+        Some((directory, name)) if hosts.is_empty() && !has_store => (Some(directory), name),
+        _ => (None, name),
+    };
+    let count = hosts.split(',').count();
+    let hosts = hosts
+        .split(',')
+        .filter(|host| !hosts.is_empty() || !host.is_empty())
+        .enumerate()
+        .map(|(index, host)| {
+            let host = decode(host, "host")?;
+            Address::read(&host, None)
+                .map(|address| address.to_string())
+                .map_err(|fault| bad_host(index, count, &fault))
+        })
+        .collect::<Result<Vec<_>>>()?;
+    let mut config = Config::new(Database::Dqlite, hosts, decode_name(name)?);
+    if let Some(directory) = directory {
+        config.dqlite.directory = Some(decode_directory(directory)?);
+    }
+    for (option, value) in split_query(query, Database::Dqlite)? {
+        set_read(&mut config, &option, &value)?;
+    }
+    if config.hosts.is_empty()
+        && config.dqlite.store_path.is_none()
+        && config.dqlite.directory.is_none()
+    {
+        return Err(bad(
+            "the connection string names no host and no store; write dqlite://host:port/database, or \
+             dqlite:///directory/database for a database of this process",
+        ));
+    }
+    Ok(config)
+}
+
+/// Decodes the directory of a database, which is the text between the first and the last `/`.
+fn decode_directory(text: &str) -> Result<String> {
+    let text = decode(text, "directory")?;
+    let directory = format!("/{}", text.trim_matches('/'));
+    match fault_of_new_name(&directory) {
+        Some(fault) => Err(bad(format!("the directory of the database {fault}"))),
+        None => Ok(directory),
+    }
+}
+
+impl Config {
+    /// Parses a connection string.
+    ///
+    /// For Picodata and PostgreSQL, reads the environment and, if a service is named, the
+    /// service file. Does no other I/O.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Config`](crate::ErrorKind::Config), which names the wrong part and, for an unknown option, a similar one. Text that may be
+    /// part of a password is not repeated.
+    pub fn parse(url: &str) -> Result<Config> {
+        Config::parse_in(url, &|name| std::env::var(name).ok())
+    }
+
+    /// Parses a connection string as [`parse`](Config::parse) does, with `variable` in place of the environment.
+    /// `|_| None` is an empty environment.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`parse`](Config::parse).
+    pub fn parse_in(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Config> {
+        parse(url, &Environment::new(variable))
+    }
+}
+
+impl FromStr for Config {
+    type Err = Error;
+
+    /// Same as [`Config::parse`].
+    fn from_str(url: &str) -> Result<Config> {
+        Config::parse(url)
+    }
 }
 
 /// Returns the error for a text that is not a connection string. It repeats nothing of the text, because
@@ -178,15 +213,6 @@ fn unknown_scheme(text: &str) -> Error {
         "the connection string must begin with dqlite://, picodata:// or postgres://, or \
          with keyword=value{cure}"
     ))
-}
-
-/// Returns the error for an invalid host, one of `count`. It names the host by its position, because the text may
-/// be a user and a password.
-pub(super) fn bad_host(index: usize, count: usize, fault: &address::Fault) -> Error {
-    match count {
-        1 => bad(format!("the host {fault}")),
-        _ => bad(format!("host {} of {count} {fault}", index + 1)),
-    }
 }
 
 impl fmt::Display for Config {
@@ -238,67 +264,6 @@ impl fmt::Display for Config {
     }
 }
 
-/// The quotes in which a string may be pasted: the opening and the closing one.
-const QUOTES: [(char, char); 8] = [
-    ('"', '"'),
-    ('\'', '\''),
-    ('`', '`'),
-    ('“', '”'),
-    ('„', '“'),
-    ('‘', '’'),
-    ('«', '»'),
-    ('<', '>'),
-];
-
-/// Reports whether a character is invisible and takes no space: a byte order mark, a
-/// zero-width space, a direction mark.
-fn is_invisible(char: char) -> bool {
-    matches!(
-        char,
-        '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}'
-    )
-}
-
-/// Reports whether a character is ignored at the end of a text: white space, or an invisible character.
-pub(super) fn is_blank(char: char) -> bool {
-    char.is_whitespace() || is_invisible(char)
-}
-
-/// Returns the text without blanks at its ends, such as the line end of the file that it was read from.
-pub(super) fn trim(text: &str) -> &str {
-    let text = text.trim_start_matches(is_blank);
-    let trimmed = text.trim_end_matches(is_blank);
-    // After `keyword=`, a blank that follows a backslash belongs to the value.
-    let backslashes = trimmed.len() - trimmed.trim_end_matches('\\').len();
-    let escaped = match backslashes % 2 {
-        0 => 0,
-        _ => text[trimmed.len()..]
-            .chars()
-            .next()
-            .map_or(0, char::len_utf8),
-    };
-    &text[..trimmed.len() + escaped]
-}
-
-/// Returns the connection string in a text: without blanks at its ends, and without quotes around the whole of it.
-pub(super) fn connection_string(text: &str) -> Result<&str> {
-    let text = trim(text);
-    let Some(first) = text.chars().next() else {
-        return Ok(text);
-    };
-    let mut opened = QUOTES.iter().filter(|(open, _)| *open == first).peekable();
-    if opened.peek().is_none() {
-        return Ok(text);
-    }
-    let rest = &text[first.len_utf8()..];
-    match opened.find_map(|(_, close)| rest.strip_suffix(*close)) {
-        Some(inner) => Ok(trim(inner)),
-        None => Err(bad(format!(
-            "the connection string begins with {first:?} and does not end with it: remove it"
-        ))),
-    }
-}
-
 /// Fails if a URL ends with a quote. That is a mistake unless the URL also begins with one.
 pub(super) fn check_end(url: &str) -> Result<()> {
     let (last, _) = url
@@ -317,35 +282,10 @@ pub(super) fn check_end(url: &str) -> Result<()> {
     }
 }
 
-/// Returns what is wrong with a name or a path, as a predicate such as "has a NUL". Invisible characters would lead
-/// to another database or another file than the intended one.
-pub(super) fn fault_of_name(name: &str) -> Option<&'static str> {
-    if name.contains('\0') {
-        return Some("has a NUL");
-    }
-    if name
-        .chars()
-        .any(|char| char.is_control() || is_invisible(char))
-    {
-        return Some(
-            "has a control character, such as a line break from the file that it was read from: remove it",
-        );
-    }
-    None
-}
-
-/// Same as [`fault_of_name`], for a name or a path that is created if it does not exist. It also refuses blanks at
-/// the ends, which would go unnoticed there.
-pub(super) fn fault_of_new_name(name: &str) -> Option<&'static str> {
-    fault_of_name(name).or_else(|| {
-        let is_bare = name.trim_matches(is_blank) == name;
-        (!is_bare).then_some("begins or ends with a blank: remove it")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::text::{fault_of_name, trim};
     use crate::error::ErrorKind;
     use std::time::Duration;
 

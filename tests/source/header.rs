@@ -478,6 +478,11 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "quorate_connection_finish_query",
         "depends on the statement: steps.c",
     ),
+    ("quorate_many_stays", "has no state: steps.c"),
+    (
+        "quorate_connection_change_user",
+        "depends on an option: the tests of Go and Python",
+    ),
     ("quorate_retry_", "has no state: steps.c"),
     ("quorate_status_is_transient", "has no state: steps.c"),
     ("quorate_rows_outcome", "depends on the statement: steps.c"),

@@ -80,7 +80,7 @@ fn modules() -> BTreeMap<Module, Vec<Module>> {
             continue;
         }
         let text = fs::read_to_string(&file).unwrap();
-        let tests = ["mod tests", "pub(crate) mod tests", "mod simulated"];
+        let tests = ["mod tests {", "pub(crate) mod tests {", "mod simulated {"];
         let starts = tests.map(|module| text.find(&format!("#[cfg(test)]\n{module}")));
         let end = starts.into_iter().flatten().min().unwrap_or(text.len());
         let is_code = |line: &&str| {

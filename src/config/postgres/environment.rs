@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::options::check_known;
 use crate::config::postgres::settings::{Origin, Settings};
-use crate::config::url::trim;
+use crate::config::text::trim;
 use crate::config::{Database, bad};
 use crate::error::Result;
 

@@ -7,11 +7,11 @@
 //! The rules are those of libpq's manual (PostgreSQL 17, "Connection Strings", "The Password File", "The Connection
 //! Service File", "Environment Variables"), except where the driver's documentation says otherwise.
 
-mod environment;
-mod options;
+pub(super) mod environment;
+pub(super) mod options;
 mod password;
 pub(super) mod settings;
-mod url;
+pub(super) mod url;
 
 #[cfg(test)]
 mod tests;
@@ -21,10 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use crate::config::postgres::environment::Environment;
-pub(super) use crate::config::postgres::options::OPTIONS;
 pub(crate) use crate::config::postgres::password::{Passwords, Secret};
-pub(super) use crate::config::postgres::url::{from_keywords, from_url};
 
 use crate::config::{Config, bad};
 use crate::error::Result;
@@ -307,12 +304,6 @@ pub(crate) struct PostgresConfig {
     pub(crate) topology: bool,
     /// The instance from which the topology is read. `None` means any instance of the pool.
     pub(crate) service_url: Option<Box<Config>>,
-}
-
-/// Returns the names of the environment variables that are read.
-#[cfg(test)]
-pub(crate) fn variables() -> impl Iterator<Item = &'static str> {
-    environment::VARIABLES.iter().map(|(_, variable)| *variable)
 }
 
 impl Default for PostgresConfig {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::duration::parse_duration;
-use crate::config::options::{
+use crate::config::entry::{
     Fault, OptionEntry, OptionText, duration, entry, field, name, optional, pairs, path, positive,
     switch, word, words,
 };

@@ -9,7 +9,7 @@ use std::path::Path;
 use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
-use crate::config::url::is_blank;
+use crate::config::text::is_blank;
 use crate::logging::Logger;
 use crate::net::address::bare;
 

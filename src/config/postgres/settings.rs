@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use zeroize::Zeroizing;
 
 use crate::config::options::{LOCATION_KEYWORDS, set_read};
+use crate::config::postgres::Scheme;
+use crate::config::postgres::environment::Environment;
 use crate::config::postgres::environment::{VARIABLES, fill_from_service, system_user};
 use crate::config::postgres::url::parse_service_url_in;
-use crate::config::postgres::{Environment, Scheme};
-use crate::config::url::{bad_host, trim};
+use crate::config::text::{bad_host, trim};
 use crate::config::{Config, Database, bad};
 use crate::error::{Error, Result};
 use crate::net::address::{Address, parse_port};

@@ -2,9 +2,11 @@
 //! and libpq's keywords, `host=a,b port=5432,5433 user=x password='it\'s' dbname=y`.
 
 use crate::config::options::check_known;
+use crate::config::postgres::Scheme;
+use crate::config::postgres::environment::Environment;
 use crate::config::postgres::settings::{Origin, Settings, resolve};
-use crate::config::postgres::{Environment, Scheme};
-use crate::config::url::{check_separators, decode, decode_name, split_query};
+use crate::config::text::{decode, decode_name};
+use crate::config::url::{check_separators, split_query};
 use crate::config::{Config, Database, bad};
 use crate::error::{Error, Result};
 use crate::net::address;
