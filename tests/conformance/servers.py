@@ -20,7 +20,8 @@ from processes import wait_for
 
 # An election then begins after 1.5 s of silence, which a busy machine does not cause.
 dqlite_nodes.LATENCY_MS = 100
-# How long a restarted server stays down at least, in seconds: long enough for several attempts to fail.
+# How long a restarted server stays down at least, in seconds: long enough for several attempts to fail, and for
+# the driver to check a connection that the program holds, which it does only after a pause.
 DOWNTIME = 0.3
 HOST: str = loopback()
 ACCESS = """host all guarded all scram-sha-256
@@ -76,6 +77,7 @@ class Server:
         if name == "stop":
             self.stop(everyone)
         elif name == "start":
+            time.sleep(DOWNTIME)
             self.restore()
         elif name == "restart":
             self.stop(everyone)
