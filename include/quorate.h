@@ -3326,7 +3326,7 @@ quorate_status quorate_connection_exec_pickle(const struct quorate_connection *c
 
 /**
  * Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
- * `quorate_connection_exec_many` does.
+ * `quorate_connection_exec_many` does. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */

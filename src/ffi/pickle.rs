@@ -213,7 +213,7 @@ pub unsafe extern "C" fn quorate_connection_exec_pickle(
 }
 
 /// Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
-/// `quorate_connection_exec_many` does.
+/// `quorate_connection_exec_many` does. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
     connection: *const quorate_connection,
@@ -229,8 +229,8 @@ pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
     boundary(out_error, (), || {
         let mut inside = borrow(connection, "connection")?.enter()?;
         let sql = text(sql, sql_len, "sql")?;
-        let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
         let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
+        let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
         let bounds = bounds(timeout_ms, cancel)?;
         let connection = inside.begin(&bounds)?;
         Ok(many.add(|all| all.send_each(connection, sql, &sets.all()))?)
