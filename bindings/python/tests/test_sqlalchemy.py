@@ -217,6 +217,8 @@ def test_urls_of_picodata() -> None:
     url = make_url("quorate+picodata://h/?options=sql_motion_row_max%3D9%2Csql_vdbe_opcode_max%3D0")
     expected = "picodata://h/?options=sql_motion_row_max%3D9%2Csql_vdbe_opcode_max%3D0"
     assert PicodataDialect().create_connect_args(url) == ([expected], {})
+    url = make_url("quorate+picodata://h/?placeholders=native")
+    assert PicodataDialect().create_connect_args(url)[1] == {"placeholders": "question"}
 
 
 def test_statements_of_picodata(picodata: str, table: str) -> None:

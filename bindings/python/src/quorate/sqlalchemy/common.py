@@ -42,7 +42,8 @@ class OverQuorate:
 
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
-        return [connection_string(url, self.driver)], {"placeholders": "question"} if self.driver != "dqlite" else {}
+        overrides = "placeholders" in url.query and self.driver != "dqlite"
+        return [connection_string(url, self.driver)], {"placeholders": "question"} if overrides else {}
 
 
 def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
