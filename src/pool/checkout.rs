@@ -32,6 +32,8 @@ struct Search {
     causes: Vec<NodeCause>,
     /// The pauses between attempts on the only endpoint that serves.
     backoff: Option<Backoff>,
+    /// The error of the last attempt, if this process had run out of a resource.
+    exhausted: Option<Error>,
 }
 
 impl Search {
@@ -215,7 +217,11 @@ impl PoolInner {
                 Err(Unavailable::Retired | Unavailable::Ejected) => {}
                 // The attempt itself reports its result when it ends.
                 Err(Unavailable::Unfinished(error)) if call.check().is_err() => {
-                    return Err(self.unfinished(&endpoint, route.exclusive, error));
+                    let error = self.unfinished(&endpoint, route.exclusive, error);
+                    // An attempt that the deadline has cut short says less than the one before it.
+                    let is_late =
+                        matches!(error.kind(), ErrorKind::Timeout | ErrorKind::PoolTimeout);
+                    return Err(search.exhausted.filter(|_| is_late).unwrap_or(error));
                 }
                 Err(Unavailable::Failed(error) | Unavailable::Unfinished(error))
                     if error.kind() == ErrorKind::PoolTimeout =>
@@ -232,11 +238,12 @@ impl PoolInner {
                     // If this process has run out of a resource, a connection that exists will be returned.
                     let comes_back = error.is_local() && endpoint.queue.items().0 > 0;
                     if route.exclusive || comes_back {
-                        search
-                            .backoff
-                            .get_or_insert_with(retry_backoff)
-                            .pause(call)
-                            .map_err(|_| error.with_node(&**address))?;
+                        let error = error.with_node(&**address);
+                        let backoff = search.backoff.get_or_insert_with(retry_backoff);
+                        if backoff.pause(call).is_err() {
+                            return Err(error);
+                        }
+                        search.exhausted = error.is_local().then_some(error);
                     } else {
                         search.avoid(address, error);
                     }

@@ -1,10 +1,12 @@
 //! The setup of each new connection before its first use: keep-alive settings, the statements of `on_connect`,
 //! and the allowed authentication methods.
 
-use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
+use std::{fs, io, thread};
 
 use crate::common::database::{TestDatabase, assert_error, timed};
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
@@ -248,4 +250,34 @@ fn scram_can_be_bound_to_the_channel() {
             assert!(error.message().contains("channel"), "{error}");
         }
     }
+}
+
+#[test]
+fn the_lack_of_descriptors_is_reported_if_the_deadline_cuts_a_later_attempt_short() {
+    let cluster = postgres();
+    let mut config = Config::parse(&url(&cluster, "topology=off&timeout=2s")).unwrap();
+    // The number of attempts without descriptors, plus one. 0 while there are descriptors.
+    let attempts = Arc::new(AtomicU32::new(0));
+    config.set_dial({
+        let attempts = Arc::clone(&attempts);
+        move |address, _| {
+            if attempts.load(Ordering::SeqCst) == 0 {
+                return TcpStream::connect(address).map(OwnedFd::from);
+            }
+            if attempts.fetch_add(1, Ordering::SeqCst) > 2 {
+                thread::sleep(Duration::from_secs(3));
+            }
+            Err(io::Error::from_raw_os_error(libc::EMFILE))
+        }
+    });
+    let pool = Pool::with_config(config).unwrap();
+    let mut held = vec![pool.acquire().unwrap()];
+    attempts.store(1, Ordering::SeqCst);
+    let error = loop {
+        match pool.acquire() {
+            Ok(connection) => held.push(connection),
+            Err(error) => break error,
+        }
+    };
+    assert!(error.to_string().contains("open files"), "{error}");
 }
