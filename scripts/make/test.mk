@@ -7,8 +7,8 @@
 #                   |                                         +- python-test -+
 #                   +- test-libraries - go-check - check - conformance-lint
 
-# How many tests of Rust run at a time.
-RUST_TEST_THREADS ?= 4
+# How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
+RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 3
 

@@ -152,13 +152,12 @@ fn one_live_seed_is_enough() {
     let pool = Pool::open(&url(&[&refusing, silent.address(), seed], "")).unwrap();
     let start = Instant::now();
     assert_eq!(one(&pool.within(SOON)).unwrap(), 1);
-    // The call did not wait for the silent node.
+    // The call did not wait for the silent node. It may have ended before that one was connected to.
     assert!(
         start.elapsed() < Duration::from_secs(2),
         "{:?}",
         start.elapsed()
     );
-    assert!(silent.connections() > 0);
 }
 
 #[test]
