@@ -13,7 +13,7 @@ DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check check-released test-released bench fuzz install-deps
+.PHONY: help demo check check-released test-released bench bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
@@ -27,6 +27,7 @@ help:
 	@echo "make test-released   the tests of the last release, against today's library and bindings"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
+	@echo "make bench-proofs  what it costs on PostgreSQL to be certain of outcomes, values and sessions"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"
 	@echo "make fuzz          each fuzz target, or FUZZ_TARGETS, for FUZZ_SECONDS (60 unless set), with a nightly Rust"
@@ -71,6 +72,10 @@ bench:
 	cargo bench --bench dqlite
 	cargo bench --bench postgres
 	cargo bench --bench topology
+
+bench-proofs: bindings-prefix
+	@scripts/install-deps.sh bench
+	$(WITH_LIBRARY) benches/proofs/run.sh
 
 fuzz:
 	@scripts/install-deps.sh fuzz
