@@ -1715,8 +1715,8 @@ void quorate_error_free(struct quorate_error *error);
  * - `picodata://app:secret@10.0.0.1:4327,10.0.0.2:4327/app?sslmode=verify-full&sslrootcert=ca.crt`
  * - `postgres://app@db1,db2:5433/app`
  * - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
- * - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs in this
- *   process
+ * - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
+ *   machine
  *
  * For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
  * for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.
@@ -1769,8 +1769,10 @@ quorate_status quorate_config_new(const char *url,
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
- * - `address`: `host:port` at which other nodes reach the node of this process; it is saved in the directory
- * - `join`: nodes of the cluster that the node of this process joins, separated by commas; for a new directory
+ * - `address`: `host:port` at which other nodes reach the node of the directory; it is saved in the directory
+ * - `join`: nodes of the cluster that the node of the directory joins, separated by commas; for a new directory
+ * - `node_process` (default auto): where the node of a directory is started: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the program `quorate` is found
+ * - `node_linger` (default 2s): how long the node of a directory stays after its last user has closed it, if that process opens and closes it again and again; 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
  * - `probe_delay` (default 250ms): how long the last known leader may take before other nodes are asked too

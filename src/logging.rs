@@ -139,7 +139,7 @@ impl Logger {
         }
     }
 
-    fn write(&self, level: LogLevel, message: fmt::Arguments<'_>) {
+    pub(crate) fn write(&self, level: LogLevel, message: fmt::Arguments<'_>) {
         match &self.log {
             Some(log) => log(level, &message.to_string()),
             None => log::log!(target: "quorate", level.into(), "{message}"),

@@ -1,7 +1,7 @@
 //! The cost of the driver compared with a hand-written loop over a socket, against one real dqlite node.
 //!
 //! `cargo bench --bench dqlite` takes about a minute, and a few seconds with `-- --quick`. Words select
-//! parts of it: `-- point scan batch insert`. The table shows the median cost of each contender, the median
+//! parts of it: `-- point scan batch insert directory`. The table shows the median cost of each contender, the median
 //! of the ratios between contenders that ran side by side, and the range that contains this median with a
 //! probability of 95 %.
 //!
@@ -45,6 +45,7 @@ fn main() {
             ("scan", Bench::scan),
             ("batch", Bench::batch),
             ("insert", Bench::insert),
+            ("directory", Bench::directory),
         ],
     );
 }
@@ -54,23 +55,7 @@ impl Bench {
         let cluster = Cluster::start(1);
         cluster.leader();
         let pool = Pool::open(&format!("dqlite://{}/bench", cluster.address(0))).unwrap();
-        pool.exec(
-            "CREATE TABLE item (id INTEGER PRIMARY KEY, price FLOAT, name TEXT)",
-            (),
-        )
-        .unwrap();
-        pool.exec("CREATE TABLE entry (value INTEGER)", ()).unwrap();
-        let part = 20_000;
-        for begin in (0..ROWS).step_by(part as usize) {
-            pool.exec(
-                "INSERT INTO item
-                 WITH RECURSIVE number(n) AS
-                     (SELECT ?1 UNION ALL SELECT n + 1 FROM number WHERE n < ?2)
-                 SELECT n, n / 4.0, 'item ' || n FROM number",
-                (begin + 1, (begin + part).min(ROWS)),
-            )
-            .unwrap();
-        }
+        fill(&pool, ROWS);
         Bench {
             cluster,
             pool,
@@ -167,5 +152,52 @@ impl Bench {
         let [raw, driver] = &contenders;
         table.base(raw);
         table.beside(raw, driver, Measure::Cpu, Goal::None);
+    }
+
+    /// The node of a directory in a process of its own, beside one in this process.
+    fn directory(&self, table: &mut Table) {
+        let point = Point {
+            rows: 20_000,
+            ..POINT
+        };
+        let directory = common::TempDir::new();
+        let [caller, separate] = ["caller", "separate"].map(|process| {
+            let path = directory.path().display();
+            let pool = Pool::open(&format!(
+                "dqlite://{path}/{process}/bench?node_process={process}"
+            ))
+            .unwrap();
+            fill(&pool, point.rows);
+            pool
+        });
+        let mut contenders = [
+            point.pooled("point SELECT: node in this process", &caller),
+            point.pooled("point SELECT: node in its own process", &separate),
+        ];
+        self.arguments.interleave(&mut contenders, 3_000);
+        let [caller, separate] = &contenders;
+        table.base(caller);
+        table.beside(caller, separate, Measure::Time, Goal::AtMost(1.2));
+    }
+}
+
+/// Creates the tables, with so many items.
+fn fill(pool: &Pool, rows: i64) {
+    pool.exec(
+        "CREATE TABLE item (id INTEGER PRIMARY KEY, price FLOAT, name TEXT)",
+        (),
+    )
+    .unwrap();
+    pool.exec("CREATE TABLE entry (value INTEGER)", ()).unwrap();
+    let part = 20_000;
+    for begin in (0..rows).step_by(part as usize) {
+        pool.exec(
+            "INSERT INTO item
+                 WITH RECURSIVE number(n) AS
+                     (SELECT ?1 UNION ALL SELECT n + 1 FROM number WHERE n < ?2)
+                 SELECT n, n / 4.0, 'item ' || n FROM number",
+            (begin + 1, (begin + part).min(rows)),
+        )
+        .unwrap();
     }
 }

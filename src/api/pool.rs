@@ -69,7 +69,7 @@ impl Pool {
     /// This opens no connection yet: if the cluster cannot be reached, the first call fails. See [`Config`] for the
     /// options.
     ///
-    /// `dqlite:///directory/database` runs a node in this process, unless another process already uses the directory.
+    /// `dqlite:///directory/database` starts a node, unless another process already uses the directory.
     /// The call then blocks until the node accepts connections, which includes reading its log.
     /// [`ErrorKind::Node`](crate::ErrorKind::Node) says why the node does not run.
     ///

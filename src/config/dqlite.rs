@@ -7,12 +7,16 @@ use std::time::Duration;
 use crate::config::bad;
 use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count, word,
+    words,
 };
 use crate::config::text::fault_of_new_name;
 use crate::error::Result;
 use crate::net::address::Address;
 use crate::node_store::NodeStore;
 use crate::sql::TransactionMode;
+
+/// The default of `node_linger`. 0.1.0 waits 3 s for a directory that is locked.
+pub(super) const DEFAULT_LINGER: Duration = Duration::from_secs(2);
 
 /// The options that only dqlite has.
 #[derive(Clone)]
@@ -26,6 +30,9 @@ pub(crate) struct DqliteConfig {
     /// The address of that node. `join` contains the addresses of nodes in the cluster that it joins.
     pub(crate) address: Option<String>,
     pub(crate) join: Vec<String>,
+    pub(crate) process: NodeProcess,
+    /// How long that node is kept for a process that opens and closes the directory again and again.
+    pub(crate) linger: Duration,
     pub(crate) store: Option<Arc<dyn NodeStore>>,
     pub(crate) lookup: LookupConfig,
 }
@@ -40,6 +47,11 @@ impl DqliteConfig {
                 )),
                 _ => Ok(()),
             };
+        }
+        if self.process != NodeProcess::Auto || self.linger != DEFAULT_LINGER {
+            return Err(bad(
+                "the options node_process and node_linger are for the node of a directory: dqlite:///directory/database",
+            ));
         }
         if self.address.is_some() || !self.join.is_empty() {
             return Err(bad(
@@ -61,9 +73,20 @@ impl fmt::Debug for DqliteConfig {
             .field("directory", &self.directory)
             .field("address", &self.address)
             .field("join", &self.join)
+            .field("process", &self.process)
+            .field("linger", &self.linger)
             .field("lookup", &self.lookup)
             .finish()
     }
+}
+
+/// The process in which the node of a directory is started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NodeProcess {
+    /// One of its own if the program `quorate` is found, and otherwise the caller's.
+    Auto,
+    Separate,
+    Caller,
 }
 
 /// How the leader of a dqlite cluster is looked up.
@@ -136,6 +159,12 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         },
         |c| (!c.dqlite.join.is_empty()).then(|| c.dqlite.join.join(",")),
     ),
+    words!("node_process", dqlite.process, "auto, separate or caller", [
+        "auto" => NodeProcess::Auto,
+        "separate" => NodeProcess::Separate,
+        "caller" => NodeProcess::Caller
+    ]),
+    field!("node_linger", dqlite.linger, duration),
     field!("attempt_timeout", dqlite.lookup.attempt_timeout, positive),
     field!("probe_limit", dqlite.lookup.probe_limit, positive_count),
     field!("probe_delay", dqlite.lookup.probe_delay, duration),

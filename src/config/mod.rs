@@ -13,7 +13,7 @@ mod tests;
 mod text;
 mod url;
 
-pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig};
+pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 
@@ -191,6 +191,8 @@ impl Config {
                 directory: None,
                 address: None,
                 join: Vec::new(),
+                process: NodeProcess::Auto,
+                linger: dqlite::DEFAULT_LINGER,
                 store: None,
                 lookup: LookupConfig {
                     attempt_timeout: Duration::from_secs(15),

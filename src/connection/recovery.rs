@@ -166,7 +166,10 @@ impl RecoveringSession {
         };
         let error = error.with_node(lease.node());
         self.pool.report(lease.endpoint(), &error);
-        if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Disconnected) {
+        if matches!(
+            error.kind(),
+            ErrorKind::Timeout | ErrorKind::Disconnected | ErrorKind::Node
+        ) {
             lease.ping_others();
         }
         self.by_savepoint = lease.was_begun_by_savepoint();

@@ -10,11 +10,13 @@ use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
-use crate::dqlite::wire::{CLUSTER_FORMAT_ROLES, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_ROWS};
+use crate::dqlite::wire::{
+    CLUSTER_FORMAT_ROLES, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_RESULT, RESPONSE_ROWS,
+};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::net::socket::{Idle, Socket};
+use crate::net::socket::{Idle, NodeWatch, Socket};
 use crate::net::stream::{Stream, Submission};
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::thread;
@@ -25,6 +27,9 @@ const STEP: usize = 64 * 1024;
 
 /// The most bytes of answers that are read ahead.
 const READ_AHEAD_LIMIT: usize = 64 * 1024 * 1024;
+
+/// The most bytes of a statement that an error shows.
+const SHOWN_SQL: usize = 200;
 
 /// A copy of a response.
 pub(crate) struct Held {
@@ -54,11 +59,16 @@ pub(crate) struct Channel {
     /// The end position of each request that is not completely answered. All parts of a result set are one answer.
     unanswered: VecDeque<u64>,
     broken: bool,
+    /// Only for the node of a directory.
+    watch: Option<Box<dyn NodeWatch>>,
+    /// The beginning of the last statement, if there is a `watch`, and the number of statements that were sent with it.
+    statement: (String, usize),
 }
 
 impl Channel {
     /// Creates a channel. The protocol version is sent with the first request.
-    pub(crate) fn new(socket: Socket, version: u64, max_message: u32) -> Self {
+    pub(crate) fn new(mut socket: Socket, version: u64, max_message: u32) -> Self {
+        let watch = socket.take_watch();
         let mut stream = Stream::new(socket);
         stream.output().extend_from_slice(&version.to_le_bytes());
         Channel {
@@ -72,7 +82,39 @@ impl Channel {
             body_len: 0,
             unanswered: VecDeque::new(),
             broken: false,
+            watch,
+            statement: Default::default(),
         }
+    }
+
+    /// Records the first of `count` statements that the next requests are for, to name it if the node crashes.
+    #[inline]
+    pub(crate) fn note_statement(&mut self, sql: &str, count: usize) {
+        if self.watch.is_none() {
+            return;
+        }
+        let mut shown = (0..=sql.len().min(SHOWN_SQL)).rev();
+        let shown = shown.find_map(|end| sql.get(..end)).unwrap_or_default();
+        self.statement.0.clear();
+        self.statement.0.push_str(shown);
+        if shown.len() < sql.len() {
+            self.statement.0.push('…');
+        }
+        self.statement.1 = count;
+    }
+
+    /// Adds to the error of a connection that has ended what is known of its node.
+    #[cold]
+    fn explain(&self, error: Error, call: &Call<'_>) -> Error {
+        let (Some(watch), ErrorKind::Disconnected) = (&self.watch, error.kind()) else {
+            return error;
+        };
+        let statement = match &self.statement {
+            (_, 0) => String::new(),
+            (sql, 1) => format!("the statement `{sql}`"),
+            (sql, count) => format!("a batch of {count} statements that begins with `{sql}`"),
+        };
+        watch.explain(error, &statement, call)
     }
 
     pub(crate) fn is_broken(&self) -> bool {
@@ -150,6 +192,7 @@ impl Channel {
         let received = self.receive_frame(call);
         match received {
             Err(error) if !matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
+                let error = self.explain(error, call);
                 self.break_on_error(Err(error))
             }
             other => other,
@@ -168,6 +211,11 @@ impl Channel {
         while self.stream.unread().len() < whole {
             let at_once = STEP.max(2 * self.stream.unread().len());
             self.stream.fill(whole.min(at_once), call)?;
+        }
+        if header.kind == RESPONSE_RESULT
+            && let Some(watch) = &self.watch
+        {
+            watch.check_files()?;
         }
         self.stream.consume(Header::SIZE + body_len);
         self.header = header;

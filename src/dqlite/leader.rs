@@ -317,7 +317,11 @@ fn cause(node: &str, error: Error) -> NodeCause {
 fn is_permanent(error: &Error) -> bool {
     matches!(
         error.kind(),
-        ErrorKind::Tls | ErrorKind::Config | ErrorKind::Authentication | ErrorKind::Unsupported
+        ErrorKind::Tls
+            | ErrorKind::Config
+            | ErrorKind::Authentication
+            | ErrorKind::Unsupported
+            | ErrorKind::Node
     )
 }
 

@@ -19,5 +19,8 @@ pub mod store {
 }
 
 pub use crate::dqlite::cluster::{ClusterClient, DatabaseFile, NodeMetadata, NodeView};
+// For the program `quorate` alone.
+#[doc(hidden)]
+pub use crate::embedded::host;
 #[doc(inline)]
 pub use crate::embedded::{app, node};

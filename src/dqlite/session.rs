@@ -334,6 +334,7 @@ impl Session for DqliteSession {
     }
 
     fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
+        self.channel.note_statement(sql, 1);
         if is_blank(sql, Dialect::Sqlite) {
             return Ok(Description::default());
         }
@@ -360,6 +361,7 @@ impl Session for DqliteSession {
     }
 
     fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
+        self.channel.note_statement(sql, 1);
         if is_blank(sql, Dialect::Sqlite) {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
@@ -393,6 +395,7 @@ impl Session for DqliteSession {
     }
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        self.channel.note_statement(sql, 1);
         if is_blank(sql, Dialect::Sqlite) {
             self.written = ExecResult::default();
             self.may_have_written = false;
@@ -422,6 +425,7 @@ impl Session for DqliteSession {
     }
 
     fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
+        self.channel.note_statement(sql, 1);
         if self.channel.is_broken()
             || !self.is_idle()
             || self.finalizing > 0
@@ -525,6 +529,8 @@ impl Session for DqliteSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        let first = items.first().map_or("", |item| &item.sql);
+        self.channel.note_statement(first, items.len());
         self.begin_batch(&adapted_items(items)?, call)
     }
 
@@ -537,6 +543,7 @@ impl Session for DqliteSession {
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
+        self.channel.note_statement("", 0);
         self.converse(&Request::Leader, call).map_err(as_not_sent)?;
         match self.channel.response().map_err(as_not_sent)? {
             Response::Node { address, .. } | Response::NodeLegacy { address }

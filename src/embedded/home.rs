@@ -1,43 +1,46 @@
 //! Databases in a directory, `dqlite:///directory/database`. One node serves all pools that name the directory.
 //!
-//! The first process that opens the directory runs the node for all its pools, and lets other processes of the
-//! machine connect through a socket in the directory. A lock marks the process that runs the node; the kernel
-//! releases it when the process ends. If the node is gone, the next call of a process that still uses the directory
-//! starts it again.
+//! The first process that opens the directory starts a [host](crate::embedded::host) for the node. If it cannot, it runs
+//! the node itself, and lets other processes of the machine connect through a socket in the directory. A lock marks
+//! the process that runs the node; the kernel releases it when the process ends. If the node is gone, a process that
+//! still uses the directory starts it again.
 
 use std::collections::HashMap;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::config::Config;
+use crate::config::{Config, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
-use crate::embedded::app::files::{has_node, recorded_address, store_path};
-use crate::embedded::app::{App, AppBuilder};
-use crate::embedded::node::{Directory, dial_shared, is_sqlite_file, may_pass_leadership};
+use crate::embedded::app::files::{has_node, store_path};
+use crate::embedded::host::Link;
+use crate::embedded::node::{Directory, is_sqlite_file};
+use crate::embedded::private::{Anchor, is_private, stop};
+use crate::embedded::runner::{self, Runner};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
 use crate::net::deadline::Deadline;
 use crate::net::dial::Shortcut;
+use crate::net::socket::{NodeWatch, Socket};
 use crate::net::waker::Waker;
-use crate::node_store::{NodeStore, YamlNodeStore};
+use crate::node_store::{NodeInfo, NodeStore, YamlNodeStore};
 use crate::pool::cluster::Cluster;
 use crate::process::{Own, PerProcess};
 use crate::thread;
 
-/// How long to wait for a node that another process is just starting.
-const START_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval between two checks on a node that is being started or stopped.
 const PAUSE: Duration = Duration::from_millis(10);
-/// How long the last user of a node waits for the node's duties to be handed over before it is closed.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long dropping a pool waits for the node to end. After that, the node ends without it.
 const DROP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a process opens a directory again soon after closing it, before it is taken to connect for each request.
+const REOPENINGS: u32 = 2;
+/// The least time between two starts of a node that no call waits for.
+const RESTART_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the restart of a node is left to the processes that have the options with which it ran.
+const PRECEDENCE: Duration = Duration::from_millis(300);
 
 /// The directories that this process has used, by their paths.
 static HOMES: PerProcess<Mutex<HashMap<PathBuf, Arc<Home>>>> = PerProcess::new();
@@ -53,16 +56,25 @@ struct Home {
 #[derive(Default)]
 struct State {
     users: usize,
-    /// The node, if this process runs it.
-    app: Option<App>,
-    /// The reason why this process could not take the node over.
+    /// `None` without users, and while the node is gone.
+    runner: Option<Runner>,
+    /// The address of the node, and its files, while there are users.
+    node: Option<(Arc<str>, Arc<Anchor>)>,
+    /// The reason why this process could not start the node again.
     failure: Option<Error>,
+    /// Whether the node of a cluster ran with options that this process has not given, such as its certificates.
+    lacks_options: bool,
+    /// When the last user has left, and how often the next one came within `node_linger`.
+    left: Option<Instant>,
+    reopenings: u32,
 }
 
 /// One user of the node, a pool or a client. The node ends with its last user.
 struct DirectoryUser {
     home: Own<Option<Arc<Home>>>,
     address: Arc<str>,
+    anchor: Arc<Anchor>,
+    linger: Duration,
 }
 
 /// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
@@ -91,18 +103,49 @@ impl DirectoryUser {
             });
             Arc::clone(home)
         };
+        let linger = config.dqlite.linger;
         let mut state = home.state.lock();
-        let address = match &state.app {
-            Some(app) => app.address().to_owned(),
-            None => home.find_node(&mut state, config)?,
+        if state
+            .node
+            .as_ref()
+            .is_some_and(|(_, anchor)| !anchor.is_in_place())
+        {
+            // The users so far keep their anchor, by which their calls fail.
+            if let Err(error) = state.release(Duration::ZERO) {
+                config
+                    .logger
+                    .debug(format_args!("the node of a removed directory: {error}"));
+            }
+        }
+        if state
+            .left
+            .take()
+            .is_some_and(|left| left.elapsed() < linger)
+        {
+            state.reopenings = state.reopenings.saturating_add(1);
+        }
+        let (address, anchor) = match (&state.runner, &state.node) {
+            (Some(Runner::Here(_)), _) if config.dqlite.process == NodeProcess::Separate => {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    "node_process is `separate`, and the node of the directory already runs in this process: give the \
+                     option to all pools and clients that use the directory",
+                ));
+            }
+            (Some(Runner::Here(_)), Some(node)) => node.clone(),
+            (Some(Runner::Host(link)), Some(node)) if !link.has_ended() => node.clone(),
+            _ => home.find_node(&mut state, config)?,
         };
-        check_address(config, &address)?;
         state.users += 1;
         drop(state);
-        Ok(DirectoryUser {
+        let user = DirectoryUser {
             home: Own::new(Some(home)),
-            address: address.into(),
-        })
+            address,
+            anchor,
+            linger,
+        };
+        check_address(config, &user.address)?;
+        Ok(user)
     }
 
     /// Returns the configuration with which a client reaches the cluster of the node.
@@ -112,12 +155,16 @@ impl DirectoryUser {
             return Err(closed());
         };
         if client.dqlite.store.is_none() {
-            client.set_store(YamlNodeStore::open(store_path(&home.path))?);
+            client.set_store(Members {
+                file: YamlNodeStore::open(store_path(&home.path))?,
+                own: Arc::clone(&self.address),
+                anchor: Arc::clone(&self.anchor),
+            });
         }
-        let (home, config) = (Arc::clone(home), config.clone());
+        let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
         client.shortcut = Some(Shortcut {
             address: Arc::clone(&self.address),
-            dial: Arc::new(move |call| home.dial(&config, call)),
+            dial: Arc::new(move |call| home.dial(&config, &anchor, call)),
         });
         Ok(client)
     }
@@ -140,11 +187,11 @@ impl LocalNode for DirectoryUser {
             return Ok(());
         }
         let (sender, left) = mpsc::channel();
-        let own = Arc::clone(&home);
+        let (own, linger) = (Arc::clone(&home), self.linger);
         // The receiver is gone if the deadline has passed.
-        let leave = move || drop(sender.send(own.leave()));
+        let leave = move || drop(sender.send(own.leave(linger)));
         if thread::start("quorate-leave", leave).is_err() {
-            return home.leave();
+            return home.leave(linger);
         }
         let answer = match deadline.remaining() {
             Some(left_time) => left.recv_timeout(left_time).ok(),
@@ -170,48 +217,100 @@ impl Drop for DirectoryUser {
     }
 }
 
+impl State {
+    /// Ends this process's use of the node.
+    fn release(&mut self, linger: Duration) -> Result<()> {
+        (self.node, self.failure) = (None, None);
+        match self.runner.take() {
+            Some(Runner::Here(app)) => stop(&app),
+            Some(Runner::Host(link)) => link.leave(linger),
+            Some(Runner::Other) | None => Ok(()),
+        }
+    }
+}
+
 impl Home {
-    /// Runs the node, or finds the process that does. Returns the address of the node.
-    fn find_node(&self, state: &mut State, config: &Config) -> Result<String> {
-        let start = Instant::now();
-        loop {
-            if let Some(directory) = Directory::take(&self.path)? {
-                let app = describe(config, &self.path).start_in(directory)?;
-                return Ok(state.app.insert(app).address().to_owned());
-            }
-            if dial_shared(&self.path).is_ok()
-                && let Some(address) = recorded_address(&self.path)?
-            {
-                return Ok(address);
-            }
-            if start.elapsed() >= START_TIMEOUT {
-                return Err(Directory::in_use(&self.path).context(
-                    "it accepts no other process: connect to its address, or stop the process that runs it",
-                ));
-            }
-            std::thread::sleep(PAUSE);
+    /// Starts the node, or finds the process that runs it. Returns the address of the node, and its files.
+    fn find_node(
+        self: &Arc<Self>,
+        state: &mut State,
+        config: &Config,
+    ) -> Result<(Arc<str>, Arc<Anchor>)> {
+        state.runner = None;
+        let found = runner::find(&self.path, config)?;
+        let anchor = match state.node.take() {
+            Some((_, anchor)) if anchor.is_in_place() => anchor,
+            _ => Arc::new(Anchor::open(&self.path)?),
+        };
+        if let Runner::Host(link) = &found.runner {
+            let (home, own, since) = (Arc::clone(self), config.clone(), Instant::now());
+            link.listen(config.logger.clone(), move || home.on_end(own, since))?;
+        }
+        state.lacks_options = !found.has_same_settings && !is_private(&found.address);
+        state.runner = Some(found.runner);
+        Ok(state.node.insert((found.address.into(), anchor)).clone())
+    }
+
+    /// Starts the node again after the end of the host that has run it since `since`. A cluster needs it even if no
+    /// call does.
+    fn on_end(self: Arc<Self>, config: Config, since: Instant) {
+        std::thread::sleep(RESTART_INTERVAL.saturating_sub(since.elapsed()));
+        if let Err(error) = self.take_over(&config) {
+            config.logger.warn(format_args!("{error}"));
         }
     }
 
     /// Connects to the node, wherever it runs, and starts it if it does not run.
-    fn dial(self: &Arc<Self>, config: &Config, call: &Call<'_>) -> Result<OwnedFd> {
+    fn dial(
+        self: &Arc<Self>,
+        config: &Config,
+        anchor: &Arc<Anchor>,
+        call: &Call<'_>,
+    ) -> Result<Socket> {
         let waker = Waker::current();
+        let watched = |socket, host| {
+            let anchor = Arc::clone(anchor);
+            let directory = self.path.clone();
+            Ok(Socket::new(socket)?.with_watch(Box::new(Watch {
+                directory,
+                anchor,
+                host,
+            })))
+        };
         loop {
+            if !anchor.is_in_place() {
+                return Err(removed(&self.path));
+            }
             // A thread that holds the lock for long is starting or stopping the node.
             if let Some(mut state) = self.state.try_lock() {
                 if let Some(error) = state.failure.take() {
-                    return Err(error);
-                }
-                if let Some(app) = &state.app {
-                    return app.dial();
+                    // The next attempt may succeed.
+                    return Err(
+                        Error::new(ErrorKind::Connect, error.to_string()).with_source(error)
+                    );
                 }
                 if state.users == 0 {
                     return Err(closed());
                 }
-                drop(state);
-                match dial_shared(&self.path) {
-                    Ok(socket) => return Ok(socket),
-                    Err(_) => self.take_over(config)?,
+                match &state.runner {
+                    Some(Runner::Here(app)) => return watched(app.dial()?, None),
+                    Some(Runner::Host(link)) => {
+                        let link = Arc::clone(link);
+                        drop(state);
+                        match link.connect(&self.path, call) {
+                            Ok(socket) => return watched(socket, Some(link)),
+                            Err(_) if link.end(call).is_some() => self.take_over(config)?,
+                            Err(error) => return Err(error),
+                        }
+                    }
+                    Some(Runner::Other) | None => {
+                        let is_there = state.runner.is_some();
+                        drop(state);
+                        match is_there.then(|| runner::dial_other(&self.path)) {
+                            Some(Ok(socket)) => return watched(socket, None),
+                            _ => self.take_over(config)?,
+                        }
+                    }
                 }
             }
             let pause = call.at_most(Deadline::after(PAUSE));
@@ -227,9 +326,26 @@ impl Home {
         }
         let (home, config) = (Arc::clone(self), config.clone());
         let start = move || {
+            if home.state.lock().lacks_options {
+                std::thread::sleep(PRECEDENCE);
+            }
             let mut state = home.state.lock();
-            if state.users > 0 && state.app.is_none() {
+            let is_gone = match &state.runner {
+                Some(Runner::Here(_)) => false,
+                Some(Runner::Host(link)) => link.has_ended(),
+                Some(Runner::Other) | None => true,
+            };
+            let has_files = state
+                .node
+                .as_ref()
+                .is_some_and(|(_, anchor)| anchor.is_in_place());
+            if state.users > 0 && is_gone && has_files {
                 state.failure = home.find_node(&mut state, &config).err();
+                if let Some(error) = &state.failure {
+                    config
+                        .logger
+                        .warn(format_args!("cannot start the node again: {error}"));
+                }
             }
             home.is_starting.store(false, Ordering::Release);
         };
@@ -238,24 +354,85 @@ impl Home {
             .inspect_err(|_| self.is_starting.store(false, Ordering::Release))
     }
 
-    fn leave(&self) -> Result<()> {
+    fn leave(&self, linger: Duration) -> Result<()> {
         let mut state = self.state.lock();
         state.users = state.users.saturating_sub(1);
         if state.users > 0 {
             return Ok(());
         }
-        let Some(app) = state.app.take() else {
-            return Ok(());
-        };
-        let nodes = YamlNodeStore::open(store_path(&self.path)).and_then(|store| store.get());
-        if may_pass_leadership()
-            && nodes.is_ok_and(|nodes| nodes.len() > 1)
-            && let Err(error) = app.handover(HANDOVER_TIMEOUT)
-        {
-            // The other nodes notice that this one is gone.
-            log::debug!(target: "quorate", "the node ends without a handover: {error}");
+        let lingers = state.reopenings >= REOPENINGS;
+        let released = state.release(if lingers { linger } else { Duration::ZERO });
+        state.left = Some(Instant::now());
+        released
+    }
+}
+
+/// What a connection to the node of a directory knows of it.
+struct Watch {
+    directory: PathBuf,
+    anchor: Arc<Anchor>,
+    host: Option<Arc<Link>>,
+}
+
+impl NodeWatch for Watch {
+    fn check_files(&self) -> Result<()> {
+        match self.anchor.is_deleted() {
+            true => Err(removed(&self.directory)),
+            false => Ok(()),
         }
-        app.close()
+    }
+
+    fn explain(&self, error: Error, statement: &str, call: &Call<'_>) -> Error {
+        if !self.anchor.is_in_place() {
+            return removed(&self.directory);
+        }
+        let Some((end, is_crash)) = self.host.as_ref().and_then(|host| host.end(call)) else {
+            return error;
+        };
+        let message = match statement {
+            "" => format!("the node's process has {end}, and is started again"),
+            _ => format!("the node's process has {end} during {statement}, and is started again"),
+        };
+        // A statement that has crashed the node would do so again, so its error is not of a kind that is retried.
+        match is_crash && !statement.is_empty() {
+            true => Error::new(ErrorKind::Node, message).with_suspect_text(true),
+            false => Error::new(ErrorKind::Disconnected, message),
+        }
+    }
+}
+
+fn removed(directory: &Path) -> Error {
+    Error::new(
+        ErrorKind::Node,
+        format!(
+            "the directory {} was removed or replaced while it was open: open it again",
+            directory.display()
+        ),
+    )
+}
+
+/// The list of nodes in a directory. Only the owner of the directory writes it, and only while it is the same one.
+struct Members {
+    file: YamlNodeStore,
+    own: Arc<str>,
+    anchor: Arc<Anchor>,
+}
+
+impl NodeStore for Members {
+    fn get(&self) -> Result<Vec<NodeInfo>> {
+        match self.anchor.is_in_place() {
+            true => self.file.get(),
+            // A dial of this address says what has happened.
+            false => Ok(vec![NodeInfo::voter(0, &*self.own)]),
+        }
+    }
+
+    fn set(&self, nodes: &[NodeInfo]) -> Result<()> {
+        self.file.set(nodes)
+    }
+
+    fn is_refreshed(&self) -> bool {
+        self.anchor.is_own() && self.anchor.is_in_place()
     }
 }
 
@@ -280,17 +457,6 @@ pub(crate) fn check_not_sqlite_file(config: &Config) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(ErrorKind::Config, message))
-}
-
-/// Returns a builder for the node of a directory, as the connection string describes it.
-fn describe(config: &Config, path: &Path) -> AppBuilder {
-    let mut app = App::builder(path)
-        .cluster(&config.dqlite.join)
-        .private(config);
-    if let Some(address) = &config.dqlite.address {
-        app = app.address(address);
-    }
-    app
 }
 
 /// Fails if the node already runs, at an address other than the requested one.

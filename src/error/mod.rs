@@ -134,8 +134,9 @@ impl Error {
         self
     }
 
+    /// Reports whether the text may have crashed the server before it was run.
     pub(crate) fn has_suspect_text(&self) -> bool {
-        self.detail.has_suspect_text
+        self.detail.has_suspect_text && self.detail.outcome != Outcome::Unknown
     }
 
     /// Changes the kind.

@@ -130,8 +130,8 @@ pub(super) fn log_function(
 /// - `picodata://app:secret@10.0.0.1:4327,10.0.0.2:4327/app?sslmode=verify-full&sslrootcert=ca.crt`
 /// - `postgres://app@db1,db2:5433/app`
 /// - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
-/// - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs in this
-///   process
+/// - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
+///   machine
 ///
 /// For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
 /// for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.

@@ -41,7 +41,7 @@ pub(crate) struct Shortcut {
 }
 
 /// Returns a connected socket. Blocks until the call ends at the latest.
-type ShortcutFn = dyn Fn(&Call<'_>) -> Result<OwnedFd> + Send + Sync;
+type ShortcutFn = dyn Fn(&Call<'_>) -> Result<Socket> + Send + Sync;
 
 /// Opens connections.
 #[derive(Clone)]
@@ -128,11 +128,14 @@ impl Dialer {
         if let Some(shortcut) = &self.shortcut
             && *shortcut.address == *address
         {
-            let dialled = (shortcut.dial)(call).map_err(|error| match error.kind() {
-                ErrorKind::Timeout | ErrorKind::Cancelled | ErrorKind::Closed => error,
+            return (shortcut.dial)(call).map_err(|error| match error.kind() {
+                ErrorKind::Timeout
+                | ErrorKind::Cancelled
+                | ErrorKind::Closed
+                | ErrorKind::Node
+                | ErrorKind::Connect => error,
                 _ => Error::new(ErrorKind::Connect, error.to_string()).with_source(error),
             });
-            return Socket::new(dialled?);
         }
         if let Some(dial) = &self.dial {
             // The function also runs on threads of the library, where a panic would go unnoticed.

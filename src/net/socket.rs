@@ -46,6 +46,16 @@ pub(crate) struct Socket {
     tls: Option<Box<TlsSession>>,
     /// An object that the host program has attached to the socket. It is dropped after the socket.
     attachment: Option<Box<dyn Any + Send>>,
+    watch: Option<Box<dyn NodeWatch>>,
+}
+
+/// What is known of the node of a directory, beyond what its connection tells.
+pub(crate) trait NodeWatch: Send + Sync {
+    /// Fails if the files of the node were deleted, so that what it acknowledges is lost.
+    fn check_files(&self) -> Result<()>;
+
+    /// Returns the error for a connection that has ended with `error` while it ran `statement`, which may be empty.
+    fn explain(&self, error: Error, statement: &str, call: &Call<'_>) -> Error;
 }
 
 /// The file descriptor of a socket, which TLS reads from and writes to.
@@ -136,7 +146,17 @@ impl Socket {
             timed: timed.is_ok(),
             tls: None,
             attachment: None,
+            watch: None,
         })
+    }
+
+    pub(crate) fn with_watch(mut self, watch: Box<dyn NodeWatch>) -> Self {
+        self.watch = Some(watch);
+        self
+    }
+
+    pub(crate) fn take_watch(&mut self) -> Option<Box<dyn NodeWatch>> {
+        self.watch.take()
     }
 
     /// Returns the object that the host program has attached to the socket.

@@ -1,4 +1,4 @@
-//! A database in a directory: `dqlite:///directory/database`, whose node runs in the processes that use it.
+//! A database in a directory: `dqlite:///directory/database`, whose node runs for as long as processes use it.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -19,27 +19,33 @@ use quorate::{ErrorKind, Pool};
 const USER: &str = "QUORATE_TEST_USER";
 /// The environment variable that sets how often a process is killed while it writes.
 const CYCLES: &str = "QUORATE_TEST_CYCLES";
+/// The option that runs the node in the process that opens the directory.
+const IN_CALLER: &str = "?node_process=caller";
 
-fn url(directory: &TempDir, options: &str) -> String {
+pub(crate) fn url(directory: &TempDir, options: &str) -> String {
     format!("dqlite://{}/data/main{options}", directory.path().display())
 }
 
-fn count(pool: &Pool) -> i64 {
+pub(crate) fn count(pool: &Pool) -> i64 {
     pool.query_row::<(i64,)>("SELECT count(*) FROM t", ())
         .unwrap()
         .0
 }
 
 /// Another process that uses a database. It runs each line that it gets, and prints one line in response.
-struct User {
-    child: Child,
+pub(crate) struct User {
+    pub(crate) child: Child,
     input: ChildStdin,
-    answers: Receiver<String>,
+    pub(crate) answers: Receiver<String>,
 }
 
 impl User {
-    fn start(url: &str) -> User {
-        let mut child = Command::new(env::current_exe().unwrap())
+    pub(crate) fn start(url: &str) -> User {
+        User::start_with(url, |command| command)
+    }
+
+    pub(crate) fn start_with(url: &str, change: impl FnOnce(&mut Command) -> &mut Command) -> User {
+        let mut child = change(&mut Command::new(env::current_exe().unwrap()))
             .args(["--exact", "home::a_user", "--nocapture", "--test-threads=1"])
             .env(USER, url)
             .stdin(Stdio::piped())
@@ -64,12 +70,12 @@ impl User {
         }
     }
 
-    fn ask(&mut self, sql: &str) -> String {
+    pub(crate) fn ask(&mut self, sql: &str) -> String {
         writeln!(self.input, "{sql}").unwrap();
         self.answers.recv_timeout(DEADLINE).unwrap()
     }
 
-    fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
@@ -173,9 +179,9 @@ fn one_line_makes_a_database() {
 #[test]
 fn other_processes_use_the_node_and_take_it_over() {
     let directory = TempDir::new();
-    let pool = Pool::open(&url(&directory, "")).unwrap();
+    let pool = Pool::open(&url(&directory, IN_CALLER)).unwrap();
     pool.exec("CREATE TABLE t (n)", ()).unwrap();
-    let mut users = [(); 2].map(|()| User::start(&url(&directory, "")));
+    let mut users = [(); 2].map(|()| User::start(&url(&directory, IN_CALLER)));
     for user in &mut users {
         assert_eq!(user.ask("INSERT INTO t VALUES (1)"), "done");
     }
@@ -189,7 +195,7 @@ fn other_processes_use_the_node_and_take_it_over() {
     assert_eq!(first.ask("SELECT count(*) FROM t"), "3");
     first.kill();
     assert_eq!(second.ask("INSERT INTO t VALUES (3)"), "done");
-    let pool = Pool::open(&url(&directory, "")).unwrap();
+    let pool = Pool::open(&url(&directory, IN_CALLER)).unwrap();
     assert_eq!(count(&pool), 4);
 }
 
@@ -197,7 +203,7 @@ fn other_processes_use_the_node_and_take_it_over() {
 #[test]
 fn a_forked_child_can_exit() {
     let directory = TempDir::new();
-    let mut user = User::start(&url(&directory, ""));
+    let mut user = User::start(&url(&directory, IN_CALLER));
     assert_eq!(user.ask("CREATE TABLE t (n)"), "done");
     for _ in 0..5 {
         assert_eq!(user.ask("INSERT INTO t VALUES (1)"), "done");

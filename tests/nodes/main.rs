@@ -4,6 +4,7 @@ mod apps;
 mod clients;
 mod foreign_files;
 mod home;
+mod host;
 mod identity;
 mod interop_apps;
 mod interop_go_dqlite;

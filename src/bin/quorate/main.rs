@@ -6,6 +6,7 @@ mod common;
 mod demo;
 mod dump;
 mod generate;
+mod host;
 mod node;
 mod sql;
 mod top;
@@ -65,8 +66,10 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), Stop> {
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    host::run_if_asked(&words)?;
     let definition = arguments::with_common_rules(Program::command());
-    let matches = arguments::parse(definition.clone(), std::env::args_os().skip(1).collect())?;
+    let matches = arguments::parse(definition.clone(), words)?;
     let program = Program::from_arg_matches(&matches)?;
     if let Some(kind) = program.generate {
         return Err(generate::run(kind, definition));

@@ -21,6 +21,7 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Shortcut;
+use crate::net::socket::Socket;
 use crate::net::tls::{TlsConfig, TlsMode};
 use crate::node_store::{NodeInfo, YamlNodeStore};
 use crate::process::Own;
@@ -261,7 +262,7 @@ impl AppBuilder {
             let local = node.local_address().to_owned();
             client.shortcut = Some(Shortcut {
                 address: node.address().into(),
-                dial: Arc::new(move |_| dial_local(&local)),
+                dial: Arc::new(move |_| Socket::new(dial_local(&local)?)),
             });
         }
         let keeper = Keeper::start(Task {

@@ -20,7 +20,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
 use crate::node_store::{NodeInfo, NodeStore};
 
-const INFO: &str = "info.yaml";
+pub(crate) const INFO: &str = "info.yaml";
 const JOIN: &str = "join";
 
 /// The prefix of the address of a node that is not reachable by others.

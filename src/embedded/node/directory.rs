@@ -12,19 +12,26 @@ use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{Access, FlockOperation, flock};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use rustix::process::{Pid, test_kill_process};
 
-use crate::embedded::node::files;
 use crate::embedded::node::library::Library;
+use crate::embedded::node::marks::{Mark, Marks};
+use crate::embedded::node::{files, owner};
 use crate::error::{Error, ErrorKind, Result};
+use crate::net::deadline::Deadline;
 use crate::process::Own;
 
 /// The longest path of a data directory. raft's paths have 1024 bytes, of which it reserves 128 for the file name.
 const PATH_LIMIT: usize = 880;
+
+/// How long a host that has no users may take to end.
+const HOST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The socket in a data directory through which other processes of the machine reach the node.
 pub(crate) const SOCKET: &str = "quorate.sock";
@@ -35,12 +42,33 @@ pub(crate) struct Directory {
     path: PathBuf,
     /// The open directory, which holds the lock.
     handle: Option<Own<File>>,
+    /// Whether this process is the host of the directory, which has the socket there itself.
+    pub(super) is_hosted: bool,
 }
 
 impl Directory {
     /// Creates the directory if it is missing, and locks it.
     pub(crate) fn prepare(path: &Path) -> Result<Directory> {
-        Directory::take(&Directory::make(path)?)?.ok_or_else(|| Directory::in_use(path))
+        let absolute = Directory::make(path)?;
+        let marks = Marks::open(&absolute).filter(|marks| marks.set(Mark::WantsDirectory));
+        let limit = Deadline::after(HOST_TIMEOUT);
+        loop {
+            let has_host = marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host));
+            if let Some(directory) = Directory::take(&absolute)? {
+                owner::check(&absolute)?;
+                return Ok(directory);
+            }
+            if !has_host || limit.has_passed() {
+                return Err(Directory::in_use(path));
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    /// Declares that this process is the host of the directory.
+    pub(crate) fn hosted(mut self) -> Directory {
+        self.is_hosted = true;
+        self
     }
 
     /// Creates the directory if it is missing. Returns its absolute path without symbolic links.
@@ -101,6 +129,7 @@ impl Directory {
                 let directory = Directory {
                     path: path.to_owned(),
                     handle: Some(Own::new(handle)),
+                    is_hosted: false,
                 };
                 files::check(path)?;
                 Ok(Some(directory))
@@ -139,7 +168,14 @@ impl Directory {
         if library.functions.set_auto_recovery.function.is_some() {
             files::check_lengths(&self.path)?;
         }
-        CString::new(self.path.as_os_str().as_bytes()).map_err(|error| {
+        // libdqlite opens its files by their paths. A host must not reach a new directory that has replaced its own.
+        let path = match &self.handle {
+            Some(handle) if self.is_hosted => {
+                format!("/proc/self/fd/{}", handle.as_raw_fd()).into()
+            }
+            _ => self.path.clone(),
+        };
+        CString::new(path.as_os_str().as_bytes()).map_err(|error| {
             Error::new(ErrorKind::Config, "the data directory contains a NUL").with_source(error)
         })
     }
@@ -187,7 +223,7 @@ impl Drop for Directory {
 
 /// Releases the locks on the directory and on the files in it that this process inherited from a parent that has
 /// ended. Returns true if there was one.
-fn release_inherited_locks(directory: &Path) -> bool {
+pub(crate) fn release_inherited_locks(directory: &Path) -> bool {
     let Ok(entries) = fs::read_dir("/proc/self/fd") else {
         return false;
     };
@@ -265,11 +301,18 @@ fn socket_in(directory: &File) -> PathBuf {
 }
 
 /// Listens on the socket.
-pub(super) fn listen_in(path: &Path) -> io::Result<UnixListener> {
+pub(crate) fn listen_in(path: &Path) -> io::Result<OwnedFd> {
     let directory = File::open(path)?;
-    let listener = UnixListener::bind(socket_in(&directory))?;
-    // Other users may have access to the directory.
+    let listener = rustix::net::socket_with(
+        AddressFamily::UNIX,
+        SocketType::STREAM,
+        SocketFlags::CLOEXEC,
+        None,
+    )?;
+    rustix::net::bind(&listener, &SocketAddrUnix::new(socket_in(&directory))?)?;
+    // Other users may have access to the directory. Nobody can connect before the socket listens.
     fs::set_permissions(path.join(SOCKET), fs::Permissions::from_mode(0o600))?;
+    rustix::net::listen(&listener, libc::SOMAXCONN)?;
     Ok(listener)
 }
 

@@ -52,12 +52,15 @@
 
 mod address;
 mod builder;
+pub(crate) mod daemon;
 mod directory;
 mod exit;
 mod files;
 mod identity;
 mod library;
+pub(crate) mod marks;
 mod options;
+pub(crate) mod owner;
 mod raw;
 mod recovery;
 mod relay;
@@ -73,13 +76,16 @@ pub use crate::embedded::node::recovery::{LastEntry, last_entry, reconfigure};
 
 pub(crate) use crate::embedded::node::address::{Address, dial_local, interface_address};
 pub(crate) use crate::embedded::node::builder::start_within;
-pub(crate) use crate::embedded::node::directory::{Directory, SOCKET, dial_shared};
+pub(crate) use crate::embedded::node::directory::{
+    Directory, SOCKET, dial_shared, listen_in, release_inherited_locks,
+};
 pub(crate) use crate::embedded::node::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
 pub(crate) use crate::embedded::node::identity::{CLUSTER, members, recorded};
 pub(crate) use crate::embedded::node::options::OptionValue;
 pub(crate) use crate::embedded::node::recovery::reconfigure_in;
+pub(crate) use crate::embedded::node::relay::Carrier;
 
 use crate::embedded::node::directory::remove_socket;
 use crate::embedded::node::library::Library;

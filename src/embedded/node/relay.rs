@@ -132,6 +132,25 @@ impl Relay {
     }
 }
 
+/// A relay for connections that its owner accepts.
+pub(crate) struct Carrier(Relay);
+
+impl Carrier {
+    pub(crate) fn start() -> Result<Carrier> {
+        // Without entrances, the address of the node is not used.
+        let nowhere = Bindable::Abstract(String::new());
+        Relay::start(Shared::new()?, Vec::new(), nowhere).map(Carrier)
+    }
+
+    /// Relays between a client and its connection to the node, until one of them ends.
+    pub(crate) fn carry(&self, client: OwnedFd, node: OwnedFd) -> Result<()> {
+        let link = Link::new(Socket::new(client)?, node.into());
+        self.0.shared.state.lock().new.push(link);
+        self.0.shared.wake();
+        Ok(())
+    }
+}
+
 impl Drop for Relay {
     fn drop(&mut self) {
         if !self.thread.is_ours() {

@@ -88,6 +88,9 @@ impl Transport {
     /// Lets other processes of the machine connect. If the file system has no sockets, these processes get an error
     /// when they try.
     pub(super) fn share(&mut self, directory: &Directory) {
+        if directory.is_hosted {
+            return;
+        }
         let listening = listen_in(directory.path()).and_then(|listener| {
             if self.relay.is_none() {
                 self.relay = Some(Shared::new().map_err(io::Error::other)?);
@@ -96,7 +99,7 @@ impl Transport {
         });
         match listening {
             Ok(listener) => self.entrances.push(Entrance {
-                listener: listener.into(),
+                listener,
                 acceptor: None,
             }),
             Err(error) => log::warn!(

@@ -264,6 +264,18 @@ impl TlsConfig {
         self.key.as_ref().and_then(Source::path)
     }
 
+    /// Returns the CA, the certificate and the key, where they were given as texts.
+    pub(crate) fn pem_texts(&self) -> [Option<&[u8]>; 3] {
+        let roots = match &self.roots {
+            Roots::Pem(source) => Some(source),
+            Roots::Unset | Roots::System => None,
+        };
+        [roots, self.cert.as_ref(), self.key.as_ref()].map(|source| match source {
+            Some(Source::Bytes(pem)) => Some(&**pem),
+            _ => None,
+        })
+    }
+
     /// Returns the name that is used instead of the host's.
     pub(crate) fn name(&self) -> Option<&str> {
         self.server_name.as_deref()

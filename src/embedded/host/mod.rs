@@ -1,0 +1,27 @@
+//! The process in which the node of a directory runs, `quorate host DIRECTORY`, and the way to it.
+//!
+//! The host takes no part in queries. libdqlite accepts a Unix connection only from its own process, so the host
+//! connects, and passes the descriptor to whoever asks through the socket in the directory.
+//!
+//! Programs remove, copy and inspect a directory as soon as its last user has closed it or has ended. So the host
+//! changes no file after that moment: it stops the node while `close` waits, or it ends without stopping it.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `message` | what users and hosts tell each other |
+//! | `launch` | finds the program, and starts it |
+//! | `link` | a user's connection to the host, which lasts as long as its use |
+//! | `start` | the host, until its node runs |
+//! | `serve` | the host, from then on |
+
+mod launch;
+mod link;
+mod message;
+mod serve;
+mod start;
+
+pub use crate::embedded::host::launch::use_this_program;
+pub use crate::embedded::host::start::run;
+
+pub(crate) use crate::embedded::host::launch::{Launched, launch};
+pub(crate) use crate::embedded::host::link::{Link, Welcome, join};

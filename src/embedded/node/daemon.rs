@@ -1,0 +1,141 @@
+//! The system calls that make a process of the program `quorate` the host of a node.
+#![allow(unsafe_code)]
+
+use std::ffi::c_int;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::time::Duration;
+
+use rustix::process::{Resource, getrlimit, setrlimit, setsid};
+
+/// What a host that crashes writes to its standard error, before the name of the signal.
+pub(crate) const CRASH: &str = "\nquorate: fatal signal ";
+
+const FAULTS: [(c_int, &str); 6] = [
+    (libc::SIGABRT, "SIGABRT\n"),
+    (libc::SIGSEGV, "SIGSEGV\n"),
+    (libc::SIGBUS, "SIGBUS\n"),
+    (libc::SIGFPE, "SIGFPE\n"),
+    (libc::SIGILL, "SIGILL\n"),
+    (libc::SIGTRAP, "SIGTRAP\n"),
+];
+
+/// Reports whether this process has more rights than whoever has set its environment.
+pub(crate) fn has_gained_privileges() -> bool {
+    // SAFETY: the function reads a table of the process.
+    unsafe { libc::getauxval(libc::AT_SECURE) != 0 }
+}
+
+/// Makes this process independent of the one that has started it. It must have no other thread, and no open file of
+/// its own.
+pub(crate) fn begin(detach: bool) -> io::Result<()> {
+    let entries = fs::read_dir("/proc/self/fd")?;
+    let numbers: Vec<c_int> = entries
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+        .collect();
+    for number in numbers.into_iter().filter(|number| *number > 2) {
+        // SAFETY: no object owns the descriptor: it was inherited, or was that of the list and is closed already.
+        unsafe { libc::close(number) };
+    }
+    // A service manager signals all processes of a service, whose program may still have something to commit. The host
+    // ends after its users.
+    for signal in [libc::SIGHUP, libc::SIGINT, libc::SIGTERM] {
+        // SAFETY: no handler is installed.
+        unsafe { libc::signal(signal, libc::SIG_IGN) };
+    }
+    for (signal, _) in FAULTS {
+        // SAFETY: the handler makes only calls that are allowed in one.
+        unsafe {
+            libc::signal(
+                signal,
+                report_crash as extern "C" fn(c_int) as libc::sighandler_t,
+            )
+        };
+    }
+    // The host has two descriptors for each connection of all its users. If this fails, the limit is the user's.
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    let _ = setrlimit(Resource::Nofile, limit);
+    if detach {
+        // SAFETY: the process has one thread.
+        match unsafe { libc::fork() } {
+            -1 => return Err(io::Error::last_os_error()),
+            0 => drop(setsid()?),
+            _ => exit(),
+        }
+    }
+    Ok(())
+}
+
+/// Returns standard input, and puts `/dev/null` in its place.
+pub(crate) fn take_input() -> io::Result<OwnedFd> {
+    let input = io::stdin().as_fd().try_clone_to_owned()?;
+    let null = File::open("/dev/null")?;
+    // SAFETY: standard input stays open, as the standard library expects.
+    match unsafe { libc::dup2(null.as_raw_fd(), libc::STDIN_FILENO) } {
+        -1 => Err(io::Error::last_os_error()),
+        _ => Ok(input),
+    }
+}
+
+/// Tells the users of the signal before their connections end, and lets it end the process.
+extern "C" fn report_crash(signal: c_int) {
+    let name = FAULTS.iter().find(|(number, _)| *number == signal);
+    // SAFETY: these functions are async-signal-safe, and the texts are constants. The signal is blocked until the
+    // handler returns.
+    unsafe {
+        for text in [CRASH, name.map_or("\n", |(_, name)| name)] {
+            libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len());
+        }
+        libc::signal(signal, libc::SIG_DFL);
+        libc::raise(signal);
+    }
+}
+
+/// Ends the process without running a destructor: the threads of a node may still run.
+pub(crate) fn exit() -> ! {
+    // SAFETY: it ends this process.
+    unsafe { libc::_exit(0) }
+}
+
+/// Returns a number that changes whenever a thread other than the first has run, or `None` while one runs or waits for
+/// a disk.
+pub(crate) fn work_of_other_threads() -> Option<u64> {
+    let own = std::process::id().to_string();
+    let mut switches = 0;
+    for thread in fs::read_dir("/proc/self/task").ok()? {
+        let thread = thread.ok()?;
+        if thread.file_name() == *own {
+            continue;
+        }
+        let status = fs::read_to_string(thread.path().join("status")).ok()?;
+        let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
+        if !field("State:")?.trim().starts_with('S') {
+            return None;
+        }
+        switches += field("voluntary_ctxt_switches:")?
+            .trim()
+            .parse::<u64>()
+            .ok()?;
+    }
+    Some(switches)
+}
+
+/// Returns the processor time that the threads other than the calling one have used, and how often they have touched
+/// new memory or a disk.
+pub(crate) fn usage_of_other_threads() -> (Duration, libc::c_long) {
+    let [own, all] = [libc::RUSAGE_THREAD, libc::RUSAGE_SELF].map(|whose| {
+        // SAFETY: the struct has only numbers, for which zero is a value, and is valid for writes.
+        let usage = unsafe {
+            let mut usage: libc::rusage = std::mem::zeroed();
+            libc::getrusage(whose, &raw mut usage);
+            usage
+        };
+        let seconds = usage.ru_utime.tv_sec + usage.ru_stime.tv_sec;
+        let events = usage.ru_minflt + usage.ru_majflt + usage.ru_inblock + usage.ru_oublock;
+        (seconds, events)
+    });
+    let seconds = u64::try_from(all.0 - own.0).unwrap_or(0);
+    (Duration::from_secs(seconds), all.1 - own.1)
+}

@@ -1,0 +1,156 @@
+//! Finds the process that runs the node of a directory, and starts the node if there is none.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::config::{Config, NodeProcess};
+use crate::embedded::app::App;
+use crate::embedded::app::files::recorded_address;
+use crate::embedded::host::{self, Launched, Link, Welcome};
+use crate::embedded::node::marks::{Mark, Marks};
+use crate::embedded::node::{Directory, dial_shared, owner, release_inherited_locks, start_within};
+use crate::embedded::private::{describe, megabytes};
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+
+/// How long to wait for a node that another process, which is no host, is just starting.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// The least time that a host whose node runs has to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit for the start of a node: a minute, and a second for each megabyte in the directory.
+const HOST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The first pause between two checks on a node that is being started or stopped, and the longest.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
+/// The pause after a host has found the directory locked, before the next one is started.
+const LAUNCH_PAUSE: Duration = Duration::from_millis(200);
+
+/// The process that runs a node.
+pub(super) enum Runner {
+    Here(Box<App>),
+    Host(Arc<Link>),
+    /// Another program, with an app or with the node of its pools.
+    Other,
+}
+
+pub(super) struct Found {
+    pub(super) runner: Runner,
+    pub(super) address: String,
+    /// False if the node is known to run with other options than this process has.
+    pub(super) has_same_settings: bool,
+}
+
+/// Blocks until the node of the directory accepts connections.
+pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
+    let marks = Marks::open(directory).filter(|marks| marks.set(Mark::WantsNode));
+    let start = Instant::now();
+    let is_late = || start.elapsed() > HOST_TIMEOUT && start.elapsed() > host_timeout(directory);
+    let mut why_here = (config.dqlite.process == NodeProcess::Caller)
+        .then(|| "node_process is `caller`".to_owned());
+    let (mut without_host, mut next_launch, mut pause) = (start, start, PAUSE.0);
+    loop {
+        if marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host)) {
+            let time = config.timeout.unwrap_or(HOST_TIMEOUT).max(ANSWER_TIMEOUT);
+            if let Some((link, welcome)) =
+                host::join(directory, config, &Call::until(Deadline::after(time)))?
+            {
+                return Ok(hosted(link, welcome, directory, config));
+            }
+            if is_late() {
+                return Err(
+                    Directory::in_use(directory).context("its node has not started in time")
+                );
+            }
+            (without_host, next_launch) = (Instant::now(), start);
+        } else if dial_other(directory).is_ok()
+            && let Some(address) = recorded_address(directory)?
+        {
+            return Ok(Found {
+                runner: Runner::Other,
+                address,
+                has_same_settings: true,
+            });
+        } else if without_host.elapsed() >= START_TIMEOUT && next_launch != start {
+            return Err(Directory::in_use(directory).context(
+                "it accepts no other process: connect to its address, or stop the process that runs it",
+            ));
+        } else if let Some(reason) = &why_here {
+            if let Some(found) = run_here(directory, config, reason)? {
+                return Ok(found);
+            }
+            next_launch = Instant::now();
+        } else if Instant::now() >= next_launch {
+            let call = Call::until(Deadline::after(host_timeout(directory)));
+            match host::launch(directory, config, &call)? {
+                Launched::Running(link, welcome) => {
+                    return Ok(hosted(link, welcome, directory, config));
+                }
+                Launched::Taken => {
+                    release_inherited_locks(directory);
+                    next_launch = Instant::now() + LAUNCH_PAUSE;
+                }
+                Launched::NoProgram(reason) if config.dqlite.process == NodeProcess::Separate => {
+                    return Err(Error::new(
+                        ErrorKind::Node,
+                        format!(
+                            "the node cannot have the process of its own that node_process asks for: {reason}"
+                        ),
+                    ));
+                }
+                Launched::NoProgram(reason) => why_here = Some(reason),
+            }
+        }
+        std::thread::sleep(pause);
+        pause = (pause + pause / 4).min(PAUSE.1);
+    }
+}
+
+/// Connects to a node that another program runs. Fails if a host has taken its place, whose users are counted.
+pub(super) fn dial_other(directory: &Path) -> io::Result<OwnedFd> {
+    let socket = dial_shared(directory)?;
+    match Marks::open(directory).is_some_and(|marks| marks.is_set(Mark::Host)) {
+        true => Err(io::ErrorKind::ConnectionRefused.into()),
+        false => Ok(socket),
+    }
+}
+
+fn host_timeout(directory: &Path) -> Duration {
+    HOST_TIMEOUT + Duration::from_secs(megabytes(directory))
+}
+
+fn hosted(link: Link, welcome: Welcome, directory: &Path, config: &Config) -> Found {
+    let (directory, process) = (directory.display(), welcome.process);
+    (config.logger).info(format_args!(
+        "the node of {directory} runs in process {process}"
+    ));
+    Found {
+        runner: Runner::Host(Arc::new(link)),
+        address: welcome.address,
+        has_same_settings: welcome.has_same_settings,
+    }
+}
+
+/// Starts the node in this process. Returns `None` if the directory is locked.
+fn run_here(path: &Path, config: &Config, reason: &str) -> Result<Option<Found>> {
+    let Some(directory) = Directory::take(path)? else {
+        return Ok(None);
+    };
+    owner::check(path)?;
+    let (app, call) = (
+        describe(config, path),
+        Call::until(Deadline::after(host_timeout(path))),
+    );
+    let app = start_within(&call, || app.start_in(directory))?;
+    let path = path.display();
+    (config.logger).info(format_args!(
+        "the node of {path} runs in this process: {reason}"
+    ));
+    Ok(Some(Found {
+        address: app.address().to_owned(),
+        runner: Runner::Here(Box::new(app)),
+        has_same_settings: true,
+    }))
+}
