@@ -1,8 +1,9 @@
-"""Databases in a directory, whose node runs in the process that opens them."""
+"""Databases in a directory, whose node runs for as long as they are open."""
 
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -61,6 +62,56 @@ def test_a_copy_is_a_database_of_sqlite(own: str, tmp_path: Path) -> None:
     copy.close()
 
 
+def test_a_closed_connection_lets_go_of_the_directory(own: str, tmp_path: Path) -> None:
+    closed = []
+    for number in range(5):
+        with quorate.connect(own) as connection:
+            connection.execute("CREATE TABLE item (a INTEGER, b TEXT)")
+            connection.execute("INSERT INTO item VALUES (?, '')", (number,))
+        closed.append(connection)
+        shutil.copytree(tmp_path / "data", tmp_path / str(number))
+        shutil.rmtree(tmp_path / "data")
+        assert count(f"dqlite://{tmp_path}/{number}/app") == 1
+    # The pool of a closed connection still serves calls.
+    assert closed[0].pool.query_row("SELECT 7") == (7,)
+
+
+def test_a_removed_directory_takes_no_commit_and_opens_anew(own: str, tmp_path: Path) -> None:
+    make(own)
+    old = quorate.connect(own)
+    old.execute("INSERT INTO item VALUES (1, '')")
+    (tmp_path / "data/info.yaml").unlink()
+    with pytest.raises(quorate.OperationalError, match="was removed"):
+        old.commit()
+    (tmp_path / "data").rename(tmp_path / "gone")
+    make(own)
+    assert count(own) == 0
+    old.close()
+
+
+def test_the_node_is_no_child_and_ends_the_transaction_of_a_parent(own: str) -> None:
+    make(own)
+    program = """
+        import os, quorate, sys
+        connection = quorate.connect(sys.argv[1])
+        try:
+            os.wait()
+        except ChildProcessError:
+            pass
+        connection.execute("INSERT INTO item VALUES (1, 'parent')")
+        into, out = os.pipe()
+        if os.fork() > 0:
+            os.read(into, 1)
+            os._exit(0)
+        # The child has copies of the parent's sockets.
+        own = quorate.connect(sys.argv[1], autocommit=True, busy_timeout="20s")
+        os.write(out, b"x")
+        own.execute("INSERT INTO item VALUES (2, 'child')")
+        print(own.execute("SELECT b FROM item").fetchall())
+    """
+    assert programs.run(program, own) == "[('child',)]\n"
+
+
 def test_threads_share_the_node(own: str) -> None:
     make(own)
     failures: list[BaseException] = []
@@ -97,6 +148,7 @@ WRITER = """
 def test_processes_share_the_node_and_take_it_over(own: str) -> None:
     make(own)
     # The first process runs the node, and is killed while it writes.
+    own += "?node_process=caller"
     first = programs.start(WRITER, own, 10**6)
     assert programs.line(first) == "open"
     others = [programs.start(WRITER, own, 100) for _ in range(2)]
@@ -203,12 +255,13 @@ def test_a_thread_that_begins_during_the_exit_does_not_abort_the_program(tmp_pat
     assert programs.run(program) == ""
 
 
-def test_a_child_works_after_its_parent_has_ended(own: str) -> None:
+@pytest.mark.parametrize("process", ["separate", "caller"])
+def test_a_child_works_after_its_parent_has_ended(own: str, process: str) -> None:
     make(own)
     output = programs.run(
         """
         import os, quorate, sys, time
-        connection = quorate.connect(sys.argv[1], autocommit=True)
+        connection = quorate.connect(sys.argv[1], autocommit=True, node_process=sys.argv[2])
         connection.execute("SELECT 1")
         parent = os.getpid()
         if os.fork() > 0:
@@ -221,6 +274,7 @@ def test_a_child_works_after_its_parent_has_ended(own: str) -> None:
         print("child", flush=True)
         """,
         own,
+        process,
     )
     assert output == "child\n"
 

@@ -23,7 +23,8 @@ from typing import Final
 from weakref import WeakValueDictionary
 
 from quorate._callbacks import BalanceFunction, Candidate, DialFunction, Event, EventFunction, LogFunction
-from quorate._config import check_url
+from quorate._config import check_url, runs_here
+from quorate._directory import DirectoryPool
 from quorate._errors import (
     DatabaseError,
     DataError,
@@ -162,7 +163,7 @@ def connect(
 ) -> Connection:
     """Open a connection: `dqlite://host:port,host:port/database?option=value` or `picodata://user:password@host/`.
 
-    `dqlite:///directory/database` needs no server: the node of the directory runs in this process; see Pool.
+    `dqlite:///directory/database` needs no server: the node of the directory runs for as long as it is open; see Pool.
 
     One address is enough, the others are learned. Options of the connection string may be passed as keyword
     arguments. `timeout` is the number of seconds that each call may take (30 unless set), or a duration in the form
@@ -185,7 +186,7 @@ def connect(
     if pool is None:
         # Opening the node of a directory takes time. If two threads open a pool, the second one uses the pool of the
         # first.
-        made = Pool(url, **options)  # type: ignore[arg-type]
+        made = (DirectoryPool if runs_here(url) else Pool)(url, **options)  # type: ignore[arg-type]
         with _pools_lock:
             pool = _pools.setdefault(key, made)
     try:

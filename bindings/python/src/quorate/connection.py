@@ -112,7 +112,13 @@ class Connection(Owner, Settings):
         self._is_deferred = False
         # The error of unread rows after which the open transaction can only be rolled back, until the program gets it.
         self._rows_error: errors.Error | None = None
-        self._handle = (acquire or pool._acquire)(milliseconds(timeout))
+        pool._connection_opens(self)
+        try:
+            self._handle = (acquire or pool._acquire)(milliseconds(timeout))
+        except BaseException:
+            with suppress(errors.Error):
+                pool._connection_closed(self)
+            raise
         pool._close_at_exit(self)
 
     @property
@@ -272,8 +278,11 @@ class Connection(Owner, Settings):
             self._free_transaction()
             self._query.free()
             handle.free()
-        if not self.inherited:
-            check_call(status, error)
+        try:
+            if not self.inherited:
+                check_call(status, error)
+        finally:
+            self.pool._connection_closed(self)
 
     def _close_early(self) -> None:
         # Another thread may be in the middle of a call.

@@ -50,9 +50,9 @@ class Pool(Owner, Closing):
     Options of the connection string may be passed as keyword arguments instead; a number of seconds is a duration.
     The constructor does not connect: the first call reports a cluster that cannot be reached.
 
-    `dqlite:///var/lib/app/main` is the database `main` in the directory `/var/lib/app`. Its node runs in this
-    process, unless another process of the machine runs it, and ends with its last user. Opening it waits for the
-    node, which reads its log.
+    `dqlite:///var/lib/app/main` is the database `main` in the directory `/var/lib/app`. Its node runs in a process
+    of its own, which the first user starts, and ends with its last user. Opening it waits for the node, which reads
+    its log.
 
     `on_event` receives an Event for a new leader, and for instances that join, leave and change. `log` receives a
     level of the module `logging` and a message. `dial` opens connections: it receives `host:port` and the seconds
@@ -125,6 +125,12 @@ class Pool(Owner, Closing):
         """Have the pool, or one of its connections, closed before the interpreter ends, if that is necessary."""
         if self._ends_early:
             end.close_at_exit(one)
+
+    def _connection_opens(self, connection: Connection) -> None:
+        """Called before a connection is checked out."""
+
+    def _connection_closed(self, connection: Connection) -> None:
+        """Called after a connection was returned, or could not be checked out."""
 
     def _close_early(self) -> None:
         with suppress(Error):
