@@ -39,7 +39,7 @@ help:
 	@echo "make python-test   the Python package: its tests, SQLAlchemy's suite, the wheel in a clean environment"
 	@echo "make python-test-on INTERPRETER=python3.9    its tests with another Python"
 	@echo "make python-bench  a million rows into pandas, beside sqlite3"
-	@echo "make wheel         the Python package with the library inside, into target/wheels"
+	@echo "make wheel         the Python package with the library, the program and an engine inside, into target/wheels"
 	@echo "make deb           a Debian package of what make install installs, into target/packages"
 	@echo "make packages      wheels and Go packages for both architectures and each libc of Linux, which need no Rust"
 	@echo "make go-test       the Go packages, with the race detector, against real servers"

@@ -189,8 +189,8 @@ make_cargo_deny() {
 }
 
 make_wheel_tools() {
-    # The first one tried that does without patchelf, of which Debian 12 has too old a version.
-    make_tools wheel-tools "auditwheel>=6.8.2"
+    # Debian 12 has too old a patchelf, which renames the libraries of the engine.
+    make_tools wheel-tools "auditwheel>=6.8.2 patchelf wheel"
 }
 
 # What compiles and links for other architectures and libcs.

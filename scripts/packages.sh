@@ -45,7 +45,10 @@ for target in "$@"; do
 
     if [ "$libc" = gnu ]; then
         "$llvm/llvm-objcopy" --strip-debug "$built/libquorate.so" "$libraries/libquorate.so"
-        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "linux-$machine"
+        cargo zigbuild --release --bin quorate --target "$zig_target"
+        "$llvm/llvm-objcopy" --strip-debug "$built/quorate" "$libraries/quorate"
+        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine"
+        rm "$libraries/quorate"
     fi
 done
 rm -f "$libraries/quorate.o"

@@ -47,9 +47,9 @@ python-bench:
 
 wheel:
 	@scripts/install-deps.sh wheel
-	cargo build --release --lib
+	cargo build --release --lib --bin quorate
 	sh scripts/stage.sh
-	sh bindings/python/tools/wheel.sh target/release/stage/libquorate.so
+	sh bindings/python/tools/wheel.sh target/release/stage/libquorate.so target/release/stage/quorate
 
 .PHONY: bindings-prefix go-check go-test
 

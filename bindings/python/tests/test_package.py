@@ -65,6 +65,36 @@ def test_the_wheel_has_a_database_without_a_server(clean: Path, tmp_path: Path) 
     assert (done.stdout, done.stderr) == ("[('apple', 3)]\n", "")
 
 
+def test_the_wheel_has_the_program(clean: Path, tmp_path: Path) -> None:
+    url = f"dqlite://{tmp_path}/main?node_process=separate"
+    program = "import quorate, sys; quorate.Pool(sys.argv[1]).exec('CREATE TABLE t AS SELECT 7 AS n')"
+    subprocess.run([clean, "-I", "-c", program, url], env={}, check=True)
+    command = ["quorate", "sql", "--format", "csv", url, "SELECT n FROM t"]
+    done = subprocess.run(command, env=bare(clean.parents[2]), capture_output=True, text=True)
+    assert (done.stdout.split(), done.stderr) == (["n", "7"], "")
+
+
+def test_the_wheel_has_an_engine_that_needs_only_libc(clean: Path, tmp_path: Path) -> None:
+    (package,) = clean.parents[1].glob("lib/*/site-packages/quorate")
+    engine = package / "engine"
+    if not list(ROOT.glob("target/wheel-engine-*")):
+        pytest.skip("this system cannot fetch Debian's packages")
+    assert "LGPL" in (engine / "licenses/libdqlite0").read_text("utf-8")
+    assert (engine / "licenses/GPL-3").exists()
+    program = """if True:
+        import quorate, sys
+        with quorate.connect(sys.argv[1], node_process="caller") as connection:
+            connection.execute("CREATE TABLE t (a)")
+        print(open("/proc/self/maps").read())
+    """
+    surroundings = {"QUORATE_LIBDQLITE": str(engine / "libdqlite.so.0")}
+    command = [str(clean), "-I", "-c", program, f"dqlite://{tmp_path}/main"]
+    mapped = subprocess.run(command, env=surroundings, capture_output=True, text=True, check=True).stdout.split()
+    for name in ("libdqlite", "libraft", "libuv", "libsqlite3", "liblz4"):
+        folders = {Path(word).parent for word in mapped if Path(word).name.startswith((f"{name}.", f"{name}-"))}
+        assert folders == {engine.resolve()}, name
+
+
 def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:
     name, _, python, abi, platform = wheel.stem.split("-")
     assert (name, python, abi) == ("quorate", "py3", "none")
@@ -73,7 +103,7 @@ def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:
     assert platform.startswith("manylinux_2_")
     with zipfile.ZipFile(wheel) as content:
         names = content.namelist()
-        library = content.read("quorate/libquorate.so")
+        library = content.read("quorate/libquorate.so") + content.read("quorate/quorate")
     assert "quorate/py.typed" in names
     # The glibc version in the tag is the newest one that the library requires.
     needed = platform.split("_")[1:3]

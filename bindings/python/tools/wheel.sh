@@ -1,11 +1,12 @@
 #!/bin/sh
-# Packs the wheel, with a built library inside. Run by `make wheel` and scripts/packages.sh.
+# Packs the wheel, with a built library, the program and an engine inside. Run by `make wheel` and scripts/packages.sh.
 #
-#     wheel.sh LIBRARY                 for this machine, into target/wheels
-#     wheel.sh LIBRARY PLATFORM        for another, such as linux-aarch64, into target/packages
+#     wheel.sh LIBRARY PROGRAM             for this machine, into target/wheels
+#     wheel.sh LIBRARY PROGRAM PLATFORM    for another, such as linux-aarch64, into target/packages
 #
 # auditwheel names the oldest glibc that has what the library asks for in the wheel's tag (PEP 600). There is nothing
-# to patch, since the library needs no other than the system's.
+# to patch, since the library needs no other than the system's. The engine is added afterwards: it may need a newer glibc,
+# and where it cannot be loaded, the rest still works.
 set -eu
 
 root=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -19,16 +20,42 @@ mkdir "$work/package"
 cp -R "$package/src" "$package/pyproject.toml" "$package/setup.py" "$package/README.md" "$root"/LICENSE-* "$work/package"
 find "$work" \( -name __pycache__ -o -name '*.egg-info' \) -prune -exec rm -rf {} +
 cp "$1" "$work/package/src/quorate/libquorate.so"
-[ -z "${2:-}" ] || export _PYTHON_HOST_PLATFORM="$2"
+install -m 755 "$2" "$work/package/src/quorate/quorate"
+[ -z "${3:-}" ] || export _PYTHON_HOST_PLATFORM="$3"
 "$tools/pip" wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$work" "$work/package"
 packed=target/wheels
-[ -z "${2:-}" ] || packed=target/packages
+[ -z "${3:-}" ] || packed=target/packages
 mkdir -p "$root/$packed"
 if ! PATH=$tools:$PATH auditwheel repair --patcher none --wheel-dir "$work/tagged" "$work"/quorate-*.whl >"$work/log" 2>&1; then
     cat "$work/log" >&2
     exit 1
 fi
-for wheel in "$work"/tagged/*.whl; do
+
+"$tools/wheel" unpack --dest "$work/unpacked" "$work"/tagged/*.whl >/dev/null
+content=$(echo "$work"/unpacked/*)
+case ${3:-$(uname -m)} in
+*x86_64) architecture=amd64 ;;
+*aarch64) architecture=arm64 ;;
+*) architecture=$(dpkg --print-architecture 2>/dev/null || uname -m) ;;
+esac
+sh "$package/tools/engine.sh" "$content/quorate/engine" "$architecture" || {
+    # A wheel for this machine can do with the system's libdqlite. One for others must have its own.
+    [ $? = 3 ] && [ -z "${3:-}" ] || exit 1
+    echo "the wheel has no engine, and needs the system's libdqlite" >&2
+}
+# The command `quorate`. pip writes the interpreter into the first line.
+mkdir -p "$content/${content##*/}.data/scripts"
+cat >"$content/${content##*/}.data/scripts/quorate" <<'END'
+#!python
+import importlib.util, os, sys
+
+os.execv(os.path.join(importlib.util.find_spec("quorate").submodule_search_locations[0], "quorate"), ["quorate", *sys.argv[1:]])
+END
+chmod 755 "$content/${content##*/}.data/scripts/quorate"
+mkdir "$work/whole"
+"$tools/wheel" pack --dest-dir "$work/whole" "$content" >/dev/null
+
+for wheel in "$work"/whole/*.whl; do
     # One of an earlier version, or for a newer glibc, would be found as well.
     rm -f "$root/$packed"/quorate-*_"${wheel##*_}"
     cp "$wheel" "$root/$packed"
