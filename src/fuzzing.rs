@@ -175,6 +175,11 @@ pub fn statements(data: &[u8]) {
     }
 }
 
+/// Reads bytes as a segment, a snapshot and the metadata of a node.
+pub fn node_log(data: &[u8]) {
+    crate::embedded::node::read_as_any_file(data);
+}
+
 /// Parses a text as the file of a node store.
 pub fn node_store(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data) {

@@ -14,6 +14,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::tls::TlsMode;
+use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::driver::Session;
 
 /// The settings for connecting to nodes, and for opening the database on the leader.
@@ -70,6 +71,7 @@ impl Prober {
     /// | --- | --- |
     /// | cannot be dialled, or does not answer | the error of the attempt |
     /// | knows no leader | [`ErrorKind::NoLeader`] |
+    /// | is a stand-by | as for the first of its voters that names a leader |
     /// | is the leader | a session on it |
     /// | names another node, which is the leader | a session on that node |
     /// | names another node, which is not the leader | [`ErrorKind::NotLeader`] |
@@ -84,11 +86,18 @@ impl Prober {
         call: &Call<'_>,
     ) -> Result<Leader> {
         within(self.attempt_timeout, call, |call| {
-            let (channel, leader) = self.ask(address, call)?;
+            let mut channel = self.dial(address, call)?;
+            let leader = channel.leader(call)?;
             if leader == address {
                 return self.open(channel, address, call);
             }
-            drop(channel);
+            let leader = match leader.is_empty() {
+                true => self.ask_voters(channel, address, answer_timeout, call)?,
+                false => {
+                    drop(channel);
+                    leader
+                }
+            };
             let follow = |call: &Call<'_>| {
                 let (channel, own_leader) = self.ask(&leader, call)?;
                 if own_leader == leader {
@@ -158,9 +167,35 @@ impl Prober {
         let mut channel = self.dial(address, call)?;
         let leader = channel.leader(call)?;
         if leader.is_empty() {
-            return Err(Error::new(ErrorKind::NoLeader, "it knows no leader"));
+            return Err(knows_no_leader());
         }
         Ok((channel, leader))
+    }
+
+    /// Returns the leader for the node at `address`, which has named none. A stand-by never does, but lists the voters.
+    fn ask_voters(
+        &self,
+        mut channel: Channel,
+        address: &str,
+        answer_timeout: Duration,
+        call: &Call<'_>,
+    ) -> Result<String> {
+        // Whatever fails from here on, the node's answer is that it knows no leader.
+        let nodes = within(answer_timeout, call, |call| channel.nodes(call)).unwrap_or_default();
+        drop(channel);
+        let is_stand_by = |node: &NodeInfo| node.role == NodeRole::StandBy;
+        // The list may have another name for the node than the caller.
+        let may_be_stand_by = match nodes.iter().find(|node| node.address == address) {
+            Some(own) => is_stand_by(own),
+            None => nodes.iter().any(is_stand_by),
+        };
+        let voters = nodes
+            .iter()
+            .filter(|node| may_be_stand_by && node.role == NodeRole::Voter);
+        let mut answers =
+            voters.map(|voter| within(answer_timeout, call, |call| self.ask(&voter.address, call)));
+        let answer = answers.find_map(Result::ok).ok_or_else(knows_no_leader)?;
+        Ok(answer.1)
     }
 
     /// Opens the database over a channel to the leader.
@@ -171,6 +206,10 @@ impl Prober {
                 .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
     }
+}
+
+fn knows_no_leader() -> Error {
+    Error::new(ErrorKind::NoLeader, "it knows no leader")
 }
 
 /// Formats an address from a node so that it can be read in a message.

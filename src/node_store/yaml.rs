@@ -145,7 +145,7 @@ pub(crate) fn set_one_node(path: &Path, node: &NodeInfo) -> Result<()> {
 }
 
 /// Replaces the content of the file at `path`, atomically and durably.
-fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let path = follow_links(path)?;
     let directory = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,

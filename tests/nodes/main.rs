@@ -2,7 +2,9 @@
 
 mod apps;
 mod clients;
+mod damage;
 mod foreign_files;
+mod history;
 mod home;
 mod host;
 mod identity;

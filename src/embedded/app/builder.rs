@@ -8,9 +8,9 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use crate::config::Config;
-use crate::embedded::app::App;
-use crate::embedded::app::files::{Wanted, identify, private_address, store_path};
+use crate::embedded::app::files::{Wanted, has_node, identify, private_address, store_path};
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
+use crate::embedded::app::{App, first};
 use crate::embedded::node::{
     Directory, Node, NodeBuilder, OptionValue, dial_local, interface_address, start_within,
 };
@@ -36,6 +36,7 @@ pub struct AppBuilder {
     directory: PathBuf,
     address: Option<String>,
     cluster: Vec<String>,
+    listens_first: bool,
     voters: usize,
     standbys: usize,
     roles_interval: Duration,
@@ -56,6 +57,7 @@ impl AppBuilder {
             directory,
             address: None,
             cluster: Vec::new(),
+            listens_first: false,
             voters: 3,
             standbys: 3,
             roles_interval: Duration::from_secs(30),
@@ -84,6 +86,14 @@ impl AppBuilder {
         I::Item: Into<String>,
     {
         self.cluster = nodes.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets whether a node that would start a cluster first listens at its address for 1.25 s. If a node calls, this one
+    /// has lost its disk, and joins that node's cluster instead. By default it does not listen: it then accepts writes
+    /// until such a call, at which it [stops](App::failure).
+    pub fn listen_first(mut self, listens: bool) -> Self {
+        self.listens_first = listens;
         self
     }
 
@@ -197,6 +207,7 @@ impl AppBuilder {
     /// Configures the app to serve a connection string.
     pub(crate) fn private(mut self, client: &Config) -> Self {
         self.is_private = true;
+        self.listens_first = true;
         self.node = self.node.tls(client.tls.clone());
         // The pool reports the events.
         self.client.logger = client.logger.without_events();
@@ -235,8 +246,16 @@ impl AppBuilder {
     }
 
     /// Starts the app in a directory that the caller has locked.
-    pub(crate) fn start_in(self, directory: Directory) -> Result<App> {
+    pub(crate) fn start_in(mut self, directory: Directory) -> Result<App> {
         self.check()?;
+        if let Some(address) = &self.address
+            && self.listens_first
+            && self.cluster.iter().all(|node| node == address)
+            && !has_node(directory.path())?
+        {
+            self.cluster
+                .extend(first::caller(address, self.node.tls_config())?);
+        }
         let identity = identify(
             &directory,
             &Wanted {
@@ -256,6 +275,12 @@ impl AppBuilder {
         let node = node.moved(identity.has_moved).start_in(directory)?;
 
         let mut client = self.client;
+        for (level, message) in node.messages() {
+            match level {
+                LogLevel::Warn => client.logger.warn(format_args!("{message}")),
+                _ => client.logger.info(format_args!("{message}")),
+            }
+        }
         client.set_tls(tls);
         client.set_store(YamlNodeStore::open(store_path(&path))?);
         if node.local_address() != node.address() {

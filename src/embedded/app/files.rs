@@ -12,19 +12,17 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+pub(super) use crate::embedded::node::private_address;
 use crate::embedded::node::{
-    Address, BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, SOCKET, generate_id, has_log,
-    is_empty_file, is_socket, members, reconfigure_in, recorded, refuse,
+    Address, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, JOIN, PRIVATE, SOCKET, check_records,
+    generate_id, has_log, is_empty_file, is_first, is_socket, members, reconfigure_in, recorded,
+    refuse,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
 use crate::node_store::{NodeInfo, NodeStore};
 
 pub(crate) const INFO: &str = "info.yaml";
-const JOIN: &str = "join";
-
-/// The prefix of the address of a node that is not reachable by others.
-const PRIVATE: &str = "@quorate-";
 
 /// The identity that the program asks for.
 pub(super) struct Wanted<'a> {
@@ -42,7 +40,7 @@ pub(super) struct Wanted<'a> {
 pub(super) struct Identity {
     pub(super) id: u64,
     pub(super) address: String,
-    /// Whether the address has changed.
+    /// Whether the address may have changed.
     pub(super) has_moved: bool,
     /// Whether the node still has to be added to its cluster.
     pub(super) joins: bool,
@@ -110,7 +108,7 @@ fn check_files(path: &Path, wanted: &Wanted<'_>) -> Result<()> {
         false => (None, false),
     };
     let may_join = match &known {
-        Some(known) => !is_first(known),
+        Some(known) => !is_first(known.id),
         // A start that was interrupted may have left this file alone.
         None => has_node || !wanted.cluster.is_empty(),
     };
@@ -130,13 +128,16 @@ fn check_files(path: &Path, wanted: &Wanted<'_>) -> Result<()> {
 /// Determines which node the directory is for, and writes its files if they are missing.
 pub(super) fn identify(directory: &Directory, wanted: &Wanted<'_>) -> Result<Identity> {
     let path = directory.path();
+    let log = members(path)?;
+    if !log.is_empty() {
+        check_records(path, &log)?;
+    }
     check_files(path, wanted)?;
-    let log = members(path);
     let ran_as = recorded(path)?;
     // A node that started a cluster has a log, and a node that has joined one has no file `join`. A spare has
     // neither.
     let is_new = |known: &NodeInfo| {
-        let is_member = !is_first(known) && !path.join(JOIN).exists();
+        let is_member = !is_first(known.id) && !path.join(JOIN).exists();
         ran_as.is_none() && log.is_empty() && !is_member
     };
     let known = match one_node(&path.join(INFO))? {
@@ -239,7 +240,8 @@ fn identify_known(
             ErrorKind::Config,
             format!(
                 "the data directory {} belongs to a node that the others of its cluster know at {}, not at {address}: \
-                 give it the same address, or let it leave the cluster and join from a new directory",
+                 give it the same address, or let it leave the cluster and join from a new directory; if all addresses \
+                 have changed, see `quorate recover --help`",
                 path.display(),
                 known.address
             ),
@@ -278,6 +280,8 @@ fn identify_known(
     if has_moved || !path.join(INFO).exists() {
         set_one_node(&path.join(INFO), &NodeInfo::voter(known.id, &address))?;
     }
+    // A start at this address may have failed after the lines above, before the node recorded it.
+    let has_moved = has_moved || is_alone;
     Ok(Identity {
         id: known.id,
         address,
@@ -286,16 +290,11 @@ fn identify_known(
     })
 }
 
-/// Reports whether a node has started its cluster.
-fn is_first(node: &NodeInfo) -> bool {
-    matches!(node.id, BOOTSTRAP_ID | BOOTSTRAP_ID_HASHED)
-}
-
 /// Reports whether the node is the only one in its cluster. A spare has no log, and a node that is just joining may
 /// have a log that lists only others.
 fn is_only_member(known: &NodeInfo, log: &[NodeInfo], stored: &[NodeInfo]) -> bool {
     match log {
-        [] => is_first(known) && stored.len() <= 1,
+        [] => is_first(known.id) && stored.len() <= 1,
         [only] => only.id == known.id,
         _ => false,
     }
@@ -308,11 +307,6 @@ fn others(cluster: &[String], address: &str) -> Vec<NodeInfo> {
         .filter(|other| *other != address)
         .map(|other| NodeInfo::voter(0, other))
         .collect()
-}
-
-/// Returns the address for a node that is not reachable by others: an abstract socket whose name no other node has.
-pub(super) fn private_address() -> Result<String> {
-    Ok(format!("{PRIVATE}{:016x}", fastrand::u64(..)))
 }
 
 fn is_free(address: &str) -> bool {

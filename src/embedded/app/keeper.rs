@@ -307,7 +307,16 @@ impl Run {
 
     fn step(&mut self, stage: Stage) -> Result<()> {
         let cluster = self.cluster.within(STEP_TIMEOUT);
-        let mut nodes = cluster.nodes().map_err(|error| self.explain(error))?;
+        let mut nodes = match cluster.nodes() {
+            Ok(nodes) => nodes,
+            Err(error) => {
+                // The stored list may be that of another cluster, which a pool has taken for this one.
+                if let Ok(view) = self.cluster.within(PROBE_TIMEOUT).view(&self.task.address) {
+                    self.learn(&view.nodes)?;
+                }
+                return Err(self.explain(error));
+            }
+        };
         if self.task.joins {
             if !nodes.iter().any(|node| node.id == self.task.id) {
                 self.learn(&nodes)?;
@@ -317,15 +326,17 @@ impl Run {
             record_joining(&self.task.directory, false)?;
             self.task.joins = false;
         }
-        YamlNodeStore::open(store_path(&self.task.directory))?.set(&nodes)?;
+        if nodes.iter().any(|node| node.id == self.task.id) {
+            YamlNodeStore::open(store_path(&self.task.directory))?.set(&nodes)?;
+        } else if stage == Stage::Start {
+            return Err(Error::new(
+                ErrorKind::Config,
+                "the node was removed from its cluster: to join again, start it in an empty directory. But if the first \
+                 node has lost its data and founded a new cluster, keep this directory, and see `quorate recover --help`",
+            ));
+        }
         match stage {
             Stage::Start => {
-                if !nodes.iter().any(|node| node.id == self.task.id) {
-                    return Err(Error::new(
-                        ErrorKind::Config,
-                        "the node was removed from its cluster: to join again, start it in an empty directory",
-                    ));
-                }
                 if let Some(weight) = self.task.weight {
                     cluster.set_weight(&self.task.address, weight)?;
                 }
@@ -385,17 +396,42 @@ impl Run {
 
     fn join(&self, cluster: &ClusterClient, nodes: &[NodeInfo]) -> Result<()> {
         if let Some(other) = nodes.iter().find(|node| node.address == self.task.address) {
-            return Err(Error::new(
-                ErrorKind::Config,
-                format!(
+            self.replace(cluster, other).map_err(|error| {
+                error.context(format_args!(
                     "cannot join the cluster: it has another node, {}, at {}; remove that one from the cluster first",
                     other.id, other.address
-                ),
-            ));
+                ))
+            })?;
         }
         cluster
             .add(self.task.id, &self.task.address)
             .map_err(|error| error.context("cannot join the cluster"))
+    }
+
+    /// Removes the member that had this node's address. It is gone if the address leads to this node.
+    fn replace(&self, cluster: &ClusterClient, former: &NodeInfo) -> Result<()> {
+        let address = &self.task.address;
+        // A node that listens elsewhere may have been given the address of one that still runs. Its weight tells.
+        if self.task.client.shortcut.is_some() {
+            let mut outside = self.task.client.clone();
+            outside.shortcut = None;
+            let mut outside =
+                ClusterClient::start(outside, DqliteBackend::new)?.within(PROBE_TIMEOUT);
+            outside.cancel.clone_from(&cluster.cancel);
+            let (weight, token) = (cluster.describe(address)?.weight, fastrand::u64(..));
+            cluster.set_weight(address, token)?;
+            let seen = outside.describe(address);
+            cluster.set_weight(address, weight)?;
+            if seen?.weight != token {
+                return Err(Error::new(ErrorKind::Config, "that node still runs there"));
+            }
+        }
+        cluster.remove(former.id)?;
+        self.logger.info(format_args!(
+            "this node replaces node {}, which was at {address}",
+            former.id
+        ));
+        Ok(())
     }
 
     /// Takes a role that the cluster lacks, after the start.

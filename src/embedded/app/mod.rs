@@ -27,6 +27,7 @@
 
 mod builder;
 pub(crate) mod files;
+mod first;
 mod keeper;
 mod roles;
 
@@ -108,11 +109,20 @@ impl App {
         cancel: Option<&CancelHandle>,
     ) -> Result<()> {
         self.check_process()?;
-        self.keeper.wait_ready(&Call {
+        let call = Call {
             deadline,
             cancel,
             closing: None,
-        })
+        };
+        let ready = self.keeper.wait_ready(&call);
+        self.failure().map_or(ready, Err)
+    }
+
+    /// Returns the reason if the node has stopped by itself; see [`Node::failure`].
+    pub fn failure(&self) -> Option<Error> {
+        // The lock is held only for a moment, but a forked child may have inherited it.
+        let node = self.node.is_ours().then(|| self.node.lock())?;
+        node.as_ref()?.failure()
     }
 
     /// Returns the configuration for a client of the database `name`. It includes the nodes of the cluster and the
@@ -212,7 +222,8 @@ impl App {
 
     /// Connects to the node, unless it was stopped.
     pub(crate) fn dial(&self) -> Result<OwnedFd> {
-        dial_local(&self.local_address)
+        self.failure()
+            .map_or_else(|| dial_local(&self.local_address), Err)
     }
 
     fn check_process(&self) -> Result<()> {

@@ -19,6 +19,14 @@ use crate::net::address::{bare, parse_port, split};
 /// the 108 bytes of a `sockaddr_un`, and truncates a longer one.
 const NAME_LIMIT: usize = 100;
 
+/// The prefix of the address of a node that is not reachable by others.
+pub(crate) const PRIVATE: &str = "@quorate-";
+
+/// Returns the address for a node that is not reachable by others: an abstract socket whose name no other node has.
+pub(crate) fn private_address() -> Result<String> {
+    Ok(format!("{PRIVATE}{:016x}", fastrand::u64(..)))
+}
+
 /// A parsed address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {

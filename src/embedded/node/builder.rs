@@ -12,6 +12,8 @@ use crate::embedded::node::address::Address;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::library::{Library, Optional, Setter};
 use crate::embedded::node::raw::{RawNode, text};
+use crate::embedded::node::running::Running;
+use crate::embedded::node::startup::Startup;
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::{Node, files, identity};
 use crate::embedded::thread::start_thread;
@@ -22,6 +24,7 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::tls::{TlsConfig, TlsMode};
 use crate::net::waker::Waker;
+use crate::node_store::NodeInfo;
 use crate::thread::with_signals_blocked;
 
 /// The threshold and trailing that libdqlite uses by default (`src/server.c`, 1.11 to 1.18).
@@ -217,8 +220,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node may remove damaged files from its data directory when it starts. This lets it start, but
-    /// may lose data. libdqlite does so by default. Since libdqlite 1.16.0.
+    /// Sets whether the node may [salvage](crate::dqlite::node::salvage()) a damaged log when it starts. This lets it
+    /// start, but may lose data. By default it does so only if its cluster has other voters. Since libdqlite 1.16.0.
     pub fn auto_recovery(mut self, enabled: bool) -> Self {
         self.auto_recovery = Some(enabled);
         self
@@ -344,6 +347,8 @@ impl NodeBuilder {
             files::check_disk_mode(directory.path())?;
         }
         identity::check(&directory, self.id, &self.address, self.moved)?;
+        let own = NodeInfo::voter(self.id, &self.address);
+        let mut startup = Startup::begin(directory.path(), &own, self.auto_recovery)?;
         let outer =
             Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
 
@@ -353,6 +358,10 @@ impl NodeBuilder {
         if self.is_shared {
             transport.share(&directory);
         }
+        if transport.outer().is_none() {
+            startup.note_open_port(&transport.inner());
+        }
+        startup.found(&own)?;
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
         // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
         // otherwise end a host that keeps the default disposition.
@@ -362,7 +371,7 @@ impl NodeBuilder {
                 self.id,
                 &text(&self.address)?,
                 &directory.c_path(library)?,
-                transport.dial(),
+                Some(startup.dial(transport.dial())),
                 self.stop_timeout,
             )?;
             self.configure(library, Some(&mut raw))?;
@@ -371,16 +380,18 @@ impl NodeBuilder {
             Ok::<_, Error>((raw, bound, bind_address))
         })
         .map_err(|error| error.with_node(&self.address))?;
-        let mut node = Node {
-            raw: Some(raw),
-            relay: None,
+        startup.keep_log();
+        let outer = transport.outer();
+        let running = Arc::new(Running::new(raw, transport.start(bound)?));
+        let node = Node {
+            messages: startup.finish(&bind_address, &running),
+            running,
             id: self.id,
             address: self.address,
-            bind_address: transport.outer().unwrap_or_else(|| bind_address.clone()),
+            bind_address: outer.unwrap_or_else(|| bind_address.clone()),
             local_address: bind_address,
             directory,
         };
-        node.relay = transport.start(bound)?;
         // This comes last, because a directory in which no node has run yet has no owner.
         identity::note(&node.directory, node.id, &node.address)?;
         Ok(node)

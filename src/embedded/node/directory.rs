@@ -11,7 +11,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -50,16 +50,22 @@ impl Directory {
     /// Creates the directory if it is missing, and locks it.
     pub(crate) fn prepare(path: &Path) -> Result<Directory> {
         let absolute = Directory::make(path)?;
-        let marks = Marks::open(&absolute).filter(|marks| marks.set(Mark::WantsDirectory));
+        let directory =
+            Directory::lock_from_host(&absolute)?.ok_or_else(|| Directory::in_use(path))?;
+        files::check(&absolute)?;
+        owner::check(&absolute)?;
+        Ok(directory)
+    }
+
+    /// Locks a directory that exists, and waits for a host that is just ending, or has no users.
+    fn lock_from_host(path: &Path) -> Result<Option<Directory>> {
+        let marks = Marks::open(path).filter(|marks| marks.set(Mark::WantsDirectory));
         let limit = Deadline::after(HOST_TIMEOUT);
         loop {
             let has_host = marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host));
-            if let Some(directory) = Directory::take(&absolute)? {
-                owner::check(&absolute)?;
+            let directory = Directory::lock(path)?;
+            if directory.is_some() || !has_host || limit.has_passed() {
                 return Ok(directory);
-            }
-            if !has_host || limit.has_passed() {
-                return Err(Directory::in_use(path));
             }
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -116,6 +122,49 @@ impl Directory {
     /// Locks a directory that exists. Returns `None` if another node uses it. Fails if libdqlite would take a file
     /// of the user for its own.
     pub(crate) fn take(path: &Path) -> Result<Option<Directory>> {
+        let directory = Directory::lock(path)?;
+        if directory.is_some() {
+            files::check(path)?;
+        }
+        Ok(directory)
+    }
+
+    /// Locks a directory that exists, to work on its files, whatever their state.
+    pub(super) fn take_over(path: &Path) -> Result<Directory> {
+        let path = fs::canonicalize(path).map_err(|error| failed("cannot open", path, error))?;
+        let directory =
+            Directory::lock_from_host(&path)?.ok_or_else(|| Directory::in_use(&path))?;
+        // A process that was killed leaves its socket behind, which most programs cannot copy.
+        remove_socket(&directory);
+        Ok(directory)
+    }
+
+    /// Runs `change`. If root does that in the directory of another user, the files that it creates become that user's.
+    pub(super) fn as_owner<T>(&self, change: impl FnOnce() -> Result<T>) -> Result<T> {
+        let unusable = |error| failed("cannot keep the owner of", &self.path, error);
+        let Some((user, group)) = owner::other_than_root(&self.path) else {
+            return change();
+        };
+        let before = entries(&self.path).map_err(unusable)?;
+        let changed = change();
+        let give = |(path, _): &(PathBuf, u32)| lchown(path, Some(user), Some(group));
+        let give_all = || {
+            for entry in entries(&self.path)? {
+                if entry.1 != 0 || before.contains(&entry) {
+                    continue;
+                }
+                if fs::symlink_metadata(&entry.0)?.is_dir() {
+                    entries(&entry.0)?.iter().try_for_each(give)?;
+                }
+                give(&entry)?;
+            }
+            Ok(())
+        };
+        let given = give_all().map_err(unusable);
+        changed.and_then(|value| given.map(|()| value))
+    }
+
+    fn lock(path: &Path) -> Result<Option<Directory>> {
         let handle = File::open(path).map_err(|error| failed("cannot open", path, error))?;
         // libdqlite locks a file there itself, but only since 1.16.5. The kernel releases this lock when the process
         // ends.
@@ -125,15 +174,11 @@ impl Directory {
             locked => locked,
         };
         match locked {
-            Ok(()) => {
-                let directory = Directory {
-                    path: path.to_owned(),
-                    handle: Some(Own::new(handle)),
-                    is_hosted: false,
-                };
-                files::check(path)?;
-                Ok(Some(directory))
-            }
+            Ok(()) => Ok(Some(Directory {
+                path: path.to_owned(),
+                handle: Some(Own::new(handle)),
+                is_hosted: false,
+            })),
             Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
             Err(error) => Err(failed("cannot lock", path, error.into())),
         }
@@ -179,6 +224,14 @@ impl Directory {
             Error::new(ErrorKind::Config, "the data directory contains a NUL").with_source(error)
         })
     }
+}
+
+/// Returns the paths in a folder, each with the user that owns it.
+fn entries(folder: &Path) -> io::Result<Vec<(PathBuf, u32)>> {
+    let with_owner = |entry: fs::DirEntry| Ok((entry.path(), entry.metadata()?.uid()));
+    fs::read_dir(folder)?
+        .map(|entry| with_owner(entry?))
+        .collect()
 }
 
 fn failed(what: &str, path: &Path, error: io::Error) -> Error {

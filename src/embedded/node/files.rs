@@ -21,12 +21,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
+use crate::embedded::node::storage::format::{FORMAT, LZ4};
 use crate::error::{Error, ErrorKind, Result};
 
-/// The number of the format, with which segments, metadata and uncompressed snapshots begin.
-const FORMAT: [u8; 8] = 1u64.to_le_bytes();
-/// The first bytes of a compressed snapshot (LZ4's frame format).
-const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 const SQLITE: &[u8] = b"SQLite format 3\0";
 /// The first bytes of SQLite's write-ahead log.
 const WAL: [u8; 3] = [0x37, 0x7f, 0x06];
@@ -56,7 +53,25 @@ pub(super) fn check(directory: &Path) -> Result<()> {
     let has_node = owners.iter().any(|(_, owner)| *owner == Owner::Node);
     let is_foreign = |owner: Owner| owner == Owner::Other || owner == Owner::Leftover && !has_node;
     let foreign = owners.into_iter().filter(|(_, owner)| is_foreign(*owner));
-    refuse(directory, foreign.map(|(name, _)| name).collect())
+    let foreign: Vec<_> = foreign.map(|(name, _)| name).collect();
+    // To move a damaged file of the node away would lose its data.
+    let may_be_damaged = foreign.iter().any(|name| is_written_by_node(name));
+    refuse(directory, foreign).map_err(|error| match may_be_damaged {
+        true => Error::new(
+            error.kind(),
+            format!(
+                "{}; but if they are the node's own, leave them, and run `quorate salvage {}`",
+                error.message(),
+                directory.display()
+            ),
+        ),
+        false => error,
+    })
+}
+
+/// Reports whether a name is that of a segment, a snapshot or metadata, spelled as libdqlite does.
+pub(super) fn is_written_by_node(name: &str) -> bool {
+    spelling(name) == Some(Spelling::Exact)
 }
 
 /// Reports whether a node has written a log, a snapshot or a term to `directory`.
@@ -144,7 +159,7 @@ fn owners(directory: &Path) -> Result<Vec<(String, Owner)>> {
     names(directory)?.into_iter().map(with_owner).collect()
 }
 
-fn names(directory: &Path) -> Result<Vec<String>> {
+pub(super) fn names(directory: &Path) -> Result<Vec<String>> {
     let entries = fs::read_dir(directory).map_err(|error| unreadable(directory, error))?;
     entries
         .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
@@ -174,12 +189,14 @@ fn owner(directory: &Path, name: &str) -> Result<Owner> {
     let is_snapshot = name.starts_with("snapshot-");
     let is_compressed = is_snapshot && head.starts_with(&LZ4);
     let is_cut = FORMAT.starts_with(&head) || is_snapshot && LZ4.starts_with(&head);
+    // The first sector of the first write may not have reached the disk.
+    let is_torn = name.starts_with("open-") && head.starts_with(&[0; 8]);
     Ok(if head.starts_with(&FORMAT) || is_compressed {
         Owner::Node
     } else if name.starts_with(|first: char| first.is_ascii_digit()) {
-        // A name of 32 digits is no accident, and libdqlite is the judge of a damaged segment.
+        // A name of 32 digits is no accident: this is a damaged segment.
         Owner::Leftover
-    } else if is_cut || is_blank(&head) {
+    } else if is_cut || is_torn || is_blank(&head) {
         // The first file of a node is its metadata, so a crash may have left nothing else.
         match name.starts_with("metadata") {
             true => Owner::Irrelevant,
@@ -283,7 +300,7 @@ fn is_blank(head: &[u8]) -> bool {
     head.iter().all(|byte| *byte == 0)
 }
 
-fn unreadable(path: &Path, error: io::Error) -> Error {
+pub(super) fn unreadable(path: &Path, error: io::Error) -> Error {
     let message = format!("cannot read {}: {error}", path.display());
     Error::new(ErrorKind::Node, message).with_source(error)
 }

@@ -3,20 +3,24 @@
 //! Two processes that run with the same id could both vote in an election. A directory therefore records its owner
 //! once its node has started. For a directory that was made without this library, other records are read: go-dqlite
 //! writes the same in `info.yaml`, and the log has the nodes of the cluster.
-//!
-//! The layout of the log is that of dqlite, `src/raft/uv_encoding.c`, `uv_segment.c` and `uv_snapshot.c`. All numbers
-//! are little endian, and every entry begins at a multiple of 8 bytes. A log that is damaged or in another format
-//! yields no nodes, because libdqlite is the judge of it.
 
-use std::fs;
 use std::path::Path;
 
 use crate::embedded::node::address::Address;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::files::{is_empty_file, refuse};
+use crate::embedded::node::files::{has_log, is_empty_file, refuse};
+use crate::embedded::node::storage::listing;
+use crate::embedded::node::storage::survey::Damage;
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
 use crate::node_store::{NodeInfo, NodeStore};
+
+/// The id of a node that starts a cluster. A new data directory is set up with this node as the only voter. Every
+/// other node has to be added to the cluster through its leader.
+pub const BOOTSTRAP_ID: u64 = 1;
+
+/// The other id that starts a cluster: the hash that go-dqlite and the original driver give their first node.
+pub const BOOTSTRAP_ID_HASHED: u64 = 0x2dc1_7185_8c31_55be;
 
 /// The file in which this library records the owner: a list with one node, in the format of [`YamlNodeStore`].
 const OWN: &str = "quorate-node.yaml";
@@ -24,6 +28,10 @@ const OWN: &str = "quorate-node.yaml";
 const GO_DQLITE: &str = "info.yaml";
 /// The file in which an app of either library keeps the nodes of the cluster.
 pub(crate) const CLUSTER: &str = "cluster.yaml";
+/// The file that exists until an app was added to its cluster.
+pub(crate) const JOIN: &str = "join";
+/// The files that name nodes. A start writes each of them again from the others and the log.
+pub(super) const RECORDS: [&str; 3] = [OWN, GO_DQLITE, CLUSTER];
 
 /// Fails if the data in `directory` belongs to a node other than `id` at `address`. `moved` allows another address.
 pub(super) fn check(directory: &Directory, id: u64, address: &str, moved: bool) -> Result<()> {
@@ -31,8 +39,12 @@ pub(super) fn check(directory: &Directory, id: u64, address: &str, moved: bool) 
     let Some(owner) = owner(path, id)? else {
         return Ok(());
     };
+    let mut records = [OWN, GO_DQLITE].into_iter();
+    let source = records
+        .find(|name| path.join(name).exists())
+        .unwrap_or("its log");
     let its = format!(
-        "the data directory {} belongs to node {} at {}, not to node {id} at {address}",
+        "the data directory {} belongs to node {} at {}, not to node {id} at {address}, says {source}",
         path.display(),
         owner.id,
         owner.address
@@ -96,7 +108,7 @@ fn owner(directory: &Path, id: u64) -> Result<Option<NodeInfo>> {
     if let Some(node) = one_node(&directory.join(GO_DQLITE))? {
         return Ok(Some(node));
     }
-    let mut known = members(directory);
+    let mut known = members(directory)?;
     // The log of a cluster with several nodes lists them, but not which of them it belongs to.
     let own = known.iter().position(|member| member.id == id);
     Ok(match own {
@@ -118,126 +130,86 @@ fn is_same_address(recorded: &str, given: &str) -> bool {
     }
 }
 
-/// The type of an entry that changes the configuration.
-const CHANGE: u8 = 3;
-/// The format of segments, snapshots and configurations.
-const FORMAT: u64 = 1;
-
 /// Returns the nodes of the cluster, according to the newest configuration in the log, or none if there is none.
-pub(crate) fn members(directory: &Path) -> Vec<NodeInfo> {
-    let names: Vec<String> = fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-        .collect();
-    let read = |name: &String| fs::read(directory.join(name)).unwrap_or_default();
-    // Closed segments are named after their first and last entry, open ones after a counter. Open segments are newer.
-    let mut open: Vec<(u64, &String)> =
-        numbered(&names, |name| name.strip_prefix("open-")?.parse().ok());
-    let mut closed: Vec<(u64, &String)> = numbered(&names, |name| {
-        let (first, last) = name.split_once('-')?;
-        last.parse::<u64>().ok()?;
-        first.parse().ok()
+pub(crate) fn members(directory: &Path) -> Result<Vec<NodeInfo>> {
+    listing::members(directory)
+}
+
+/// Reports whether a node with this id starts a cluster.
+pub(crate) fn is_first(id: u64) -> bool {
+    matches!(id, BOOTSTRAP_ID | BOOTSTRAP_ID_HASHED)
+}
+
+/// Checks that a node has been set up in `directory`, for programs that must not create one at a mistyped path.
+///
+/// # Errors
+///
+/// [`ErrorKind::Node`] if the directory is missing, cannot be read, or has no files of a node.
+pub fn check_directory(directory: impl AsRef<Path>) -> Result<()> {
+    let directory = directory.as_ref();
+    let has_record =
+        || directory.join(OWN).exists() || matches!(read_record(directory, GO_DQLITE), Ok(Some(_)));
+    let why = match directory.is_dir() {
+        true if has_record() || has_log(directory)? => return Ok(()),
+        true => ": it has no files of a node",
+        false => "",
+    };
+    let message = format!("there is no data directory {}{why}", directory.display());
+    Err(Error::new(ErrorKind::Node, message))
+}
+
+/// Returns the first node in one of the [`RECORDS`].
+fn read_record(directory: &Path, name: &str) -> Result<Option<NodeInfo>> {
+    match name {
+        OWN => recorded(directory),
+        GO_DQLITE => one_node(&directory.join(name)),
+        _ => Ok(YamlNodeStore::open(directory.join(name))?.get()?.pop()),
+    }
+}
+
+/// Returns the records that cannot be read, or that contradict both each other and `members`, which are those of the
+/// log and have a checksum.
+pub(super) fn damaged_records(directory: &Path, members: &[NodeInfo]) -> Vec<Damage> {
+    let is_app = directory.join(GO_DQLITE).exists();
+    let mut damage = Vec::new();
+    let [own, theirs, _] = RECORDS.map(|name| match read_record(directory, name) {
+        // Beside a plain node, this file may be the user's.
+        _ if name == CLUSTER && !is_app => None,
+        Ok(None) if !directory.join(name).exists() || is_empty_file(&directory.join(name)) => None,
+        Ok(Some(node)) if node.id != 0 || name == CLUSTER => Some(node),
+        _ => {
+            damage.push(Damage::new(name, "does not describe a node"));
+            None
+        }
     });
-    open.sort_unstable();
-    closed.sort_unstable();
-    let segments = open.iter().rev().chain(closed.iter().rev());
-    if let Some(found) = segments
-        .map(|(_, name)| in_segment(&read(name)))
-        .find(|one| !one.is_empty())
-    {
-        return found;
+    if let (Some(own), Some(theirs)) = (own, theirs) {
+        let is_member = |node: &NodeInfo| {
+            let mut members = members.iter();
+            members.any(|member| member.id == node.id && member.address == node.address)
+        };
+        match (is_member(&own), is_member(&theirs)) {
+            (true, false) => damage.push(Damage::new(GO_DQLITE, "names another node than the log")),
+            // Only the address differs if a start at a new address has failed.
+            (false, true) if own.id != theirs.id => {
+                damage.push(Damage::new(OWN, "names another node than the log"));
+            }
+            _ => {}
+        }
     }
-    // snapshot-TERM-INDEX-TIME.meta
-    let mut snapshots = numbered(&names, |name| {
-        let numbers = name.strip_prefix("snapshot-")?.strip_suffix(".meta")?;
-        numbers.split('-').nth(1)?.parse().ok()
-    });
-    snapshots.sort_unstable();
-    snapshots
-        .last()
-        .map_or_else(Vec::new, |(_, name)| in_snapshot(&read(name)))
+    damage
 }
 
-fn numbered(names: &[String], number: impl Fn(&str) -> Option<u64>) -> Vec<(u64, &String)> {
-    names
-        .iter()
-        .filter_map(|name| Some((number(name)?, name)))
-        .collect()
-}
-
-/// Returns the members of the last configuration in a segment.
-fn in_segment(segment: &[u8]) -> Vec<NodeInfo> {
-    let mut found = Vec::new();
-    let mut rest = segment;
-    if take_u64(&mut rest) != Some(FORMAT) {
-        return found;
+/// Returns the node of a directory, from a record that is not `damaged`, or else as the only one of `members`.
+pub(super) fn find_owner(
+    directory: &Path,
+    members: &[NodeInfo],
+    damaged: &[Damage],
+) -> Option<NodeInfo> {
+    let whole = [OWN, GO_DQLITE].into_iter();
+    let mut whole = whole.filter(|name| damaged.iter().all(|damage| damage.file != *name));
+    let recorded = whole.find_map(|name| read_record(directory, name).ok()?);
+    match members {
+        [only] => recorded.or_else(|| Some(only.clone())),
+        _ => recorded,
     }
-    // The unused part of an open segment is filled with zeros.
-    while let Some(batch) = take_batch(&mut rest) {
-        let changes = batch.into_iter().filter(|(kind, _)| *kind == CHANGE);
-        found = changes
-            .filter_map(|(_, data)| configuration(data))
-            .next_back()
-            .unwrap_or(found);
-    }
-    found
-}
-
-/// Reads the entries of the next batch, each with its type.
-fn take_batch<'a>(rest: &mut &'a [u8]) -> Option<Vec<(u8, &'a [u8])>> {
-    // The CRC-32 of the heads and that of the data.
-    let _checksums = take(rest, 8)?;
-    let count = usize::try_from(take_u64(rest)?).ok()?;
-    let heads = take(rest, count.checked_mul(16)?)?;
-    if count == 0 {
-        return None;
-    }
-    // A head has the term, the type, three unused bytes and the size.
-    let mut entries = Vec::new();
-    for head in heads.chunks_exact(16) {
-        let size = u32::from_le_bytes(head.get(12..)?.try_into().ok()?) as usize;
-        let data = take(rest, size)?;
-        take(rest, size.next_multiple_of(8) - size)?;
-        entries.push((*head.get(8)?, data));
-    }
-    Some(entries)
-}
-
-fn in_snapshot(meta: &[u8]) -> Vec<NodeInfo> {
-    let mut rest = meta;
-    if take_u64(&mut rest) != Some(FORMAT) {
-        return Vec::new();
-    }
-    // The checksum, the index of the configuration, and its length.
-    let data = take(&mut rest, 24).map(|_| rest);
-    data.and_then(configuration).unwrap_or_default()
-}
-
-/// Decodes the members of a configuration. Each one is an id, an address that ends with a NUL, and a role.
-fn configuration(data: &[u8]) -> Option<Vec<NodeInfo>> {
-    let mut rest = data;
-    if u64::from(*take(&mut rest, 1)?.first()?) != FORMAT {
-        return None;
-    }
-    let count = take_u64(&mut rest)?;
-    let mut members = Vec::new();
-    for _ in 0..count {
-        let id = take_u64(&mut rest)?;
-        let end = rest.iter().position(|byte| *byte == 0)?;
-        let address = std::str::from_utf8(take(&mut rest, end)?).ok()?;
-        let _nul_and_role = take(&mut rest, 2)?;
-        members.push(NodeInfo::voter(id, address));
-    }
-    Some(members)
-}
-
-fn take<'a>(rest: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
-    let (taken, after) = rest.split_at_checked(count)?;
-    *rest = after;
-    Some(taken)
-}
-
-fn take_u64(rest: &mut &[u8]) -> Option<u64> {
-    take(rest, 8)?.try_into().ok().map(u64::from_le_bytes)
 }

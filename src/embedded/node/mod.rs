@@ -41,6 +41,7 @@
 //! - The first node registers an exit handler. It acts only in forked children, which libuv would crash when they exit.
 //!   It also registers fork handlers, which hold SQLite's locks during a fork, so that the child finds them free.
 //! - A data directory belongs to one node. It records the node's id and address, and a start with others is refused.
+//! - Each start checks the whole log. A node that has the only copy of a damaged one does not start; see [`salvage()`].
 //! - libdqlite checks its own invariants with assertions, and a failed one ends the process. Releases after 1.11 may
 //!   fail one when a node that has run is destroyed (1.18.6, after a cancelled query). With them, a stopped node's
 //!   object is therefore leaked: the copy of its databases in memory and a few descriptors remain until the process
@@ -56,6 +57,7 @@ pub(crate) mod daemon;
 mod directory;
 mod exit;
 mod files;
+mod history;
 mod identity;
 mod library;
 pub(crate) mod marks;
@@ -64,17 +66,27 @@ pub(crate) mod owner;
 mod raw;
 mod recovery;
 mod relay;
+mod running;
+mod salvage;
 mod sqlite;
+mod startup;
+mod storage;
 mod transport;
 
 use std::ffi::CString;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub use crate::embedded::node::builder::NodeBuilder;
-pub use crate::embedded::node::recovery::{LastEntry, last_entry, reconfigure};
+pub use crate::embedded::node::identity::{BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, check_directory};
+pub use crate::embedded::node::recovery::{last_entry, reconfigure, recover};
+pub use crate::embedded::node::salvage::{Inspection, LastEntry, inspect, salvage};
+pub use crate::embedded::node::storage::survey::Damage;
 
-pub(crate) use crate::embedded::node::address::{Address, dial_local, interface_address};
+pub(crate) use crate::embedded::node::address::{
+    Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
+};
 pub(crate) use crate::embedded::node::builder::start_within;
 pub(crate) use crate::embedded::node::directory::{
     Directory, SOCKET, dial_shared, listen_in, release_inherited_locks,
@@ -82,38 +94,33 @@ pub(crate) use crate::embedded::node::directory::{
 pub(crate) use crate::embedded::node::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
-pub(crate) use crate::embedded::node::identity::{CLUSTER, members, recorded};
+pub(crate) use crate::embedded::node::identity::{CLUSTER, JOIN, is_first, members, recorded};
 pub(crate) use crate::embedded::node::options::OptionValue;
 pub(crate) use crate::embedded::node::recovery::reconfigure_in;
 pub(crate) use crate::embedded::node::relay::Carrier;
+pub(crate) use crate::embedded::node::salvage::check_records;
+#[cfg(any(test, fuzzing))]
+pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
 
 use crate::embedded::node::directory::remove_socket;
 use crate::embedded::node::library::Library;
-use crate::embedded::node::raw::RawNode;
-use crate::embedded::node::relay::Relay;
+use crate::embedded::node::running::Running;
+use crate::embedded::node::storage::listing::record_end;
 
 use crate::error::{Error, ErrorKind, Result};
-
-/// The id of a node that starts a cluster. A new data directory is set up with this node as the only voter. Every
-/// other node has to be added to the cluster through its leader.
-pub const BOOTSTRAP_ID: u64 = 1;
-
-/// The other id that starts a cluster: the hash that go-dqlite and the original driver give their first node.
-pub const BOOTSTRAP_ID_HASHED: u64 = 0x2dc1_7185_8c31_55be;
+use crate::logging::LogLevel;
 
 /// A dqlite node that runs in this process. It stops when it is dropped.
 ///
 /// Its methods may be called from any thread.
 pub struct Node {
-    /// `None` once the node was stopped.
-    raw: Option<RawNode>,
-    /// Carries the connections that libdqlite cannot handle itself, if there may be any.
-    relay: Option<Relay>,
+    running: Arc<Running>,
+    messages: Vec<(LogLevel, String)>,
     id: u64,
     address: String,
     bind_address: String,
     local_address: String,
-    // Dropped after `raw`, so that the directory is released only when the node no longer writes there.
+    // Dropped after `running`, so that the directory is released only when the node no longer writes there.
     directory: Directory,
 }
 
@@ -154,6 +161,18 @@ impl Node {
         self.directory.path()
     }
 
+    /// Returns what the node's operator should be told of its start: that its port is open to anybody, or that damaged
+    /// files were set aside. An app logs these messages.
+    pub fn messages(&self) -> &[(LogLevel, String)] {
+        &self.messages
+    }
+
+    /// Returns the reason if the node has stopped by itself. It does so if it has founded a cluster in an empty
+    /// directory, and an older cluster turns out to have a member at its address.
+    pub fn failure(&self) -> Option<Error> {
+        self.running.failure()
+    }
+
     /// Hands over the node's duties before a stop: the leadership to another voter, then its vote to another node, so
     /// that the cluster need not notice the loss first.
     ///
@@ -165,12 +184,8 @@ impl Node {
     /// over, for example because there is no other node; the node may be stopped nevertheless. [`ErrorKind::Forked`]
     /// if called in a child of the process that started the node.
     pub fn handover(&mut self) -> Result<()> {
-        match &mut self.raw {
-            Some(raw) => raw
-                .handover()
-                .map_err(|error| error.with_node(&self.address)),
-            None => Ok(()),
-        }
+        let handed = self.running.handover();
+        handed.map_err(|error| error.with_node(&self.address))
     }
 
     /// Stops the node. It closes its connections, and its data is on disk when this returns. Does nothing in a child
@@ -188,17 +203,18 @@ impl Node {
     }
 
     fn halt(&mut self) -> Result<()> {
-        let Some(raw) = self.raw.take() else {
-            return Ok(());
-        };
-        // This comes first, so that clients see the end of their connections and no new ones are accepted.
-        drop(self.relay.take());
-        remove_socket(&self.directory);
-        raw.stop().map_err(|error| {
-            // The node's thread may still write to the directory.
-            self.directory.keep_locked();
-            error.with_node(&self.address)
-        })
+        match self.running.stop(|| remove_socket(&self.directory)) {
+            None => Ok(()),
+            Some(Ok(())) => {
+                record_end(self.directory.path());
+                Ok(())
+            }
+            Some(Err(error)) => {
+                // The node's thread may still write to the directory.
+                self.directory.keep_locked();
+                Err(error.with_node(&self.address))
+            }
+        }
     }
 }
 

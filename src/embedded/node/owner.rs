@@ -43,9 +43,14 @@ fn other_user(owners: &[Owner]) -> Option<Owner> {
     (geteuid().is_root() && first.0 != 0 && is_one).then_some(first)
 }
 
+/// Returns the owner of the log, if this process is root's and that is another user.
+pub(super) fn other_than_root(directory: &Path) -> Option<Owner> {
+    other_user(&owners(directory))
+}
+
 /// Fails if a node of this process would lock the owner of the directory out.
 pub(crate) fn check(directory: &Path) -> Result<()> {
-    match other_user(&owners(directory)) {
+    match other_than_root(directory) {
         None => Ok(()),
         Some((user, _)) => Err(Error::new(
             ErrorKind::Node,

@@ -1,27 +1,67 @@
 //! Operations on the data directory of a node that does not run.
 
 use std::ffi::CString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::embedded::node::directory::{Directory, remove_socket};
+use crate::embedded::node::address::{Address, private_address};
+use crate::embedded::node::directory::Directory;
+use crate::embedded::node::identity::{self, BOOTSTRAP_ID};
 use crate::embedded::node::library::Library;
 use crate::embedded::node::raw::RawNode;
-use crate::embedded::node::{BOOTSTRAP_ID, identity};
+use crate::embedded::node::salvage::{self, Inspection, LastEntry};
+use crate::embedded::node::storage::repair;
+use crate::embedded::node::storage::survey::Survey;
+use crate::embedded::node::{files, history};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
 
-/// The last entry of a log. Of two logs, the one with the greater last entry is the newer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LastEntry {
-    /// The term in which the entry was made. Each election begins a new term.
-    pub term: u64,
-    /// The position of the entry in the log, counted from 1.
-    pub index: u64,
+/// Makes the node of a data directory the only member of its cluster, at `address`, or without a port if that is
+/// `None`. This is for a cluster that has lost the majority of its voters, or whose addresses have all changed.
+///
+/// Stop all nodes first, and choose the directory with the greatest last entry ([`inspect`](salvage::inspect)): changes
+/// that only others have are lost. The other nodes then join from empty directories, and must not start with their
+/// old ones.
+///
+/// The files are first copied to a new folder in the directory, whose path is returned.
+///
+/// # Errors
+///
+/// [`ErrorKind::Config`] if the address is malformed. [`ErrorKind::Node`] if the directory has no log, is damaged, is
+/// in use, or has no room for the copy.
+pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<PathBuf> {
+    let address = address.map_or_else(private_address, |address| {
+        Address::parse(address).map(|_| address.to_owned())
+    })?;
+    let directory = existing(directory.as_ref())?;
+    let path = directory.path();
+    let survey = Survey::of(path)?;
+    let found = Inspection::new(path, &survey);
+    if !found.damage.is_empty() {
+        return Err(salvage::refusal(path, &found.damage));
+    }
+    let Some(own) = found.node.filter(|_| found.last_entry.index > 0) else {
+        let message = format!(
+            "the data directory {} has no log, or does not record its node: recover that of a voter or a stand-by",
+            path.display()
+        );
+        return Err(Error::new(ErrorKind::Node, message));
+    };
+    let members = [NodeInfo::voter(own.id, address)];
+    directory.as_owner(|| {
+        let copy = salvage::keep_copy(path)?;
+        let term = history::new_term(survey.metadata.term);
+        repair::set_term(path, term)?;
+        append_members(&directory, &survey, &members, term)?;
+        identity::renew(&directory, &members)?;
+        repair::remove(path, identity::JOIN)?;
+        repair::remove(path, history::FOUNDED)?;
+        Ok(copy)
+    })
 }
 
 /// Replaces the members of the cluster in a data directory, by force. This is for a cluster that has lost the
-/// majority of its voters.
+/// majority of its voters. [`recover`] does it in one step, if the others can join again.
 ///
 /// Changes that only other nodes have are lost. The steps are therefore:
 ///
@@ -35,11 +75,14 @@ pub struct LastEntry {
 /// # Errors
 ///
 /// [`ErrorKind::Config`] if the list is empty, or has a node without an id or an address. [`ErrorKind::Node`] if the
-/// directory has no log or is in use, or libdqlite refuses it.
+/// directory has no log, is damaged or is in use, or libdqlite refuses it.
 pub fn reconfigure(directory: impl AsRef<Path>, nodes: &[NodeInfo]) -> Result<()> {
     let directory = existing(directory.as_ref())?;
-    reconfigure_in(&directory, nodes)?;
-    identity::renew(&directory, nodes)
+    directory.as_owner(|| {
+        reconfigure_in(&directory, nodes)?;
+        identity::renew(&directory, nodes)?;
+        repair::remove(directory.path(), history::FOUNDED)
+    })
 }
 
 /// Works like [`reconfigure`], in a directory that the caller has locked.
@@ -54,15 +97,45 @@ pub(crate) fn reconfigure_in(directory: &Directory, nodes: &[NodeInfo]) -> Resul
             "a cluster needs one node or more, each with an id and an address",
         ));
     }
-    idle_node(directory)?.recover(nodes)
+    let survey = undamaged(directory.path())?;
+    append_members(directory, &survey, nodes, survey.last_entry().0.max(1))
+}
+
+/// Appends an entry with the term `term` that sets the members.
+fn append_members(
+    directory: &Directory,
+    survey: &Survey,
+    nodes: &[NodeInfo],
+    term: u64,
+) -> Result<()> {
+    trim(directory.path(), survey)?;
+    idle_node(directory)?.recover(nodes)?;
+    // libdqlite gives the entry the term 1, with which the log would count as older than any other.
+    repair::set_members(directory.path(), survey.last_entry().1 + 1, term, nodes)
+}
+
+/// Examines a log, and fails if it is damaged.
+fn undamaged(directory: &Path) -> Result<Survey> {
+    let survey = Survey::of(directory)?;
+    match survey.damage.is_empty() {
+        true => Ok(survey),
+        false => Err(salvage::refusal(directory, &survey.damage)),
+    }
+}
+
+fn trim(directory: &Path, survey: &Survey) -> Result<()> {
+    for message in repair::trim(directory, survey)? {
+        log::warn!(target: "quorate", "{message}");
+    }
+    Ok(())
 }
 
 /// Returns the last entry of the log in the data directory of a node that does not run. Reading it may rename files
-/// of the log.
+/// of the log. [`inspect`](salvage::inspect) tells the same with every version of libdqlite.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Unsupported`] before libdqlite 1.17.0. [`ErrorKind::Node`] if the directory is in use, or has no log.
+/// [`ErrorKind::Unsupported`] before libdqlite 1.17.0. [`ErrorKind::Node`] if the directory is in use or damaged, or has no log.
 pub fn last_entry(directory: impl AsRef<Path>) -> Result<LastEntry> {
     let directory = existing(directory.as_ref())?;
     let library = Library::open(None)?;
@@ -71,6 +144,7 @@ pub fn last_entry(directory: impl AsRef<Path>) -> Result<LastEntry> {
         &library.functions.describe_last_entry,
         "the last entry of a log",
     )?;
+    trim(directory.path(), &undamaged(directory.path())?)?;
     let (index, term) = idle_node(&directory)?.last_entry(describe)?;
     Ok(LastEntry { term, index })
 }
@@ -83,9 +157,8 @@ fn existing(directory: &Path) -> Result<Directory> {
             format!("there is no data directory {}", directory.display()),
         ));
     }
-    let directory = Directory::prepare(directory)?;
-    // A process that was killed leaves its socket behind, which most programs cannot copy.
-    remove_socket(&directory);
+    let directory = Directory::take_over(&Directory::make(directory)?)?;
+    files::check(directory.path())?;
     Ok(directory)
 }
 

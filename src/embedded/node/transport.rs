@@ -182,7 +182,7 @@ fn blocking(socket: OwnedFd) -> io::Result<OwnedFd> {
 }
 
 /// Returns a blocking socket that is connected to the node at `address`.
-fn dial(address: &str) -> io::Result<OwnedFd> {
+pub(super) fn dial(address: &str) -> io::Result<OwnedFd> {
     let invalid = |error: Error| io::Error::new(io::ErrorKind::InvalidInput, error);
     match Address::parse(address).map_err(invalid)? {
         Address::Abstract(name) => {

@@ -1,0 +1,167 @@
+//! What keeps the logs of two clusters apart.
+//!
+//! A first node that has lost its disk cannot tell that from its very first start, and founds a second cluster. raft has
+//! no name for a cluster: it takes two entries with the same index and term for the same one, and follows any leader
+//! with a term that is not below its own. Three rules keep the two clusters from mixing:
+//!
+//! 1. A cluster that is founded or recovered has the time as its term. That is above the term of any older cluster, so
+//!    its node rejects their entries.
+//! 2. A node that is the only voter connects to no node outside its cluster. Nodes answer over connections that they
+//!    make themselves, so the older cluster never learns that term.
+//! 3. A node that has founded a cluster, and is called by an outsider before it has had any other member, stops, and
+//!    does not start again. The outsider's cluster has a node at this address, and clients would write to both.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock, Weak};
+
+use crate::dqlite::channel::Channel;
+use crate::dqlite::wire::VERSION;
+use crate::embedded::node::address::dial_local;
+use crate::embedded::node::storage::listing::{Closed, METADATA, read};
+use crate::embedded::node::storage::repair;
+use crate::embedded::node::storage::survey::{Survey, voters};
+use crate::embedded::thread::start_thread;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::net::dial::DialFn;
+use crate::net::socket::Socket;
+use crate::node_store::NodeInfo;
+
+/// The file of a node that has founded its cluster and has had no other member. It is empty, or has the address of an
+/// outsider that has called.
+pub(super) const FOUNDED: &str = "quorate-founded";
+/// The longest list of members that is read, in bytes.
+const MAX_LIST: u32 = 1 << 20;
+
+/// Returns a term that is above `term`, and above that of any cluster that was founded or recovered earlier.
+pub(super) fn new_term(term: u64) -> u64 {
+    repair::now().max(term.saturating_add(1))
+}
+
+/// Fails if an outsider has called the node of this directory.
+pub(super) fn check(directory: &Path) -> Result<()> {
+    match &*String::from_utf8_lossy(&read(directory, FOUNDED)?) {
+        "" => Ok(()),
+        outsider => Err(conflict(directory, outsider)),
+    }
+}
+
+fn conflict(directory: &Path, outsider: &str) -> Error {
+    let directory = directory.display();
+    Error::new(
+        ErrorKind::Node,
+        format!(
+            "the node in {directory} has founded a new cluster, but the node at {outsider} (noted in {FOUNDED}) counts it \
+             as a member of an older one, as after the loss of a disk. To join that one, move the directory away, and \
+             start the node with --join {outsider} (join={outsider} in a connection string). To keep the new cluster \
+             instead, or to read what was written to it, run `quorate recover {directory}`"
+        ),
+    )
+}
+
+/// Begins the log of a first node, unless it has one. Returns true if it did.
+pub(super) fn found(directory: &Path, survey: &Survey, own: &NodeInfo) -> Result<bool> {
+    // A start that was interrupted below has left a term without a log.
+    let is_new = survey.metadata.term == 0 || directory.join(FOUNDED).exists();
+    if !is_new || !survey.listing.is_empty() {
+        return Ok(false);
+    }
+    repair::write(directory, FOUNDED, b"")?;
+    repair::set_term(directory, new_term(0))?;
+    repair::set_members(directory, 1, 1, std::slice::from_ref(own))?;
+    Ok(true)
+}
+
+/// Takes back what [`found`] has written, for a node that has never run.
+pub(super) fn undo_founding(directory: &Path) -> Result<()> {
+    let segment = Closed { first: 1, last: 1 }.name();
+    let files = [&*segment, METADATA[0], METADATA[1], FOUNDED];
+    files
+        .iter()
+        .try_for_each(|name| repair::remove(directory, name))
+}
+
+/// A node that can be stopped from any thread.
+pub(super) trait Stoppable: Send + Sync {
+    /// Stops the node, which from then on reports `reason`.
+    fn stop_for(&self, reason: Error);
+}
+
+/// The check of each connection that a node makes, if it started as the only voter.
+pub(super) struct Gate {
+    directory: PathBuf,
+    id: u64,
+    /// The members, as they were last seen.
+    members: Mutex<Vec<NodeInfo>>,
+    /// The local address of the node, and the node, once it runs.
+    node: OnceLock<(String, Weak<dyn Stoppable>)>,
+}
+
+impl Gate {
+    pub(super) fn new(directory: &Path, id: u64, members: Vec<NodeInfo>) -> Arc<Gate> {
+        Arc::new(Gate {
+            directory: directory.to_owned(),
+            id,
+            members: Mutex::new(members),
+            node: OnceLock::new(),
+        })
+    }
+
+    /// Returns a function that connects with `dial` where that is allowed.
+    pub(super) fn around(
+        self: &Arc<Self>,
+        dial: impl Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync + 'static,
+    ) -> Arc<DialFn> {
+        let gate = Arc::clone(self);
+        Arc::new(move |address, deadline| {
+            gate.admit(address, deadline).map_err(io::Error::other)?;
+            dial(address, deadline)
+        })
+    }
+
+    pub(super) fn attach(&self, local_address: &str, node: Weak<dyn Stoppable>) {
+        self.node.get_or_init(|| (local_address.to_owned(), node));
+    }
+
+    /// Fails if the node must not connect to `address`. libdqlite then tries again after a second.
+    fn admit(&self, address: &str, deadline: Deadline) -> Result<()> {
+        // A follower may have a leader that it has not heard of yet.
+        let allows = |members: &[NodeInfo]| {
+            !voters(members).eq([self.id]) || members.iter().any(|node| node.address == address)
+        };
+        if !allows(&self.members.lock()) {
+            let Some((local_address, node)) = self.node.get() else {
+                return Err(Error::new(ErrorKind::Node, "the node is still starting"));
+            };
+            let socket = Socket::new(dial_local(local_address)?)?;
+            let members = Channel::new(socket, VERSION, MAX_LIST).nodes(&Call::until(deadline))?;
+            if !allows(&members) {
+                self.turn_away(address, node)?;
+                let message = "it is not a member of the cluster";
+                return Err(Error::new(ErrorKind::Node, message));
+            }
+            *self.members.lock() = members;
+        }
+        repair::remove(&self.directory, FOUNDED)
+    }
+
+    /// Stops a node that has had no other member, because the outsider at `address` cannot be a former one.
+    fn turn_away(&self, address: &str, node: &Weak<dyn Stoppable>) -> Result<()> {
+        let Some(node) = node.upgrade() else {
+            return Ok(());
+        };
+        if !self.directory.join(FOUNDED).exists() {
+            return Ok(());
+        }
+        let noted = repair::write(&self.directory, FOUNDED, address.as_bytes());
+        let reason = conflict(&self.directory, address);
+        // The stop waits for the thread that runs this function.
+        let stop = move || node.stop_for(reason);
+        start_thread("quorate-stop", "that stops the node", stop)?;
+        noted
+    }
+}

@@ -1,0 +1,16 @@
+//! The log, the snapshots and the term in a data directory, read without libdqlite.
+//!
+//! libdqlite is no judge of damage: it drops a segment with a wrong checksum and goes on, aborts on an open segment that
+//! is cut short, and 1.11.1 never returns from a snapshot that is. So the files are examined before it sees them.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `format` | the layout of the files, without I/O |
+//! | `listing` | the files of a directory, by their names |
+//! | `survey` | what is damaged, and what is whole |
+//! | `repair` | everything that changes the files |
+
+pub(crate) mod format;
+pub(super) mod listing;
+pub(super) mod repair;
+pub(super) mod survey;

@@ -1,0 +1,169 @@
+//! Changes to the files of a log. The caller has locked the directory, and no node runs there.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use crate::embedded::node::files::{is_written_by_node, names};
+use crate::embedded::node::storage::format::{self, FORMAT, Metadata};
+use crate::embedded::node::storage::listing::{Closed, END, METADATA, read};
+use crate::embedded::node::storage::survey::Survey;
+use crate::error::{Error, ErrorKind, Result};
+use crate::node_store::NodeInfo;
+use crate::node_store::yaml::replace_file;
+
+/// Removes the ends of open segments that libdqlite must not see. Returns a message for each torn write, whose bytes are
+/// kept: damage to the last write before a crash looks the same.
+pub(crate) fn trim(directory: &Path, survey: &Survey) -> Result<Vec<String>> {
+    let mut messages = Vec::new();
+    for tail in &survey.tails {
+        let path = directory.join(&tail.file);
+        if !tail.torn.is_empty() {
+            let kept = unused_name(directory, "quorate-torn");
+            write(directory, &kept, &tail.torn)?;
+            messages.push(format!(
+                "the last write to {} is incomplete, as after a loss of power, and is dropped; its bytes are in {kept}",
+                path.display()
+            ));
+        }
+        if tail.start <= FORMAT.len() {
+            remove(directory, &tail.file)?;
+            continue;
+        }
+        let file = File::options().write(true).open(&path);
+        file.and_then(|file| {
+            file.set_len(tail.start as u64)
+                .and_then(|()| file.sync_all())
+        })
+        .map_err(unwritable(&path))?;
+    }
+    Ok(messages)
+}
+
+/// Copies the files of the log, and those in `more`, to a new folder in the directory. Returns its path.
+pub(crate) fn keep_copy(directory: &Path, more: &[&str]) -> Result<PathBuf> {
+    let copy = directory.join(unused_name(directory, "quorate-copy"));
+    let mut files = names(directory)?;
+    files.retain(|name| is_written_by_node(name) || name == END || more.contains(&&**name));
+    let folder = DirBuilder::new().mode(0o700).create(&copy);
+    folder.map_err(unwritable(&copy))?;
+    let fill = || {
+        for name in files {
+            fs::copy(directory.join(&name), copy.join(&name))?;
+            File::open(copy.join(&name))?.sync_all()?;
+        }
+        File::open(&copy)?.sync_all()?;
+        File::open(directory)?.sync_all()
+    };
+    fill().map_err(|error| {
+        // A part of a copy is of no use, and may have filled the disk. The first error is the one to report.
+        let _ = fs::remove_dir_all(&copy);
+        unwritable(&copy)(error).context("nothing was changed, because no copy can be kept")
+    })?;
+    Ok(copy)
+}
+
+/// Leaves only the newest whole snapshot and the entries that continue it. `members` stand in for those of a lost first
+/// entry.
+///
+/// An open segment has no index of its own but follows the closed ones. So if this is interrupted, no open segment must
+/// be left behind a gap: those that are of no use go first, and the closed ones last.
+pub(crate) fn cut_to_chain(directory: &Path, survey: &Survey, members: &[NodeInfo]) -> Result<()> {
+    let is_used = |name: &String| survey.chain.iter().any(|piece| piece.file == *name);
+    for name in survey.listing.open.iter().rev() {
+        if !is_used(name) {
+            remove(directory, name)?;
+        }
+    }
+    for piece in &survey.chain {
+        let segment = read(directory, &piece.file)?;
+        let batches = segment.get(piece.run.bytes.clone()).unwrap_or_default();
+        let whole = [&FORMAT, batches].concat();
+        if whole != segment {
+            write(directory, &piece.file, &whole)?;
+        }
+        let path = directory.join(piece.entries.name());
+        fs::rename(directory.join(&piece.file), &path).map_err(unwritable(&path))?;
+    }
+    for closed in &survey.listing.closed {
+        if survey.chain.iter().all(|piece| piece.entries != *closed) {
+            remove(directory, &closed.name())?;
+        }
+    }
+    for snapshot in &survey.listing.snapshots {
+        if Some(*snapshot) != survey.snapshot {
+            for name in snapshot.names() {
+                remove(directory, &name)?;
+            }
+        }
+    }
+    if survey.lacks_first {
+        set_members(directory, 1, 1, members)?;
+    }
+    if survey.has_lost_term {
+        let term = survey.metadata.term.max(survey.last_entry().0);
+        set_term(directory, term.saturating_add(1))?;
+    }
+    remove(directory, END)
+}
+
+/// Writes a segment whose only entry sets the members.
+pub(crate) fn set_members(
+    directory: &Path,
+    index: u64,
+    term: u64,
+    members: &[NodeInfo],
+) -> Result<()> {
+    let (first, last) = (index, index);
+    let segment = format::segment_of(term, members);
+    write(directory, &Closed { first, last }.name(), &segment)
+}
+
+/// Sets the term of the node, in both files.
+pub(crate) fn set_term(directory: &Path, term: u64) -> Result<()> {
+    for (version, name) in (1..).zip(METADATA) {
+        write(directory, name, &Metadata { version, term }.encode())?;
+    }
+    Ok(())
+}
+
+/// Replaces a file, atomically and durably.
+pub(crate) fn write(directory: &Path, name: &str, content: &[u8]) -> Result<()> {
+    let path = directory.join(name);
+    replace_file(&path, content).map_err(unwritable(&path))
+}
+
+/// Removes a file durably, if it exists.
+pub(crate) fn remove(directory: &Path, name: &str) -> Result<()> {
+    let path = directory.join(name);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed
+            .and_then(|()| File::open(directory)?.sync_all())
+            .map_err(unwritable(&path)),
+    }
+}
+
+/// Returns the seconds since 1970.
+pub(crate) fn now() -> u64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed();
+    since.unwrap_or_default().as_secs()
+}
+
+/// Returns a name that begins with `prefix`, ends with the time, and is not in the directory.
+fn unused_name(directory: &Path, prefix: &str) -> String {
+    let mut time = now();
+    while directory.join(format!("{prefix}-{time}")).exists() {
+        time += 1;
+    }
+    format!("{prefix}-{time}")
+}
+
+pub(crate) fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |error| {
+        let message = format!("cannot write {}: {error}", path.display());
+        Error::new(ErrorKind::Node, message).with_source(error)
+    }
+}

@@ -1,0 +1,346 @@
+//! The examination of a log: which files are damaged, and which entries can be applied nevertheless.
+//!
+//! What a crash or a loss of power leaves is no damage. That is a last write that is torn: it lies in an open segment
+//! of full size, and nothing whole follows it. Any other fault may hide an acknowledged change.
+
+use std::fmt;
+use std::path::Path;
+
+use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
+use crate::embedded::node::storage::listing::{
+    self, Closed, END, Listing, METADATA, Snapshot, read,
+};
+use crate::error::Result;
+use crate::node_store::{NodeInfo, NodeRole};
+
+/// The size that an open segment has before anything is written to it, in bytes.
+const OPEN_SIZE: usize = 8 << 20;
+/// The number of bytes that libdqlite reads to find that no batch follows. It aborts if a segment has fewer.
+const PREAMBLE: usize = 16;
+
+/// A file of a data directory that is damaged or missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Damage {
+    /// The name of the file.
+    pub file: String,
+    /// What is wrong with it, as the rest of a sentence that begins with the name.
+    pub fault: String,
+}
+
+impl Damage {
+    pub(crate) fn new(file: impl Into<String>, fault: impl Into<String>) -> Damage {
+        Damage {
+            file: file.into(),
+            fault: fault.into(),
+        }
+    }
+}
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.file, self.fault)
+    }
+}
+
+/// Whole batches whose place in the log is known.
+#[derive(Debug, Clone)]
+pub(crate) struct Piece {
+    pub(crate) file: String,
+    pub(crate) entries: Closed,
+    pub(crate) run: Run,
+}
+
+/// The end of an open segment, which libdqlite must not see.
+#[derive(Debug)]
+pub(crate) struct Tail {
+    pub(crate) file: String,
+    pub(crate) start: usize,
+    /// What has arrived of a torn write. It is empty if the tail has only zeros.
+    pub(crate) torn: Vec<u8>,
+}
+
+/// The state of a log.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    pub(crate) listing: Listing,
+    pub(crate) damage: Vec<Damage>,
+    pub(crate) tails: Vec<Tail>,
+    /// The newest snapshot that is whole.
+    pub(crate) snapshot: Option<Snapshot>,
+    /// The entries that continue the snapshot without a gap.
+    pub(crate) chain: Vec<Piece>,
+    /// Whether the chain lacks only the first entry of the log, which has nothing but the first members.
+    pub(crate) lacks_first: bool,
+    /// The members at the end of the chain.
+    pub(crate) members: Vec<NodeInfo>,
+    /// The newest members that can be read, also behind damage.
+    pub(crate) newest_members: Vec<NodeInfo>,
+    /// The greatest index that the log is known to have had.
+    pub(crate) known_end: u64,
+    /// The term that libdqlite would read.
+    pub(crate) metadata: Metadata,
+    /// Whether that term is wrong, and the vote with it.
+    pub(crate) has_lost_term: bool,
+}
+
+impl Survey {
+    /// Reads the whole log, one file at a time. Changes nothing.
+    pub(crate) fn of(directory: &Path) -> Result<Survey> {
+        let mut survey = Survey {
+            listing: Listing::of(directory)?,
+            ..Survey::default()
+        };
+        let incomplete = survey.read_snapshots(directory)?;
+        survey.newest_members = survey.members.clone();
+        let mut pieces = survey.read_closed(directory)?;
+        let closed_end = survey.closed_end();
+        let open = survey.read_open(directory, closed_end)?;
+        // Where there are other voters, a leader may have taken entries back.
+        let recorded = match voters(&survey.newest_members).count() {
+            0 | 1 => listing::recorded_end(directory),
+            _ => 0,
+        };
+        let has_all_closed = recorded <= closed_end.max(survey.snapshot_index());
+        if has_all_closed {
+            pieces.extend(open);
+        }
+        survey.link(pieces);
+        survey.known_end = survey.known_end.max(recorded);
+        let (_, end) = survey.last_entry();
+        if survey.damage.is_empty() && (end < survey.known_end || survey.lacks_first) {
+            survey.report_gap(incomplete, has_all_closed);
+        }
+        survey.read_metadata(directory)?;
+        Ok(survey)
+    }
+
+    /// Returns the term and the index of the last entry that can be applied.
+    pub(crate) fn last_entry(&self) -> (u64, u64) {
+        match (self.chain.last(), self.snapshot) {
+            (Some(piece), _) => (piece.run.term, piece.entries.last),
+            (None, Some(snapshot)) => (snapshot.term, snapshot.index),
+            (None, None) => (0, 0),
+        }
+    }
+
+    fn snapshot_index(&self) -> u64 {
+        self.snapshot.map_or(0, |snapshot| snapshot.index)
+    }
+
+    /// Returns the index of the entry before the first open segment.
+    fn closed_end(&self) -> u64 {
+        let last = self.listing.closed.last();
+        last.map_or(self.known_end, |closed| closed.last)
+    }
+
+    /// Finds the newest whole snapshot. Returns the files that newer ones lack: libdqlite passes over these snapshots,
+    /// which matters only if the log does not reach back to an older one.
+    fn read_snapshots(&mut self, directory: &Path) -> Result<Vec<Damage>> {
+        let mut incomplete = Vec::new();
+        for snapshot in self.listing.snapshots.iter().rev() {
+            let [data_name, meta_name] = snapshot.names();
+            let data = read(directory, &data_name)?;
+            if data.is_empty() {
+                incomplete.push(Damage::new(data_name, "is missing or empty"));
+                continue;
+            }
+            if !directory.join(&meta_name).exists() {
+                incomplete.push(Damage::new(meta_name, "is missing"));
+                continue;
+            }
+            self.known_end = self.known_end.max(snapshot.index);
+            let fault = "is cut short or has a wrong checksum";
+            match format::snapshot_members(&read(directory, &meta_name)?) {
+                None => self.damage.push(Damage::new(meta_name, fault)),
+                Some(_) if !format::is_whole_snapshot(&data) => {
+                    self.damage.push(Damage::new(data_name, fault));
+                }
+                Some(members) => {
+                    (self.snapshot, self.members) = (Some(*snapshot), members);
+                    break;
+                }
+            }
+        }
+        Ok(incomplete)
+    }
+
+    fn read_closed(&mut self, directory: &Path) -> Result<Vec<Piece>> {
+        let mut pieces = Vec::new();
+        for closed in self.listing.closed.clone() {
+            let file = closed.name();
+            let segment = read(directory, &file)?;
+            let runs = self.runs_of(&segment);
+            self.known_end = self.known_end.max(closed.last);
+            let count = (closed.last + 1).saturating_sub(closed.first);
+            let whole_end = whole_end(&segment, &runs);
+            if whole_end != segment.len() || runs.first().is_none_or(|run| run.entries != count) {
+                let fault =
+                    format!("is cut short or has a wrong checksum, from byte {whole_end} on");
+                self.damage.push(Damage::new(&file, fault));
+            }
+            // The name tells the place of the batches at both ends of the file.
+            for run in runs.into_iter().filter(|run| run.entries <= count) {
+                let first = match run.bytes.start == FORMAT.len() {
+                    true => closed.first,
+                    false if run.bytes.end == segment.len() => closed.last + 1 - run.entries,
+                    false => continue,
+                };
+                pieces.push(Piece::new(&file, first, run));
+            }
+        }
+        Ok(pieces)
+    }
+
+    /// Reads the open segments, which follow the entry `end`.
+    fn read_open(&mut self, directory: &Path, mut end: u64) -> Result<Vec<Piece>> {
+        let mut pieces = Vec::new();
+        // Faults that are damage only if an entry follows them.
+        let mut suspects = Vec::new();
+        let mut has_gap = false;
+        let names = self.listing.open.clone();
+        for (position, file) in names.iter().enumerate() {
+            let segment = read(directory, file)?;
+            let runs = self.runs_of(&segment);
+            let (whole_end, used) = (whole_end(&segment, &runs), format::used(&segment));
+            let is_short = segment.len() < OPEN_SIZE;
+            let damage = |fault: &str| Damage::new(file, format!("{fault} at byte {whole_end}"));
+            if !runs.is_empty() {
+                has_gap |= !suspects.is_empty();
+                self.damage.append(&mut suspects);
+            }
+            let first = runs.first().filter(|run| run.bytes.start == FORMAT.len());
+            if let Some(run) = first.filter(|_| !has_gap) {
+                pieces.push(Piece::new(file, end + 1, run.clone()));
+            }
+            end += runs.iter().map(|run| run.entries).sum::<u64>();
+            // Each open segment has its full size before the next one is made.
+            let is_full = |name: &String| {
+                let file = directory.join(name).metadata();
+                file.is_ok_and(|file| file.len() >= OPEN_SIZE as u64)
+            };
+            let is_emptied = position == 0 && runs.is_empty() && names.iter().any(is_full);
+            if runs.iter().any(|run| run.bytes.end > whole_end) {
+                self.damage.push(damage("has a wrong checksum"));
+            } else if is_short && (used > whole_end || is_emptied) {
+                self.damage.push(damage("is cut short"));
+            } else {
+                if used > whole_end || is_short && runs.is_empty() {
+                    suspects.push(damage("is cut short or has a wrong checksum"));
+                }
+                let rest = segment.len() - whole_end;
+                if used > whole_end || rest < PREAMBLE && (rest > 0 || runs.is_empty()) {
+                    self.tails.push(Tail {
+                        file: file.clone(),
+                        start: whole_end,
+                        torn: segment.get(whole_end..used).unwrap_or_default().to_vec(),
+                    });
+                }
+                continue;
+            }
+            has_gap = true;
+            end += 1;
+        }
+        self.known_end = self.known_end.max(end);
+        Ok(pieces)
+    }
+
+    fn runs_of(&mut self, segment: &[u8]) -> Vec<Run> {
+        let runs = format::runs(segment);
+        if let Some(members) = runs.iter().rev().find_map(|run| run.members.clone()) {
+            self.newest_members = members;
+        }
+        runs
+    }
+
+    /// Makes the chain of the pieces that continue the snapshot.
+    fn link(&mut self, pieces: Vec<Piece>) {
+        let mut next = self.snapshot_index() + 1;
+        self.lacks_first =
+            next == 1 && pieces.first().is_some_and(|piece| piece.entries.first == 2);
+        next += u64::from(self.lacks_first);
+        for piece in pieces {
+            let Closed { first, last } = piece.entries;
+            let follows = match self.chain.last() {
+                Some(before) => first == next && before.file != piece.file,
+                None => (first..=last).contains(&next),
+            };
+            if follows {
+                next = last + 1;
+                if let Some(members) = &piece.run.members {
+                    self.members = members.clone();
+                }
+                self.chain.push(piece);
+            }
+        }
+    }
+
+    /// Reports the entries that are missing between files that are whole.
+    fn report_gap(&mut self, incomplete: Vec<Damage>, has_all_closed: bool) {
+        let first = match self.lacks_first {
+            true => 1,
+            false => self.last_entry().1 + 1,
+        };
+        self.damage.extend(incomplete);
+        let mut later = self.listing.closed.iter();
+        self.damage
+            .push(match later.find(|closed| closed.last >= first) {
+                Some(next) if has_all_closed || next.first > first => Damage::new(
+                    next.name(),
+                    format!("does not continue the log: the file with entry {first} is missing"),
+                ),
+                _ => {
+                    let last = self.known_end;
+                    let fault = format!("is missing: the log has reached entry {last}, says {END}");
+                    Damage::new(Closed { first, last }.name(), fault)
+                }
+            });
+    }
+
+    fn read_metadata(&mut self, directory: &Path) -> Result<()> {
+        let files = [read(directory, METADATA[0])?, read(directory, METADATA[1])?];
+        let decoded = [&files[0], &files[1]].map(|file| Metadata::decode(file));
+        self.metadata = decoded.into_iter().flatten().max().unwrap_or_default();
+        let versions = decoded.map(|one| one.map(|one| one.version));
+        let is_wrong = self.metadata.term < self.last_entry().0
+            || versions[0].is_some() && versions[0] == versions[1];
+        for (index, name) in METADATA.into_iter().enumerate() {
+            // A crash may leave a short file, and libdqlite then takes the other one.
+            let fault = match decoded[index] {
+                None if files[index].len() >= Metadata::SIZE => "is no record of a term",
+                None if is_wrong => "is missing or cut short",
+                Some(_) if is_wrong => "does not have the term of the log",
+                _ => continue,
+            };
+            self.damage.push(Damage::new(name, fault));
+            self.has_lost_term = true;
+        }
+        Ok(())
+    }
+}
+
+impl Piece {
+    fn new(file: &str, first: u64, run: Run) -> Piece {
+        let last = first + run.entries - 1;
+        Piece {
+            file: file.to_owned(),
+            entries: Closed { first, last },
+            run,
+        }
+    }
+}
+
+/// Returns the number of bytes with which a segment begins as it should.
+fn whole_end(segment: &[u8], runs: &[Run]) -> usize {
+    match runs.first() {
+        _ if !segment.starts_with(&FORMAT) => 0,
+        Some(run) if run.bytes.start == FORMAT.len() => run.bytes.end,
+        _ => FORMAT.len(),
+    }
+}
+
+/// Returns the ids of the voters.
+pub(crate) fn voters(members: &[NodeInfo]) -> impl Iterator<Item = u64> {
+    let voters = members.iter().filter(|node| node.role == NodeRole::Voter);
+    voters.map(|node| node.id)
+}

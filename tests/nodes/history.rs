@@ -1,0 +1,87 @@
+//! A first node that comes back with an empty disk: it joins or refuses, and two logs never mix.
+
+use std::fs;
+
+use crate::common::apps::Apps;
+use crate::common::cluster::DEADLINE;
+use crate::common::wait_for;
+use quorate::Pool;
+use quorate::dqlite::app::App;
+use quorate::dqlite::node::{BOOTSTRAP_ID_HASHED, inspect, recover};
+use quorate::dqlite::store::NodeRole;
+use rustix::process::Signal;
+
+fn word(url: &str) -> String {
+    let pool = Pool::open(url).unwrap();
+    let (word,) = wait_for("the row", DEADLINE, || {
+        pool.query_row("SELECT word FROM t", ()).ok()
+    });
+    word
+}
+
+#[test]
+fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
+    let mut apps = Apps::new(&["--roles-interval", "200"]);
+    apps.add();
+    let url = |apps: &Apps, index| format!("dqlite://{}/test", apps.address(index));
+    let fill = |url: &str, word: &str| {
+        let (pool, sql) = (
+            Pool::open(url).unwrap(),
+            format!("CREATE TABLE t AS SELECT '{word}' AS word"),
+        );
+        pool.within(DEADLINE).exec(sql, ()).unwrap();
+    };
+    fill(&url(&apps, 0), "old");
+    apps.add();
+    apps.settle([1, 1, 0]);
+    assert_eq!(
+        word(&url(&apps, 1)),
+        "old",
+        "the address of a stand-by is enough"
+    );
+    apps.add();
+    apps.settle([3, 0, 0]);
+    for index in 1..3 {
+        wait_for("each node has three voters on its disk", DEADLINE, || {
+            let members = inspect(apps.data(index)).ok()?.members;
+            (members
+                .iter()
+                .filter(|node| node.role == NodeRole::Voter)
+                .count()
+                == 3)
+                .then_some(())
+        });
+    }
+    for index in 0..3 {
+        apps.end(index, Signal::KILL);
+    }
+
+    // The first node comes up before the others, and cannot know of them.
+    fs::remove_dir_all(apps.data(0)).unwrap();
+    let (directory, address) = (apps.data(0), apps.address(0));
+    let first = || App::builder(&directory).address(&address);
+    let founder = first().start().unwrap();
+    fill(&url(&apps, 0), "new");
+    apps.start_together(&[1, 2]);
+    let failure = wait_for("the first node stops", DEADLINE, || founder.failure());
+    assert!(failure.message().contains("--join"), "{failure}");
+    founder.close().unwrap();
+    assert_eq!(first().start().unwrap_err().message(), failure.message());
+    assert_eq!(word(&url(&apps, 1)), "old");
+
+    // What it has acknowledged can still be read.
+    let aside = apps.directory.path().join("aside");
+    fs::rename(&directory, &aside).unwrap();
+    recover(&aside, None).unwrap();
+    assert_eq!(word(&format!("dqlite://{}/test", aside.display())), "new");
+
+    // While the others run, it hears them and joins. On a busy machine they may be late, and it stops as above.
+    let joined = wait_for("the first node joins", DEADLINE, || {
+        let _ = fs::remove_dir_all(&directory);
+        let app = first().listen_first(true).start().unwrap();
+        (app.id() != BOOTSTRAP_ID_HASHED).then_some(app)
+    });
+    joined.ready(DEADLINE).unwrap();
+    apps.settle([3, 0, 0]);
+    assert_eq!(word(&url(&apps, 0)), "old");
+}
