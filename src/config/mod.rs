@@ -311,6 +311,20 @@ impl Config {
         config
     }
 
+    /// Returns the same configuration for the database `name` of a dqlite cluster. The name is checked when the
+    /// configuration is used.
+    #[must_use]
+    pub fn with_name(&self, name: &str) -> Config {
+        let mut config = self.clone();
+        name.clone_into(&mut config.name);
+        config
+    }
+
+    /// Returns the data directory of `dqlite:///directory/database`, or `None` for any other connection string.
+    pub fn directory(&self) -> Option<&std::path::Path> {
+        self.dqlite.directory.as_deref().map(std::path::Path::new)
+    }
+
     /// Returns the deadline of a call that starts now and has no deadline of its own.
     pub(crate) fn deadline(&self) -> Deadline {
         self.timeout.map_or(Deadline::NONE, Deadline::after)

@@ -130,8 +130,7 @@ impl ClusterClient {
     /// Returns the configuration for a client of the database `name`.
     #[cfg(feature = "sqlite-store")]
     pub(crate) fn config_of(&self, name: &str) -> Result<Config> {
-        let mut config = Config::clone(&self.config);
-        config.name = name.to_owned();
+        let config = self.config.with_name(name);
         config.validate()?;
         Ok(config)
     }

@@ -1,0 +1,289 @@
+//! Restoring a database of a cluster from an SQLite file.
+//!
+//! A small file is one transaction. A large one cannot be: a transaction is one entry of raft's log, and a leader that
+//! spends longer on an entry than the others wait for it loses its role. Its tables are therefore filled in many
+//! transactions, under other names, and the last one gives them their own.
+
+mod source;
+mod staging;
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use crate::api::pool::Pool;
+use crate::api::restore::source::{Object, Source, quoted};
+use crate::api::restore::staging::{Staging, begin, connect, rows};
+use crate::config::Config;
+use crate::connection::batch::Batch;
+use crate::connection::transaction::Transaction;
+use crate::dqlite::ClusterClient;
+use crate::error::{Outcome, Result};
+
+/// The size of the largest file that is restored in one transaction, in bytes.
+const SMALL: i64 = 4 << 20;
+/// The size of the rows in each transaction of a larger one, in bytes.
+const STEP: usize = 1 << 20;
+
+impl ClusterClient {
+    /// Writes the SQLite database in `file` to the database `name`, which must be new or empty. Either all its tables
+    /// become visible at once, or none. Calls `progress` with the number of rows sent so far and the total number of
+    /// rows. Returns the number of rows.
+    ///
+    /// The copy is that of one moment. Other programs can write to the file meanwhile if it is in WAL mode.
+    ///
+    /// A file above 4 MiB is first written to tables whose names begin with `quorate_restore`. If the restore is
+    /// interrupted and cannot remove them, the next one does.
+    ///
+    /// A text in a BOOLEAN column, or a float in a TIMESTAMP column, ends a node that is not run by this library. Unless
+    /// the client is that of a directory, such a column gets the type `BOOLEAN_ANY`, `TIMESTAMP_ANY` and so on, with a
+    /// warning.
+    ///
+    /// The deadline covers the whole restore. A large file needs a longer one than the configured timeout.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if the file is not an SQLite database, or is damaged.
+    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if the database `name` is not empty. Otherwise the error from
+    /// the cluster.
+    pub fn restore(
+        &self,
+        file: impl AsRef<Path>,
+        name: &str,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<u64> {
+        let source = Source::open(file.as_ref())?;
+        let config = self.config_of(name)?;
+        let mut copy = Copy {
+            objects: objects(&source, &config)?,
+            total: source.count()?,
+            source: &source,
+            done: 0,
+            progress: &mut progress,
+        };
+        let pool = Pool::with_config(config)?;
+        let deadline = self.call().deadline;
+        let acquire = || {
+            let bounded = pool.within(deadline);
+            match &self.cancel {
+                Some(cancel) => bounded.cancel_with(cancel).acquire(),
+                None => bounded.acquire(),
+            }
+        };
+        if source.setting("page_count")? * source.setting("page_size")? > SMALL {
+            let mut staging = Staging::new(&acquire, name);
+            let copied = copy.run_in_steps(&mut staging);
+            copied.map_err(|error| staging.abandon(error))?;
+            return Ok(copy.done);
+        }
+        let mut connection = connect(&acquire)?;
+        let mut transaction = begin(&mut connection)?;
+        // The transaction is rolled back, whichever statement failed.
+        staging::clear(&mut transaction, name)
+            .and_then(|()| copy.run_at_once(&mut transaction))
+            .map_err(|error| error.with_outcome(Outcome::Rejected))?;
+        // The data is committed from here on, so an error while the pool closes is not an error of this call.
+        transaction.commit()?;
+        Ok(copy.done)
+    }
+}
+
+/// Returns the objects of the source, with declared types under which the target's nodes can send all values.
+fn objects(source: &Source, config: &Config) -> Result<Vec<Object>> {
+    let mut objects = source.objects()?;
+    // The node of a directory is run by this library. Those of a cluster do not tell who runs them.
+    if config.dqlite.directory.is_some() {
+        return Ok(objects);
+    }
+    for table in objects.iter_mut().filter(|object| object.is_plain_table()) {
+        for (column, old) in source.odd_columns(&table.name)? {
+            // It has the same affinity.
+            let new = format!("{old}_ANY");
+            table.retype(&column, &old, &new)?;
+            config.logger.warn(format_args!(
+                "the column {}.{column} is declared {new}: as {old}, some of its values would end a node that quorate \
+                 does not run",
+                table.name
+            ));
+        }
+    }
+    Ok(objects)
+}
+
+/// The table in which SQLite keeps the counters of AUTOINCREMENT. It is copied last, because rows change it.
+const SEQUENCE: &str = "sqlite_sequence";
+/// The name and the first page of each table. The page stays the same if the table is renamed.
+const TABLES: &str = "SELECT name, rootpage FROM sqlite_master WHERE type = 'table'";
+
+/// A copy in progress.
+struct Copy<'a> {
+    source: &'a Source,
+    objects: Vec<Object>,
+    done: u64,
+    total: u64,
+    progress: &'a mut dyn FnMut(u64, u64),
+}
+
+impl Copy<'_> {
+    fn run_at_once(&mut self, target: &mut Transaction<'_>) -> Result<()> {
+        self.create_tables(target)?;
+        for table in self.tables_with_rows() {
+            self.copy_rows(&table, &table, 0, |batches| send(target, batches))?;
+        }
+        for index in self.of_kind("index") {
+            target.exec(&*index.sql, ())?;
+        }
+        self.done += self.finish(target)?;
+        (self.progress)(self.done, self.total);
+        Ok(())
+    }
+
+    fn run_in_steps(&mut self, staging: &mut Staging<'_>) -> Result<()> {
+        let (mut own, mut staged, mut texts) = (Vec::new(), HashMap::new(), Vec::new());
+        staging.step(|target| {
+            own = self.create_tables(target)?;
+            texts = rows(
+                target,
+                "SELECT name, sql FROM sqlite_master WHERE type = 'table'",
+            )?;
+            let before: Vec<(String, i64)> = rows(target, TABLES)?;
+            for (number, table) in own.iter().enumerate() {
+                rename(target, table, &staging::name(number))?;
+            }
+            // A virtual table has renamed the tables that store its data.
+            let after: Vec<(String, i64)> = rows(target, TABLES)?;
+            let after: HashMap<_, _> = after.into_iter().map(|(name, page)| (page, name)).collect();
+            let with_new_name = |(name, page)| Some((name, after.get(&page)?.clone()));
+            staged = before.into_iter().filter_map(with_new_name).collect();
+            Ok(())
+        })?;
+        for table in self.tables_with_rows() {
+            let name = staged.get(&table).unwrap_or(&table);
+            let step = |batches: &[Batch]| staging.step(|target| send(target, batches));
+            self.copy_rows(&table, name, STEP, step)?;
+        }
+        for index in self.of_kind("index") {
+            let name = staged.get(&index.table).unwrap_or(&index.table);
+            let built = staging.step(|target| {
+                rename(target, name, &index.table)?;
+                target.exec(&*index.sql, ())?;
+                rename(target, &index.table, name)
+            });
+            built.map_err(|error| error.context(format_args!("the index {}", index.name)))?;
+            texts.push((index.name.clone(), index.sql.clone()));
+        }
+        let mut counters = 0;
+        staging.last_step(|target| {
+            for (number, table) in own.iter().enumerate().rev() {
+                rename(target, &staging::name(number), table)?;
+            }
+            // A renamed table has its name in quotes wherever it is mentioned. The first texts mean the same.
+            target.exec("PRAGMA writable_schema = ON", ())?;
+            for (name, sql) in &texts {
+                target.exec(
+                    "UPDATE sqlite_master SET sql = ? WHERE name = ?",
+                    (sql, name),
+                )?;
+            }
+            target.exec("PRAGMA writable_schema = OFF", ())?;
+            counters = self.finish(target)?;
+            Ok(())
+        })?;
+        self.done += counters;
+        (self.progress)(self.done, self.total);
+        Ok(())
+    }
+
+    fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Object> {
+        self.objects
+            .iter()
+            .filter(move |object| object.kind == kind)
+    }
+
+    /// Returns the tables whose rows are copied: neither virtual ones nor those of SQLite.
+    fn tables_with_rows(&self) -> Vec<String> {
+        let plain = self.objects.iter().filter(|object| object.is_plain_table());
+        let own = plain.filter(|table| !table.name.starts_with("sqlite_"));
+        own.map(|table| table.name.clone()).collect()
+    }
+
+    /// Creates the tables, without rows. Returns the names of those that no virtual table has made, the virtual ones
+    /// first.
+    fn create_tables(&self, target: &mut Transaction<'_>) -> Result<Vec<String>> {
+        let mut created = Vec::new();
+        // Creating a virtual table also creates the tables that store its data.
+        for table in self.objects.iter().filter(|object| object.is_virtual()) {
+            target.exec(&*table.sql, ())?;
+            created.push(table.name.clone());
+        }
+        let made: Vec<(String, i64)> = rows(target, TABLES)?;
+        let names = self.tables_with_rows();
+        for table in self
+            .of_kind("table")
+            .filter(|table| names.contains(&table.name))
+        {
+            if made.iter().any(|(name, _)| *name == table.name) {
+                target.exec(format!("DELETE FROM {}", quoted(&table.name)), ())?;
+            } else {
+                target.exec(&*table.sql, ())?;
+                created.push(table.name.clone());
+            }
+        }
+        Ok(created)
+    }
+
+    /// Has `send` write the rows of `table` to the table `name`, about `size` bytes at a time.
+    fn copy_rows(
+        &mut self,
+        table: &str,
+        name: &str,
+        size: usize,
+        mut send: impl FnMut(&[Batch]) -> Result<()>,
+    ) -> Result<()> {
+        self.source.read_rows(table, name, size, |batches| {
+            send(batches).map_err(|error| error.context(format_args!("the table {table}")))?;
+            self.done += count(batches);
+            (self.progress)(self.done, self.total);
+            Ok(())
+        })
+    }
+
+    /// Copies the counters, the views, the triggers and the settings. Returns the number of counters.
+    fn finish(&self, target: &mut Transaction<'_>) -> Result<u64> {
+        let mut counters = 0;
+        let tables: Vec<(String, i64)> = rows(target, TABLES)?;
+        if tables.iter().any(|(name, _)| name == SEQUENCE)
+            && self.of_kind("table").any(|table| table.name == SEQUENCE)
+        {
+            target.exec(format!("DELETE FROM {SEQUENCE}"), ())?;
+            self.source.read_rows(SEQUENCE, SEQUENCE, 0, |batches| {
+                counters += count(batches);
+                send(target, batches)
+            })?;
+        }
+        for object in self.of_kind("view").chain(self.of_kind("trigger")) {
+            target.exec(&*object.sql, ())?;
+        }
+        for setting in ["user_version", "application_id"] {
+            let value = self.source.setting(setting)?;
+            if value != 0 {
+                target.exec(format!("PRAGMA {setting} = {value}"), ())?;
+            }
+        }
+        Ok(counters)
+    }
+}
+
+fn count(batches: &[Batch]) -> u64 {
+    batches.iter().map(|batch| batch.len() as u64).sum()
+}
+
+fn send(target: &mut Transaction<'_>, batches: &[Batch]) -> Result<()> {
+    batches
+        .iter()
+        .try_for_each(|batch| target.send_batch(batch)?.close())
+}
+
+fn rename(target: &mut Transaction<'_>, old: &str, new: &str) -> Result<()> {
+    let sql = format!("ALTER TABLE {} RENAME TO {}", quoted(old), quoted(new));
+    target.exec(sql, ()).map(drop)
+}
