@@ -175,6 +175,60 @@ fn a_database_in_a_directory_is_checked_and_shown() {
     assert!(top(&url, &[]).good().contains(" leads;"));
 }
 
+#[test]
+fn a_missing_or_damaged_directory_is_named_and_left_alone() {
+    let directory = TempDir::new();
+    let path = directory.path().display().to_string();
+    for place in [path.clone(), format!("{path}/missing")] {
+        assert_found(
+            &check(&format!("dqlite://{place}/main"), &[]),
+            &[("directory", &place)],
+        );
+        assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
+    }
+    let url = format!("dqlite://{path}/main");
+    end(quorate().args(["sql", &url, "create table t (a)"])).good();
+    fs::write(
+        directory.path().join("0000000000000001-0000000000000001"),
+        [1],
+    )
+    .unwrap();
+    assert_found(&check(&url, &[]), &[("damaged", &path)]);
+}
+
+#[test]
+fn roles_that_name_no_leader_are_told_from_a_node_that_has_not_joined() {
+    let mut cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app", cluster.address(0));
+    end(quorate().args(["sql", &url, "create table t (a)"])).good();
+    let second = cluster.add();
+    let (id, address) = (cluster.id(second), cluster.address(second).to_owned());
+    let both = format!("dqlite://{address},{}/app", cluster.address(0));
+    assert_found(&check(&both, &[]), &[("not-joined", &address)]);
+    for command in [
+        format!(".add {id} {address}"),
+        format!(".assign {id} stand-by"),
+    ] {
+        end(quorate().args(["sql", &url, &command])).good();
+        wait_for("no problem", DEADLINE, || {
+            check(&url, &[]).is_empty().then_some(())
+        });
+    }
+    let told = end(quorate().args(["check", "--write", "--timeout", "20s", &url])).out;
+    assert!(
+        told.contains("accepts writes") && told.contains("open without TLS"),
+        "{told}"
+    );
+
+    cluster.kill(0);
+    let findings = findings_within("10s", &both, &[]);
+    let advice = format!("{findings:?}");
+    assert!(
+        !advice.contains(".remove") && advice.contains("quorate recover"),
+        "{advice}"
+    );
+}
+
 fn url(server: &PostgresCluster, more: &str) -> String {
     format!("postgres://app@{}/postgres{more}", server.address())
 }

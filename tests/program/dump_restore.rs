@@ -1,13 +1,15 @@
 //! `quorate dump` and `quorate restore`: a database is the same after it was
 //! copied into a cluster and out again.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::common::TempDir;
-use crate::common::cluster::Cluster;
-use quorate::Pool;
+use crate::common::cluster::{Cluster, DEADLINE};
+use quorate::dqlite::ClusterClient;
+use quorate::{CancelHandle, Outcome, Pool};
 use rusqlite::Connection;
 use rusqlite::types::Value;
 
@@ -195,4 +197,94 @@ fn a_copy_is_that_of_one_moment() {
         }
         ends.store(true, Ordering::Relaxed);
     });
+}
+
+/// Adds rows to a database until it is restored in several transactions.
+const BALLAST: &str = "WITH n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 50)
+    INSERT INTO journal SELECT zeroblob(100000) FROM n";
+
+#[test]
+fn a_large_file_appears_at_once_and_as_it_was_at_one_moment() {
+    let directory = TempDir::new();
+    let source = directory.path().join("main");
+    let live = Connection::open(&source).unwrap();
+    live.execute_batch(&format!("PRAGMA journal_mode = WAL; {SCHEMA}; {BALLAST}"))
+        .unwrap();
+    let before = content(&source);
+    let mut cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/main", cluster.address(0));
+    let client = ClusterClient::open(&url).unwrap().within(DEADLINE);
+
+    let cancel = CancelHandle::new();
+    let cancelled = client
+        .cancel_with(&cancel)
+        .restore(&source, "main", |_, _| cancel.cancel());
+    assert_eq!(cancelled.unwrap_err().outcome(), Outcome::Rejected);
+
+    let mut steps = 0;
+    let progress = |done, total| {
+        steps += 1;
+        live.execute("INSERT INTO keyed VALUES ('late', ?)", [steps])
+            .unwrap();
+        if steps == 4 {
+            assert!(done < total);
+            cluster.kill(0);
+            cluster.restart(0);
+            let pool = Pool::open(&url).unwrap();
+            let error = pool
+                .within(DEADLINE)
+                .exec("DELETE FROM parent", ())
+                .unwrap_err();
+            assert!(error.message().contains("no such table"), "{error}");
+        }
+    };
+    client.restore(&source, "main", progress).unwrap();
+    assert!(steps > 4);
+    let copy = directory.path().join("copy");
+    succeeds(&["dump", &url, &copy.display().to_string()]);
+    for (copy, original) in content(&copy.join("main")).iter().zip(&before) {
+        assert!(copy == original, "{}", copy.0);
+    }
+}
+
+#[test]
+fn values_that_do_not_match_their_declared_type_are_restored() {
+    let directory = TempDir::new();
+    let source = directory.path().join("old.db");
+    let rows = "CREATE TABLE t (boolean BOOLEAN, at timestamp, day DATE, n CHECK (n > 0));
+        PRAGMA ignore_check_constraints = ON; INSERT INTO t VALUES ('t', 1700000000.25, NULL, 0); ANALYZE";
+    Connection::open(&source)
+        .unwrap()
+        .execute_batch(rows)
+        .unwrap();
+    let cluster = Cluster::start(1);
+    let own = format!("dqlite://{}/node/main", directory.path().display());
+    let remote = format!("dqlite://{}/main", cluster.address(0));
+    for (url, types) in [
+        (own, "BOOLEAN,timestamp,DATE,"),
+        (remote, "BOOLEAN_ANY,timestamp_ANY,DATE,"),
+    ] {
+        succeeds(&["restore", &source.display().to_string(), &url]);
+        let pool = Pool::open(&url).unwrap();
+        let row: (String, f64) = pool.query_row("SELECT +boolean, +at FROM t", ()).unwrap();
+        assert_eq!(row, ("t".into(), 1_700_000_000.25));
+        let declared = pool.query_row("SELECT group_concat(type) FROM pragma_table_info('t')", ());
+        assert_eq!(declared.ok(), Some((types.to_owned(),)));
+    }
+}
+
+#[test]
+fn a_dump_is_private_and_creates_no_database() {
+    let directory = TempDir::new();
+    let path = directory.path().display().to_string();
+    let url = format!("dqlite://{path}/node/x-wal");
+    fails(
+        &["dump", &url, &format!("{path}/copy")],
+        "no data directory",
+    );
+    assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0);
+    succeeds(&["sql", &url, "CREATE TABLE t (n)"]);
+    succeeds(&["dump", &url, &format!("{path}/copy")]);
+    let dump = directory.path().join("copy/x-wal").metadata().unwrap();
+    assert_eq!(dump.permissions().mode() & 0o777, 0o600);
 }

@@ -4,7 +4,18 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-const COMMANDS: [&str; 7] = ["check", "demo", "dump", "node", "restore", "sql", "top"];
+const COMMANDS: [&str; 10] = [
+    "certificates",
+    "check",
+    "demo",
+    "dump",
+    "node",
+    "recover",
+    "restore",
+    "salvage",
+    "sql",
+    "top",
+];
 
 fn quorate(arguments: &[&str]) -> String {
     let program = env!("CARGO_BIN_EXE_quorate");
@@ -72,9 +83,9 @@ fn bash_completes_commands_options_and_their_values() {
     for (words, expected) in [
         (
             "''",
-            "-h -V --generate --help --version check demo dump node restore sql top help",
+            "-h -V --generate --help --version certificates check demo dump node recover restore salvage sql top help",
         ),
-        ("re", "restore"),
+        ("res", "restore"),
         ("sql --f", "--file --format"),
         ("sql --format ''", "expanded table csv json list"),
         ("node --auto-recovery t", "true"),

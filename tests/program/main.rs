@@ -6,6 +6,7 @@ mod csv;
 mod demo;
 mod dump_restore;
 mod generated;
+mod operations;
 mod quickstart;
 mod shell;
 mod shell_cluster;

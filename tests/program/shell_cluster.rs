@@ -151,7 +151,8 @@ fn a_cancelled_statement_that_picodata_still_runs_is_reported() {
     // An instance responds to nobody while it runs a statement.
     cluster.hang(busy);
     shell.say("\u{3}");
-    shell.expect("error: cancelled\r\n");
+    // If the server is slow to confirm it, the line goes on to say that the outcome is unknown.
+    shell.expect("error: cancelled");
     shell.expect(&format!("{} is still running", cluster.address(busy)));
     shell.expect("Picodata cannot cancel");
     cluster.resume(busy);
@@ -219,7 +220,8 @@ fn control_c_cancels_one_statement_in_a_terminal() {
         (cluster.sql(sleeps) == "1").then_some(())
     });
     shell.say("\u{3}");
-    shell.expect("error: cancelled\r\n");
+    // If the server is slow to confirm it, the line goes on to say that the outcome is unknown.
+    shell.expect("error: cancelled");
     shell.expect("sql> ");
     // The text typed so far is dropped.
     shell.say("select 'half\u{3}");

@@ -1,6 +1,7 @@
 //! `quorate check`: finds common problems of a cluster, and says how to fix them.
 
 mod certificate;
+mod directory;
 mod dqlite;
 mod picodata;
 mod postgres;
@@ -18,13 +19,15 @@ use crate::sql::output::text::{escape, for_terminal};
 
 const DESCRIPTION: &str = "\
 Checks each node or server in URL, and the nodes that those know of, and prints
-what is wrong and how to fix it. It changes nothing. Without URL, QUORATE_URL is
-used.
+what is wrong and how to fix it. It changes nothing, unless --write is given.
+Without URL, QUORATE_URL is used.
 
 It reports nodes that do not respond, a cluster without a majority or a leader,
 nodes that lag behind, differing versions and clocks, certificates that have
 expired or soon will, a wrong password, a password file that is ignored, missing
-privileges, and Picodata instances that are not online.
+privileges, and Picodata instances that are not online. Of dqlite, it reports
+ports without TLS, nodes that have not joined and, for nodes on this machine,
+damaged files and full disks.
 
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
 arguments are wrong. Warnings do not count as problems.";
@@ -45,6 +48,9 @@ pub(crate) struct Options {
     /// How long to wait for each node: 500ms, 5s
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = duration)]
     timeout: Duration,
+    /// Also try a write to dqlite, which finds a full disk on another machine. It goes to the database quorate-check
+    #[arg(long)]
+    write: bool,
 }
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
@@ -52,7 +58,8 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let config = with_time_limit(&config(options.url)?, time_limit)?;
     let mut report = Report::default();
     match config.database() {
-        Database::Dqlite => dqlite::check(&config, time_limit, &mut report),
+        Database::Dqlite => dqlite::check(&config, time_limit, options.write, &mut report),
+        _ if options.write => return Err(Stop::Usage("--write is only for dqlite".into())),
         _ => postgres::check(&config, time_limit, &mut report),
     }
     let written = match options.json {

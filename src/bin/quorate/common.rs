@@ -12,7 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate::dqlite::ClusterClient;
+use quorate::dqlite::{ClusterClient, node};
 use quorate::node_store::NodeStore;
 use quorate::{Config, Error, ErrorKind, Instance, LogLevel, Pool};
 
@@ -156,6 +156,11 @@ pub(crate) fn known_nodes(client: &ClusterClient, config: &Config) -> Vec<String
     };
     let nodes = nodes.unwrap_or_default().into_iter();
     nodes.map(|node| node.address).collect()
+}
+
+/// Fails if the configuration names a directory that no node has used. To open it would create a database there.
+pub(crate) fn check_directory_exists(config: &Config) -> quorate::Result<()> {
+    config.directory().map_or(Ok(()), node::check_directory)
 }
 
 /// Creates a directory for temporary files that no other user can read, and returns its path.

@@ -2,8 +2,9 @@
 //! such a file to a database, in one transaction.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File};
-use std::io;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,12 +14,13 @@ use quorate::dqlite::{ClusterClient, DatabaseFile};
 use quorate::{Config, Database, Deadline, Error, ErrorKind};
 use rusqlite::Connection;
 
-use crate::common::Stop;
+use crate::common::{Stop, Warnings, check_directory_exists, tell};
 
 const DUMP_HELP: &str = "\
 Copies the database in URL, such as dqlite://host:port/main, to the SQLite file
 DIR/main. The copy is a snapshot of one moment, and the cluster keeps running.
 The whole database is held in memory. An existing file is not overwritten.
+Only its owner can read the new one.
 
 To load the file into a cluster, use quorate restore.";
 
@@ -45,6 +47,7 @@ pub(crate) fn dump(options: Dump) -> Result<(), Stop> {
         )));
     }
     let name = config.name().to_owned();
+    check_directory_exists(&config)?;
     let cluster = ClusterClient::with_config(config)?;
     // Only the copy may take any time: without a leader, it would never begin.
     cluster.leader()?;
@@ -54,7 +57,11 @@ pub(crate) fn dump(options: Dump) -> Result<(), Stop> {
     spinner.enable_steady_tick(Duration::from_millis(100));
     let files = cluster.dump(&name)?;
     spinner.finish_and_clear();
-    fs::create_dir_all(&directory).map_err(cannot("create", directory.as_ref()))?;
+    let created = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&directory);
+    created.map_err(cannot("create", directory.as_ref()))?;
     let size = write(&files, &path, &name)?;
     println!("{}: {size} bytes", path.display());
     Ok(())
@@ -63,7 +70,8 @@ pub(crate) fn dump(options: Dump) -> Result<(), Stop> {
 const RESTORE_HELP: &str = "\
 Loads the SQLite file DIR/main into the database in URL, such as
 dqlite://host:port/main, which must be new or empty. Either all of the file is
-loaded or nothing. DIR can also be the path of the file itself.
+loaded or nothing. DIR can also be the path of the file itself. Other programs
+may write to the file meanwhile: the copy is that of one moment.
 
 To create such a file from a cluster, use quorate dump.";
 
@@ -77,7 +85,7 @@ pub(crate) struct Restore {
 
 pub(crate) fn restore(options: Restore) -> Result<(), Stop> {
     let [place, url] = two_arguments(options.places)?;
-    let config = dqlite_config(
+    let mut config = dqlite_config(
         &url,
         "restore writes only to dqlite databases; use quorate sql URL -f FILE for a file of statements, and \
          quorate sql URL '.import FILE TABLE' for a CSV file",
@@ -87,6 +95,7 @@ pub(crate) fn restore(options: Restore) -> Result<(), Stop> {
         true => Path::new(&place).join(&name),
         false => PathBuf::from(place),
     };
+    let warnings = Warnings::of(&mut config, |_| {});
     let cluster = ClusterClient::with_config(config)?.within(Deadline::NONE);
     // Draws nothing if standard error is not a terminal.
     let bar = ProgressBar::new(0).with_finish(ProgressFinish::AndClear);
@@ -95,6 +104,9 @@ pub(crate) fn restore(options: Restore) -> Result<(), Stop> {
         bar.set_position(done);
     })?;
     bar.finish_and_clear();
+    for warning in warnings.take() {
+        tell(&format!("quorate: warning: {warning}"));
+    }
     println!("{name}: {rows} rows");
     Ok(())
 }
@@ -130,12 +142,15 @@ fn cannot(what: &str, path: &Path) -> impl FnOnce(io::Error) -> Stop {
     Stop::cannot(ErrorKind::Store, format!("{what} {}", path.display()))
 }
 
-/// Writes a database to `path`, and its write-ahead log beside it, where SQLite looks for it.
+/// Writes a database to `path`, and its write-ahead log beside it, where SQLite looks for it. Only the owner can read
+/// them.
 pub(crate) fn write_files(files: &[DatabaseFile], path: &Path) -> io::Result<()> {
     let log = with_ending(path, "-wal");
-    files.iter().try_for_each(|file| {
-        let is_log = file.name.ends_with("-wal");
-        fs::write(if is_log { &log } else { path }, &file.data)
+    // The names do not tell which is which: that of the database may end in `-wal` too.
+    files.iter().zip([path, &log]).try_for_each(|(file, path)| {
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options.open(path)?.write_all(&file.data)
     })
 }
 

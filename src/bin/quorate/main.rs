@@ -1,6 +1,7 @@
 //! The program `quorate`: one subcommand per module.
 
 mod arguments;
+mod certificates;
 mod check;
 mod common;
 mod demo;
@@ -8,6 +9,7 @@ mod dump;
 mod generate;
 mod host;
 mod node;
+mod recover;
 mod sql;
 mod top;
 
@@ -36,11 +38,14 @@ struct Program {
 
 #[derive(Subcommand)]
 enum Command {
+    Certificates(certificates::Options),
     Check(check::Options),
     Demo(demo::Options),
     Dump(dump::Dump),
     Node(Box<node::Options>),
+    Recover(recover::Recover),
     Restore(dump::Restore),
+    Salvage(recover::Salvage),
     Sql(sql::Options),
     Top(top::Options),
 }
@@ -78,11 +83,14 @@ fn run() -> Result<(), Stop> {
         return Err(Stop::Usage("no command given; see --help".into()));
     };
     match command {
+        Command::Certificates(options) => certificates::run(&options),
         Command::Check(options) => check::run(options),
         Command::Demo(_) => demo::run(),
         Command::Dump(options) => dump::dump(options),
         Command::Node(options) => node::run(*options),
+        Command::Recover(options) => recover::recover(&options),
         Command::Restore(options) => dump::restore(options),
+        Command::Salvage(options) => recover::salvage(&options),
         Command::Sql(options) => sql::run(options, matches),
         Command::Top(options) => top::run(options),
     }

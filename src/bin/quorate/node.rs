@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
@@ -101,7 +101,8 @@ pub(crate) struct Options {
     /// Stand-bys the leader aims for (libdqlite 1.15+)
     #[arg(long, value_name = "N")]
     target_standbys: Option<u32>,
-    /// Allow removal of damaged files (libdqlite 1.16+)
+    /// Whether to start with what is left of a damaged log; by default only if the cluster has other voters
+    /// (libdqlite 1.16+)
     #[arg(long, value_name = "BOOL")]
     auto_recovery: Option<bool>,
     /// How long a write waits for another one, in milliseconds (libdqlite 1.18.2+)
@@ -123,6 +124,9 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 
 /// The pause after an attempt that failed for a transient reason, and after any other.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// How often to look whether the node has stopped by itself.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An event that a running node waits for.
 enum Event {
@@ -163,7 +167,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             let app = Arc::new(builder.log(log).start()?);
             let joining = Arc::clone(&app);
             join(Box::new(move || joining.ready(Deadline::NONE)));
-            wait(events, app.id(), app.address())?;
+            wait(&events, app.id(), app.address(), || app.failure())?;
             if let Err(error) = app.handover(HANDOVER_TIMEOUT) {
                 tell(&format!(
                     "quorate: the node stops without a handover: {error}"
@@ -173,12 +177,15 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         }
         Work::Node(builder, cluster) => {
             let node = builder.start()?;
+            for (level, message) in node.messages() {
+                log(*level, message);
+            }
             let (id, address) = (node.id(), node.address().to_owned());
             match cluster {
                 None => announce(id, &address)?,
                 Some(cluster) => join(Box::new(move || make_voter(&cluster, id, &address))),
             }
-            wait(events, node.id(), node.address())?;
+            wait(&events, node.id(), node.address(), || node.failure())?;
             node.stop()
         }
     };
@@ -198,18 +205,27 @@ fn log(level: LogLevel, message: &str) {
     }
 }
 
-/// Waits for a signal, and announces the node once it has joined its cluster.
-fn wait(events: Receiver<Event>, id: u64, address: &str) -> Result<(), Stop> {
-    for event in events {
+/// Waits for a signal, and announces the node once it has joined its cluster. Fails if the node stops by itself.
+fn wait(
+    events: &Receiver<Event>,
+    id: u64,
+    address: &str,
+    failure: impl Fn() -> Option<Error>,
+) -> Result<(), Stop> {
+    loop {
+        let event = events.recv_timeout(LOOK_INTERVAL);
+        if let Some(error) = failure() {
+            return Err(error.into());
+        }
         match event {
-            Event::Signal => break,
-            Event::Joined(result) => {
+            Ok(Event::Signal) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            Ok(Event::Joined(result)) => {
                 result?;
                 announce(id, address)?;
             }
+            Err(RecvTimeoutError::Timeout) => {}
         }
     }
-    Ok(())
 }
 
 fn announce(id: u64, address: &str) -> Result<(), Stop> {
@@ -301,6 +317,7 @@ impl Options {
         }
         let mut app = App::builder(&self.dir)
             .address(&self.address)
+            .listen_first(true)
             .cluster(join.iter().flat_map(|nodes| nodes.split(',')))
             .node(|node| self.configure(node));
         app = set(app, self.voters, AppBuilder::voters);

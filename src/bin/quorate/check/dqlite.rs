@@ -13,7 +13,7 @@ use quorate::dqlite::{ClusterClient, DatabaseFile, NodeView};
 use quorate::{Config, Error, ErrorKind, Pool};
 use rusqlite::Connection;
 
-use super::{Report, certificate, check_clock, now, shown};
+use super::{Report, certificate, check_clock, directory, now, shown};
 use crate::common::{ask_all, known_nodes, temporary_directory};
 use crate::dump::write_files;
 
@@ -44,11 +44,33 @@ impl Node {
     fn leads(&self) -> bool {
         self.follows(&self.address)
     }
+
+    /// Reports whether the node responds and has a log. One that has none lists no members.
+    fn has_log(&self) -> bool {
+        self.view().is_some_and(|view| !view.nodes.is_empty())
+    }
+
+    /// Reports whether the node is as it should be under this leader. Only voters name the leader, and a spare has no
+    /// log.
+    fn is_settled(&self, leader: &str, list: &[NodeInfo]) -> bool {
+        match member(list, &self.address).map(|member| member.role) {
+            Some(NodeRole::Spare) => true,
+            Some(NodeRole::StandBy) => self.has_log(),
+            _ => self.follows(leader),
+        }
+    }
 }
 
-pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) {
+pub(super) fn check(config: &Config, time_limit: Duration, writes: bool, report: &mut Report) {
+    let own_directory = config.directory();
+    if own_directory.is_some_and(|path| !directory::check(path, report)) {
+        return;
+    }
     let client = match ClusterClient::with_config(config.clone()) {
         Ok(client) => client,
+        Err(error) if error.kind() == ErrorKind::Node => {
+            return report.problem("directory", "directory", error.message(), "");
+        }
         Err(error) => {
             let advice = "correct the connection string or the file that it names";
             return report.problem("configuration", "configuration", error.message(), advice);
@@ -56,6 +78,9 @@ pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) 
     };
     let nodes = look(&client, config, time_limit);
     let list = members(&nodes);
+    let (answering, needed) = majority(&nodes, &list);
+    // A leader that has lost its majority calls itself the leader for a while, but replies to no statement.
+    let leader = leader(&nodes).filter(|_| answering >= needed);
     for node in &nodes {
         if let Err(error) = &node.view
             && error.kind() == ErrorKind::Tls
@@ -63,21 +88,77 @@ pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) 
         {
             continue;
         }
-        report_node(node, &list, time_limit, report);
+        report_node(node, &list, leader.is_some(), time_limit, report);
     }
     report_majority(&nodes, &list, report);
-    let (answering, needed) = majority(&nodes, &list);
-    // A leader that has lost its majority calls itself the leader for a while, but replies to no statement.
-    if answering >= needed
-        && let Some(leader) = nodes.iter().find(|node| node.leads())
-    {
+    if let Some(leader) = leader {
         report_leader(config, &client, leader, &nodes, &list, report);
+        if writes {
+            report_write(config, &leader.address, report);
+        }
     }
     let answering = nodes.iter().filter(|node| node.view.is_ok());
     let answering: Vec<_> = answering.map(|node| &*node.address).collect();
     if !answering.is_empty() {
         certificate::check(config, &answering, time_limit, report);
     }
+    let is_answering = |address: &str| answering.iter().any(|other| is_same(other, address));
+    directory::check_running(is_answering, own_directory, report);
+    report_open_ports(config, &answering, report);
+}
+
+/// Reports the nodes that have answered over TCP without TLS, and so without knowing who asks.
+fn report_open_ports(config: &Config, answering: &[&str], report: &mut Report) {
+    let has_tls = config
+        .get("sslmode")
+        .is_ok_and(|mode| mode.is_some_and(|mode| mode != "disable"));
+    let open = answering
+        .iter()
+        .filter(|address| !has_tls && !address.starts_with('@'));
+    let is_local = |address: &&str| resolve(address).iter().all(|one| one.ip().is_loopback());
+    let (local, public): (Vec<&str>, Vec<&str>) = open.copied().partition(is_local);
+    let text = |who, addresses: Vec<&str>| {
+        format!(
+            "open without TLS: {who} can read and write all data at {}",
+            addresses.join(", ")
+        )
+    };
+    if !local.is_empty() {
+        report.ok("ports", text("anybody on this machine", local));
+    }
+    if !public.is_empty() {
+        report.warning(
+            "open-port",
+            "ports",
+            text("anybody in the network", public),
+            "make certificates with quorate certificates, and give them to all nodes and clients; a node that needs no \
+             port closes it with quorate recover DIR --no-port",
+        );
+    }
+}
+
+/// Writes to a database of the check's own.
+fn report_write(config: &Config, leader: &str, report: &mut Report) {
+    let write = || {
+        let pool = Pool::with_config(config.with_host(leader).with_name("quorate-check"))?;
+        pool.exec("CREATE TABLE IF NOT EXISTS checked (at)", ())?;
+        pool.exec("REPLACE INTO checked (rowid, at) VALUES (1, ?)", (now(),))
+    };
+    match write() {
+        Ok(_) => report.ok(leader, "accepts writes"),
+        Err(error) => report.problem(
+            "write",
+            leader,
+            format!("it is the leader, but cannot write: {}", error.message()),
+            "look at the free space of the voters' disks",
+        ),
+    }
+}
+
+/// Returns the node that leads. Of several, it is the one whose cluster has the most members.
+fn leader(nodes: &[Node]) -> Option<&Node> {
+    let leaders = nodes.iter().rev().filter(|node| node.leads());
+    leaders.max_by_key(|node| node.view().map(|view| view.nodes.len()))
 }
 
 /// Queries all nodes, repeatedly while they are still electing a leader.
@@ -100,12 +181,12 @@ fn look(client: &ClusterClient, config: &Config, time_limit: Duration) -> Vec<No
                 .filter(|address| !nodes.iter().any(|node| is_same(&node.address, address)))
                 .collect();
         }
-        let leader = nodes.iter().find(|node| node.leads());
-        let is_settled = leader.is_some_and(|leader| {
+        let list = members(&nodes);
+        let is_settled = leader(&nodes).is_some_and(|leader| {
             let mut answering = nodes.iter().filter(|node| node.view.is_ok());
-            answering.all(|node| node.follows(&leader.address))
+            answering.all(|node| node.is_settled(&leader.address, &list))
         });
-        let (answering, needed) = majority(&nodes, &members(&nodes));
+        let (answering, needed) = majority(&nodes, &list);
         if is_settled || answering < needed || Instant::now() > end {
             return nodes;
         }
@@ -115,9 +196,8 @@ fn look(client: &ClusterClient, config: &Config, time_limit: Duration) -> Vec<No
 
 /// Returns the members of the cluster as the leader lists them, or else as any other node does.
 fn members(nodes: &[Node]) -> Vec<NodeInfo> {
-    let leader = nodes.iter().find(|node| node.leads());
-    let mut any = nodes.iter().filter_map(Node::view);
-    let view = leader.and_then(Node::view).or_else(|| any.next());
+    let any = || nodes.iter().find(|node| node.has_log());
+    let view = leader(nodes).or_else(any).and_then(Node::view);
     view.map_or_else(Vec::new, |view| view.nodes.clone())
 }
 
@@ -125,24 +205,63 @@ fn member<'l>(list: &'l [NodeInfo], address: &str) -> Option<&'l NodeInfo> {
     list.iter().find(|member| is_same(&member.address, address))
 }
 
-/// Returns the number of voters that reply, and the number needed for a majority.
+/// Returns the number of voters that reply and have a log, and the number needed for a majority.
 fn majority(nodes: &[Node], list: &[NodeInfo]) -> (usize, usize) {
     let voters = list.iter().filter(|member| member.role == NodeRole::Voter);
     let answers = |member: &&NodeInfo| {
-        let mut all = nodes.iter().filter(|node| node.view.is_ok());
+        let mut all = nodes.iter().filter(|node| node.has_log());
         all.any(|node| is_same(&node.address, &member.address))
     };
     let answering = voters.clone().filter(answers).count();
     (answering, voters.count() / 2 + 1)
 }
 
-fn report_node(node: &Node, list: &[NodeInfo], time_limit: Duration, report: &mut Report) {
+fn report_node(
+    node: &Node,
+    list: &[NodeInfo],
+    has_leader: bool,
+    time_limit: Duration,
+    report: &mut Report,
+) {
     let address = &node.address;
     let (view, time) = match &node.view {
         Ok((view, time)) => (view, time),
-        Err(error) => return report_unreachable(address, error, time_limit, report),
+        Err(error) => {
+            let is_removable = has_leader && member(list, address).is_some();
+            return report_unreachable(address, error, is_removable, time_limit, report);
+        }
     };
-    let Some(member) = member(list, address) else {
+    let member = member(list, address);
+    if !node.has_log() && member.is_none_or(|member| member.role != NodeRole::Spare) {
+        let (what, advice) = match member {
+            Some(_) => (
+                "has no log, and is not the member that the cluster has at this address",
+                format!(
+                    "see its messages; with a leader, quorate sql URL \".remove {address}\" lets it join"
+                ),
+            ),
+            None => (
+                "has not joined a cluster, or is a spare of one that does not respond",
+                "see its messages, and check that it can reach the nodes that it was told to join"
+                    .into(),
+            ),
+        };
+        return report.problem(
+            "not-joined",
+            address,
+            format!("it is running, but {what}"),
+            advice,
+        );
+    }
+    if node.leads() && view.nodes != list && member.is_some() && view.nodes.len() == 1 {
+        return report.problem(
+            "two-clusters",
+            address,
+            "it leads a cluster of its own, although another one has a member at this address",
+            "stop it; if it has lost its disk, start it in an empty directory with --join",
+        );
+    }
+    let Some(member) = member else {
         let others: Vec<_> = list.iter().map(|member| member.address.as_str()).collect();
         return report.problem(
             "not-a-member",
@@ -155,14 +274,21 @@ fn report_node(node: &Node, list: &[NodeInfo], time_limit: Duration, report: &mu
         return report.ok(address, format!("leader, responds in {}", shown(*time)));
     }
     let leader = match &view.leader {
-        Some(leader) => format!("follows {leader}"),
-        None => "knows no leader".into(),
+        Some(leader) => format!(", follows {leader}"),
+        None if member.role == NodeRole::Voter => ", knows no leader".into(),
+        None => String::new(),
     };
     let (role, time) = (member.role, shown(*time));
-    report.ok(address, format!("{role}, responds in {time}, {leader}"));
+    report.ok(address, format!("{role}, responds in {time}{leader}"));
 }
 
-fn report_unreachable(address: &str, error: &Error, time_limit: Duration, report: &mut Report) {
+fn report_unreachable(
+    address: &str,
+    error: &Error,
+    is_removable: bool,
+    time_limit: Duration,
+    report: &mut Report,
+) {
     match error.kind() {
         ErrorKind::Timeout => report.problem(
             "no-answer",
@@ -181,7 +307,11 @@ fn report_unreachable(address: &str, error: &Error, time_limit: Duration, report
             "unreachable",
             address,
             format!("cannot connect: {}", error.message()),
-            format!("start the node, or remove it if it is gone for good: quorate sql URL \".remove {address}\""),
+            // Only a leader can remove a node.
+            match is_removable {
+                true => format!("start the node, or remove it if it is gone for good: quorate sql URL \".remove {address}\""),
+                false => "start the node".into(),
+            },
         ),
     }
 }
@@ -192,6 +322,14 @@ fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Report) {
         .filter(|member| member.role == NodeRole::Voter)
         .count();
     let (answering, needed) = majority(nodes, list);
+    if list.is_empty() && nodes.iter().any(|node| node.view.is_ok()) {
+        return report.problem(
+            "no-quorum",
+            "cluster",
+            "no node that responds knows the members of the cluster",
+            "add the address of a voter or a stand-by to the connection string: HOST:PORT,HOST:PORT",
+        );
+    }
     if list.is_empty() {
         // Only a node that responds names the others, and these may be well.
         return report.problem(
@@ -208,10 +346,10 @@ fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Report) {
             format!(
                 "{answering} of {voters} voters respond, but {needed} are needed to run statements"
             ),
-            "start the voters that do not respond; no data is lost",
+            "start the voters that do not respond; no data is lost. If they are gone for good, see quorate recover --help",
         );
     }
-    let Some(leader) = nodes.iter().find(|node| node.leads()) else {
+    let Some(leader) = leader(nodes) else {
         let mut advice =
             "check that the nodes can reach each other at the addresses that .cluster lists"
                 .to_owned();
@@ -226,8 +364,8 @@ fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Report) {
             advice,
         );
     };
-    for node in nodes.iter().filter(|node| node.view.is_ok()) {
-        if member(list, &node.address).is_some() && !node.follows(&leader.address) {
+    for node in nodes.iter().filter(|node| node.has_log()) {
+        if member(list, &node.address).is_some() && !node.is_settled(&leader.address, list) {
             report.problem(
                 "cut-off",
                 &node.address,
@@ -243,6 +381,12 @@ fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Report) {
             "it has only two voters, and stops if either fails",
             "add a third node: quorate node --id 3 … --join ADDRESS",
         ),
+        1 if list.iter().any(|member| member.role == NodeRole::StandBy) => {
+            report.ok(
+                "cluster",
+                "one voter, so it stops if that fails; a stand-by has a copy",
+            );
+        }
         1 => report.ok("cluster", "one voter, so its data is not replicated"),
         _ => report.ok("cluster", format!("{answering} of {voters} voters respond")),
     }
@@ -286,6 +430,10 @@ fn report_leader(
         format!("SQLite {version}; the database {name} {state}"),
     );
     check_clock(&leader.address, time - (start + now()) / 2.0, report);
+    if is_new && config.directory().is_some() {
+        let text = format!("the directory has no database {name}, or an empty one");
+        report.warning("no-database", &leader.address, text, "check its name");
+    }
     if is_new {
         return;
     }
@@ -295,9 +443,7 @@ fn report_leader(
             "not compared, because the database is larger than 16 MiB",
         );
     }
-    let others = nodes
-        .iter()
-        .filter(|node| node.view.is_ok() && !node.leads());
+    let others = nodes.iter().filter(|node| node.has_log() && !node.leads());
     for node in others {
         // A spare has no data.
         if member(list, &node.address).is_some_and(|member| member.role == NodeRole::Spare) {
@@ -348,16 +494,15 @@ fn is_behind(client: &ClusterClient, name: &str, leader: &str, node: &str) -> Re
 /// Reports whether two addresses resolve to the same place. The connection string may have host names where the
 /// cluster has IP addresses.
 fn is_same(one: &str, other: &str) -> bool {
-    let resolve = |address: &str| -> Vec<SocketAddr> {
-        address
-            .to_socket_addrs()
-            .map(Iterator::collect)
-            .unwrap_or_default()
-    };
     one == other || {
         let others = resolve(other);
         resolve(one).iter().any(|address| others.contains(address))
     }
+}
+
+fn resolve(address: &str) -> Vec<SocketAddr> {
+    let resolved = address.to_socket_addrs();
+    resolved.map(Iterator::collect).unwrap_or_default()
 }
 
 /// A directory for the copies that no other user can read. It is removed on drop.

@@ -31,9 +31,10 @@ pub(super) fn cluster(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
         return instances(shell);
     }
     let (nodes, leader) = ask(shell, |client| Ok((client.nodes()?, client.leader()?)))?;
-    let rows = nodes.iter().map(|node| {
+    let ids: Vec<_> = nodes.iter().map(|node| node.id.to_string()).collect();
+    let rows = nodes.iter().zip(&ids).map(|(node, id)| {
         [
-            ValueRef::Int(node.id.cast_signed()),
+            unsigned(id),
             ValueRef::Text(&node.address),
             ValueRef::Text(node.role.as_str()),
             ValueRef::Bool(node.address == leader),
@@ -42,6 +43,13 @@ pub(super) fn cluster(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
     let names = ["id", "address", "role", "leader"];
     shell.output.write(&names, rows)?;
     Ok(())
+}
+
+/// Returns the value of a whole number, which from 2^63 on does not fit an integer of SQL.
+fn unsigned(digits: &str) -> ValueRef<'_> {
+    digits
+        .parse()
+        .map_or(ValueRef::Decimal(digits), ValueRef::Int)
 }
 
 /// Returns Picodata's instances, sorted by name.
@@ -137,10 +145,14 @@ pub(super) fn transfer(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
 pub(super) fn describe(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let address = address(shell, words[0])?;
     let metadata = ask(shell, |client| client.describe(&address))?;
+    let (domain, weight) = (
+        metadata.failure_domain.to_string(),
+        metadata.weight.to_string(),
+    );
     let row = [
         ValueRef::Text(&address),
-        ValueRef::Int(metadata.failure_domain.cast_signed()),
-        ValueRef::Int(metadata.weight.cast_signed()),
+        unsigned(&domain),
+        unsigned(&weight),
     ];
     let names = ["address", "failure_domain", "weight"];
     shell.output.write(&names, [row])?;

@@ -12,7 +12,7 @@ use quorate::{Config, Result};
 
 use super::picture::{Node, Picture};
 use super::{REPLY_TIMEOUT, Watch};
-use crate::common::{ask_all, known_nodes};
+use crate::common::{ask_all, check_directory_exists, known_nodes};
 
 /// The state of an open connection (include/net/tcp_states.h of Linux).
 const ESTABLISHED: &str = "01";
@@ -31,6 +31,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(config: Config) -> Result<Nodes> {
+        check_directory_exists(&config)?;
         let client = ClusterClient::with_config(config.clone())?;
         let known = known_nodes(&client, &config).into_iter();
         Ok(Nodes {

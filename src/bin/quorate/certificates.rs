@@ -1,0 +1,131 @@
+//! `quorate certificates`: makes the certificates with which the nodes and the clients of one cluster know each other.
+
+use std::fs::{DirBuilder, File};
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, ValueHint};
+use quorate::{Error, ErrorKind};
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+
+use crate::common::{Stop, say};
+
+const DESCRIPTION: &str = "\
+Writes the files for TLS in one dqlite cluster to DIR: ca.crt, node.crt and
+node.key for all nodes, and client.crt and client.key for clients. Whoever has
+one of the keys can read and write all data. The key of the CA is not kept, so
+no other certificate can be signed with it. Existing files are not overwritten.";
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const NAMES: [&str; 5] = ["ca.crt", "node.crt", "node.key", "client.crt", "client.key"];
+
+/// Make the certificates for a dqlite cluster
+#[derive(Args)]
+#[command(before_help = DESCRIPTION)]
+pub(crate) struct Options {
+    /// Directory for the files, created if missing
+    #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
+    directory: PathBuf,
+    /// Names and IP addresses of the nodes, which only sslmode=verify-full needs
+    #[arg(value_name = "HOST")]
+    hosts: Vec<String>,
+    /// How many days the certificates are valid
+    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+}
+
+pub(crate) fn run(options: &Options) -> Result<(), Stop> {
+    let hosts = options.hosts.iter().map(|host| bare_host(host));
+    let hosts = hosts.collect::<Result<_, _>>()?;
+    let paths = NAMES.map(|name| options.directory.join(name));
+    if let Some(path) = paths.iter().find(|path| path.exists()) {
+        let message = format!("{} already exists: give another directory", path.display());
+        return Err(Error::new(ErrorKind::Misuse, message).into());
+    }
+    let texts =
+        make(hosts, options.days).map_err(Stop::cannot(ErrorKind::Tls, "make the certificates"))?;
+    let cannot_write =
+        |path: &PathBuf| Stop::cannot(ErrorKind::Store, format!("write {}", path.display()));
+    let created = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&options.directory);
+    created.map_err(cannot_write(&options.directory))?;
+    for (path, text) in paths.iter().zip(texts) {
+        let file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path);
+        let written = file.and_then(|mut file| {
+            file.write_all(text.as_bytes())
+                .and_then(|()| file.sync_all())
+        });
+        written.map_err(cannot_write(path))?;
+    }
+    let [ca, node, node_key, client, client_key] = paths.each_ref().map(|path| path.display());
+    say(&format!(
+        "quorate node:        --ca {ca} --cert {node} --key {node_key}\n\
+         a directory's node:  sslmode=verify-ca&sslrootcert={ca}&sslcert={node}&sslkey={node_key}\n\
+         a client:            sslmode=verify-ca&sslrootcert={ca}&sslcert={client}&sslkey={client_key}"
+    ))
+}
+
+/// Returns the host of an argument, which may be the address of a node, with its port.
+fn bare_host(text: &str) -> Result<String, Stop> {
+    if let Ok(address) = text.parse::<std::net::SocketAddr>() {
+        return Ok(address.ip().to_string());
+    }
+    let host = match text.split_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => host,
+        _ => text,
+    };
+    let is_name = !host.is_empty()
+        && host
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_.*".contains(c));
+    match is_name || host.parse::<std::net::IpAddr>().is_ok() {
+        true => Ok(host.to_owned()),
+        false => Err(crate::arguments::bad_value(
+            "HOST",
+            text,
+            "expected one host name or IP address",
+        )),
+    }
+}
+
+/// Returns the content of the files, in the order of [`NAMES`].
+fn make(mut hosts: Vec<String>, days: u16) -> Result<[String; 5], rcgen::Error> {
+    // Each cluster's CA has a name of its own, so that two of them can be in one file while certificates are renewed.
+    let cluster = format!("quorate-{:08x}", fastrand::u32(..));
+    let describe = |role: &str, hosts: Vec<String>| {
+        let mut params = CertificateParams::new(hosts)?;
+        params
+            .distinguished_name
+            .push(DnType::CommonName, format!("{cluster} {role}"));
+        // The clocks of other machines may be behind.
+        params.not_before = (SystemTime::now() - DAY).into();
+        params.not_after = (SystemTime::now() + DAY * u32::from(days)).into();
+        Ok::<_, rcgen::Error>(params)
+    };
+    let mut ca = describe("CA", Vec::new())?;
+    ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    let ca_key = KeyPair::generate()?;
+    let ca_text = ca.self_signed(&ca_key)?.pem();
+    let issuer = Issuer::new(ca, ca_key);
+    let sign = |mut params: CertificateParams, purposes| {
+        params.extended_key_usages = purposes;
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate()?;
+        Ok::<_, rcgen::Error>((params.signed_by(&key, &issuer)?.pem(), key.serialize_pem()))
+    };
+    // go-dqlite expects of other nodes the first name in its own certificate.
+    hosts.insert(0, cluster.clone());
+    let (node, node_key) = sign(describe("node", hosts)?, vec![ServerAuth, ClientAuth])?;
+    let (client, client_key) = sign(describe("client", vec![cluster.clone()])?, vec![ClientAuth])?;
+    Ok([ca_text, node, node_key, client, client_key])
+}

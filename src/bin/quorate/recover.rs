@@ -1,0 +1,191 @@
+//! `quorate recover` and `quorate salvage`: the ways out for a cluster without a majority, and for a damaged directory.
+//! Both show what they would do, and do it only with `--yes`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use quorate::dqlite::node::{self, Inspection};
+use quorate::{Error, ErrorKind};
+
+use crate::common::{Stop, say};
+use crate::sql::output::text::escape;
+
+const RECOVER_HELP: &str = "\
+Makes the node of DIR the only member of its cluster, with all its data. This is
+for a cluster that has lost the majority of its voters for good, for one whose
+addresses have all changed, and for a node that should have no port any more.
+
+  1. Stop all nodes.
+  2. Run quorate recover DIR on each. Without --yes, it changes nothing.
+  3. Choose the directory with the greatest term, and then the greatest index.
+     Run quorate recover DIR --yes there, with --address if that has changed.
+  4. Start that node without --join.
+  5. Start the others in empty directories, with --join.
+
+The files are first copied to a new folder in DIR.";
+
+/// Make one node the whole cluster, after the loss of the majority or of all addresses
+#[derive(Args)]
+#[command(before_help = RECOVER_HELP)]
+pub(crate) struct Recover {
+    /// Data directory of a node that does not run
+    #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
+    directory: PathBuf,
+    /// New address of the node
+    #[arg(long, value_name = "HOST:PORT")]
+    address: Option<String>,
+    /// Give the node no address, so that it is reached only as dqlite:///DIR/database
+    #[arg(long)]
+    no_port: bool,
+    /// Do it, and not only show it
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) fn recover(options: &Recover) -> Result<(), Stop> {
+    if options.no_port && options.address.is_some() {
+        return Err(Stop::Usage(
+            "--no-port cannot be used with --address".into(),
+        ));
+    }
+    let directory = &options.directory;
+    let found = node::inspect(directory)?;
+    show(&found)?;
+    if !found.damage.is_empty() {
+        let path = directory.display();
+        return Err(refused(format!(
+            "{path} is damaged: choose another directory, or first run quorate salvage {path}"
+        )));
+    }
+    let Some(own) = found.node.as_ref().filter(|_| found.last_entry.index > 0) else {
+        let path = directory.display();
+        return Err(refused(format!(
+            "{path} has no log, or does not record its node: choose that of a voter or a stand-by"
+        )));
+    };
+    let address = options.address.as_deref().unwrap_or(&own.address);
+    let address =
+        Some(address).filter(|address| !options.no_port && !address.starts_with("@quorate-"));
+    let place = address.map_or_else(
+        || "without a port".to_owned(),
+        |address| format!("at {}", escape(address)),
+    );
+    say(&format!(
+        "\nNode {} becomes the only member, {place}.",
+        own.id
+    ))?;
+    let others = found.members.iter().filter(|member| member.id != own.id);
+    for other in others.clone() {
+        say(&format!(
+            "Node {} at {} is removed.",
+            other.id,
+            escape(&other.address)
+        ))?;
+    }
+    if others.clone().next().is_some() {
+        say(
+            "Changes that only removed nodes have are lost. These nodes must not start with their directories again.",
+        )?;
+    }
+    if !options.yes {
+        return say(NOT_DONE);
+    }
+    say_done(&node::recover(directory, address)?)?;
+    say(&match address {
+        Some(address) => format!(
+            "Start the node without --join, and then others in empty directories, with --join {}.",
+            escape(address)
+        ),
+        None => "Open the directory without the options address and join.".to_owned(),
+    })
+}
+
+const SALVAGE_HELP: &str = "\
+Makes a data directory with damaged or missing files fit to start. It keeps the
+newest snapshot that is whole, and the log that follows it up to the first gap,
+so each database is as it was at one moment. Without --yes, it shows what would
+be lost, and changes nothing.
+
+The files are first copied to a new folder in DIR. If the node's cluster still
+has a majority, start the node in an empty directory with --join instead.";
+
+/// Save what is left in a damaged data directory
+#[derive(Args)]
+#[command(before_help = SALVAGE_HELP)]
+pub(crate) struct Salvage {
+    /// Data directory of a node that does not run
+    #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
+    directory: PathBuf,
+    /// Do it, and not only show it
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) fn salvage(options: &Salvage) -> Result<(), Stop> {
+    let found = node::inspect(&options.directory)?;
+    show(&found)?;
+    if found.damage.is_empty() {
+        return say(NOT_DAMAGED);
+    }
+    say(&match (found.lost_entries, found.last_entry.index) {
+        (0, _) => "\nNo entry of the log is known to be lost.".to_owned(),
+        (_, 0) => "\nNo entry of the log can be applied: all databases will be empty.".to_owned(),
+        (lost, last) => format!(
+            "\nThe log is kept up to entry {last}. At least {lost} later entries are lost; most are one transaction each."
+        ),
+    })?;
+    if found.members.len() > 1 {
+        say(
+            "The cluster has other members. If they have a majority, start this node in an empty directory with --join instead.",
+        )?;
+    }
+    if !options.yes {
+        return say(NOT_DONE);
+    }
+    match node::salvage(&options.directory)? {
+        Some(copy) => say_done(&copy),
+        None => say(NOT_DAMAGED),
+    }
+}
+
+const NOT_DONE: &str = "\nNothing was changed. To do this, add --yes; a copy of the files is kept.";
+const NOT_DAMAGED: &str = "\nNo file is damaged, and nothing was changed.";
+
+fn say_done(copy: &Path) -> Result<(), Stop> {
+    say(&format!(
+        "\nDone. The original files are in {}.",
+        copy.display()
+    ))
+}
+
+/// Prints what a directory has.
+fn show(found: &Inspection) -> Result<(), Stop> {
+    if let Some(own) = &found.node {
+        say(&format!(
+            "node        {} at {}",
+            own.id,
+            escape(&own.address)
+        ))?;
+    }
+    let last = found.last_entry;
+    say(&format!(
+        "last entry  term {}, index {}",
+        last.term, last.index
+    ))?;
+    for member in &found.members {
+        say(&format!(
+            "member      {} at {}, {}",
+            member.id,
+            escape(&member.address),
+            member.role
+        ))?;
+    }
+    found
+        .damage
+        .iter()
+        .try_for_each(|damage| say(&format!("damaged     {damage}")))
+}
+
+fn refused(message: String) -> Stop {
+    Stop::Failure(Error::new(ErrorKind::Node, message))
+}
