@@ -148,7 +148,7 @@ for mode in $modes; do
         run "quickstart, static altogether" env -u LD_LIBRARY_PATH "$work/quickstart-static" "$dqlite" "postgres$first"
         # shellcheck disable=SC2016
         run "a node in a static program is refused" sh -c '"$1" "$2" 2>&1 | grep "link the program dynamically"' - \
-            "$work/quickstart-static" "dqlite://$work/static/main"
+            "$work/quickstart-static" "dqlite://$work/static/main?node_process=caller"
         ;;
     plain)
         for program in $programs; do

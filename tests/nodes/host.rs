@@ -159,6 +159,15 @@ fn a_transaction_outlives_the_first_user_and_its_signals() {
 }
 
 #[test]
+fn a_deleted_socket_comes_back() {
+    let directory = TempDir::new();
+    let first = with_table(&url(&directory, ""));
+    fs::remove_file(data(&directory).join("quorate.sock")).unwrap();
+    assert_eq!(count(&Pool::open(&url(&directory, "")).unwrap()), 0);
+    first.close().unwrap();
+}
+
+#[test]
 fn the_host_ends_with_a_user_that_is_killed() {
     let directory = TempDir::new();
     let mut user = User::start(&url(&directory, ""));

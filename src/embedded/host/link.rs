@@ -167,6 +167,10 @@ impl Link {
     /// Returns a connection to the node itself.
     pub(crate) fn connect(&self, directory: &Path, call: &Call<'_>) -> Result<OwnedFd> {
         let socket = dial_shared(directory).map_err(|error| {
+            if error.kind() == std::io::ErrorKind::ConnectionRefused {
+                // The host has ended. A child that was forked during its start may have a copy of its end of the socket.
+                self.socket.abort();
+            }
             let message = format!("the node's process accepts no connections: {error}");
             Error::new(ErrorKind::Connect, message).with_source(error)
         })?;

@@ -14,6 +14,7 @@ use rustix::net::{
 use serde_json::{Value, json};
 
 use crate::config::Config;
+use crate::embedded::node::PATH_VARIABLE;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::net::call::Call;
@@ -64,6 +65,8 @@ pub(super) struct Settings {
     url: String,
     /// The CA, the certificate and the key, if they are given as texts, which a connection string leaves out.
     pem: [Option<String>; 3],
+    /// The version of this library and the libdqlite that its environment names. They are only compared.
+    software: String,
 }
 
 impl std::fmt::Debug for Settings {
@@ -83,6 +86,11 @@ impl Settings {
         Settings {
             url: config.to_string(),
             pem: config.tls.pem_texts().map(|pem| pem.map(text)),
+            software: format!(
+                "{} {:?}",
+                env!("CARGO_PKG_VERSION"),
+                std::env::var_os(PATH_VARIABLE)
+            ),
         }
     }
 
@@ -138,7 +146,9 @@ impl Message {
     fn encode(&self) -> Vec<u8> {
         let body = match self {
             Message::Hello(version) => json!(["hello", version]),
-            Message::Join(Settings { url, pem }) => json!(["join", url, pem[0], pem[1], pem[2]]),
+            Message::Join(Settings { url, pem, software }) => {
+                json!(["join", url, pem[0], pem[1], pem[2], software])
+            }
             Message::Welcome {
                 user,
                 process,
@@ -172,6 +182,7 @@ impl Message {
             "join" => Message::Join(Settings {
                 url: text(1)?,
                 pem: [2, 3, 4].map(text),
+                software: text(5)?,
             }),
             "welcome" => Message::Welcome {
                 user: fields[1].as_u64()?,

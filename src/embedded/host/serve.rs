@@ -16,7 +16,7 @@ use rustix::net::{RecvFlags, Shutdown, SocketFlags, accept_with, recv, shutdown}
 use crate::embedded::app::App;
 use crate::embedded::host::message::{MAGIC, Message, NO_SOCKET, Settings, receive, send};
 use crate::embedded::node::marks::{Mark, Marks};
-use crate::embedded::node::{Carrier, SOCKET, daemon, listen_in};
+use crate::embedded::node::{Carrier, SOCKET, daemon, is_socket, listen_in};
 use crate::embedded::private::{Anchor, is_private, stop};
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -109,6 +109,8 @@ pub(super) struct Host {
     marks: Option<Marks>,
     /// `None` while the node lingers: a socket would make a copy of the directory fail.
     listener: Option<OwnedFd>,
+    /// When the socket was last seen in the directory.
+    socket_seen: Instant,
     /// Connections that have not said yet what they want.
     newcomers: Vec<OwnedFd>,
     users: Vec<User>,
@@ -128,6 +130,7 @@ impl Host {
             directory,
             settings,
             marks,
+            socket_seen: Instant::now(),
             newcomers: Vec::new(),
             users: Vec::new(),
             relayed: Vec::new(),
@@ -150,7 +153,22 @@ impl Host {
             if fstat(io::stderr()).is_ok_and(|report| report.st_size > REPORT_LIMIT) {
                 let _ = ftruncate(io::stderr(), 0);
             }
+            self.keep_socket();
             self.step();
+        }
+    }
+
+    /// Makes the socket again if it was deleted, as by a program that cleans a temporary directory. That waits a
+    /// little, because the whole directory may be about to go.
+    fn keep_socket(&mut self) {
+        if self.listener.is_none() || is_socket(&self.directory.join(SOCKET)) {
+            self.socket_seen = Instant::now();
+        } else if self.socket_seen.elapsed() >= PEER_TIMEOUT {
+            self.socket_seen = Instant::now();
+            match listen(&self.directory) {
+                Ok(listener) => self.listener = Some(listener),
+                Err(error) => log::warn!(target: "quorate", "{error}"),
+            }
         }
     }
 

@@ -14,7 +14,7 @@ use crate::lock::Mutex;
 const SONAME: &str = "libdqlite.so.0";
 
 /// The environment variable that names another file to open.
-pub(super) const PATH_VARIABLE: &str = "QUORATE_LIBDQLITE";
+pub(crate) const PATH_VARIABLE: &str = "QUORATE_LIBDQLITE";
 
 /// A node object of libdqlite, which is used only through a pointer.
 pub(super) type RawHandle = c_void;

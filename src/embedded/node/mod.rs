@@ -95,6 +95,7 @@ pub(crate) use crate::embedded::node::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
 pub(crate) use crate::embedded::node::identity::{CLUSTER, JOIN, is_first, members, recorded};
+pub(crate) use crate::embedded::node::library::PATH_VARIABLE;
 pub(crate) use crate::embedded::node::options::OptionValue;
 pub(crate) use crate::embedded::node::recovery::reconfigure_in;
 pub(crate) use crate::embedded::node::relay::Carrier;
