@@ -159,7 +159,10 @@ for mode in $modes; do
     asan)
         for program in $programs; do
             build "$program" "$work/$program-asan" -fsanitize=address,undefined -fno-sanitize-recover=all
-            on_databases "$program" ", sanitizers" env LSAN_OPTIONS=suppressions=ffi-tests/lsan.supp:print_suppressions=0 "$work/$program-asan"
+            # The known leaks of a node are told by their callers, which only the slow unwinder finds without frame pointers.
+            case $program in node | app) fast=0 ;; *) fast=1 ;; esac
+            on_databases "$program" ", sanitizers" env ASAN_OPTIONS=fast_unwind_on_malloc=$fast \
+                LSAN_OPTIONS=suppressions=ffi-tests/lsan.supp:print_suppressions=0 "$work/$program-asan"
         done
         ;;
     valgrind)
