@@ -92,6 +92,8 @@ setters! {
     refresh_interval: Duration,
     address: &str,
     join: &str,
+    node_process: &str,
+    node_linger: Duration,
     attempt_timeout: Duration,
     probe_limit: usize,
     probe_delay: Duration,

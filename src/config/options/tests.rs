@@ -322,7 +322,10 @@ fn shown_options_are_read_back_unchanged() {
         assert_eq!(back.to_string(), shown);
         assert_eq!(changed(&all, &start), changed(&back, &start));
     }
-    for entry in all() {
+    let of_directory = "dqlite:///data/app?sslmode=disable&node_process=caller&node_linger=5s";
+    let shown = Config::parse_in(of_directory, &|_| None).unwrap();
+    assert_eq!(shown.to_string(), of_directory);
+    for entry in all().filter(|entry| !of_directory.contains(&format!("{}=", entry.name))) {
         let is_shown = (entry.get)(&config()).is_some() || (entry.get)(&picodata()).is_some();
         assert!(
             !is_shown || written(entry.name),
