@@ -322,8 +322,8 @@ impl ClusterClient {
     pub fn dump(&self, name: &str) -> Result<Vec<DatabaseFile>> {
         self.retry(|backend, call| {
             let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
-            channel
-                .request(&Request::Dump { name }, call)
+            catch_up(&mut channel, &self.config.name, call)
+                .and_then(|()| channel.request(&Request::Dump { name }, call))
                 .and_then(|()| files(&mut channel))
                 .map_err(|error| as_not_sent(error).with_node(&*leader))
         })
@@ -393,6 +393,22 @@ impl ClusterClient {
                 return Err(error);
             }
         }
+    }
+}
+
+/// Has the leader apply its whole log. A new leader does so before its first statement, but not before a dump, which
+/// would lack acknowledged changes. `name` is the client's own database, which the lookup of the leader has opened too.
+fn catch_up(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<()> {
+    let (flags, vfs) = (0, "volatile");
+    channel.request(&Request::Open { name, flags, vfs }, call)?;
+    let Response::Db { id } = channel.response()? else {
+        return Err(channel.unexpected("DB"));
+    };
+    let (db, sql, params) = (id.into(), "SELECT 1", &[]);
+    channel.request(&Request::QuerySql { db, sql, params }, call)?;
+    match channel.is_rows() {
+        true => Ok(()),
+        false => Err(channel.unexpected("ROWS")),
     }
 }
 

@@ -202,6 +202,7 @@ impl Prober {
     fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
         let session =
             DqliteSession::open(channel, address, &self.name, self.statement_cache, call)?
+                .check_name(&self.name, call)?
                 .with_logger(self.logger.clone())
                 .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))

@@ -10,6 +10,7 @@ mod failure;
 mod guard;
 mod hazards;
 mod kind;
+mod name;
 mod operands;
 mod rows;
 mod run;

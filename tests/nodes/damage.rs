@@ -92,10 +92,11 @@ fn open_or_salvage(files: &Files, name: &str, what: &str) -> Option<i64> {
         "{what}: {error}"
     );
     assert!(error.contains("quorate salvage"), "{what}: {error}");
+    // Closed segments, metadata, open segments and snapshots.
     let is_kept = |copy: Files| {
         let mut of_log = files
             .iter()
-            .filter(|(name, _)| !name.ends_with(".yaml") && !name.starts_with("quorate-"));
+            .filter(|(name, _)| name.starts_with(['0', 'm', 'o', 's']));
         of_log.all(|(name, content)| copy.get(name) == Some(content))
     };
     assert!(is_kept(read(path)), "{what}");

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::common::TempDir;
 use crate::common::cluster::{Cluster, DEADLINE};
 use quorate::dqlite::ClusterClient;
+use quorate::dqlite::node::library_version;
 use quorate::{CancelHandle, Outcome, Pool};
 use rusqlite::Connection;
 use rusqlite::types::Value;
@@ -201,7 +202,8 @@ fn a_copy_is_that_of_one_moment() {
 
 /// Adds rows to a database until it is restored in several transactions.
 const BALLAST: &str = "WITH n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 50)
-    INSERT INTO journal SELECT zeroblob(100000) FROM n";
+    INSERT INTO journal SELECT zeroblob(100000) FROM n;
+    CREATE VIRTUAL TABLE boxes USING rtree(id, low, high); INSERT INTO boxes VALUES (1, 2, 3)";
 
 #[test]
 fn a_large_file_appears_at_once_and_as_it_was_at_one_moment() {
@@ -226,7 +228,7 @@ fn a_large_file_appears_at_once_and_as_it_was_at_one_moment() {
         steps += 1;
         live.execute("INSERT INTO keyed VALUES ('late', ?)", [steps])
             .unwrap();
-        if steps == 4 {
+        if steps == 6 {
             assert!(done < total);
             cluster.kill(0);
             cluster.restart(0);
@@ -239,7 +241,7 @@ fn a_large_file_appears_at_once_and_as_it_was_at_one_moment() {
         }
     };
     client.restore(&source, "main", progress).unwrap();
-    assert!(steps > 4);
+    assert!(steps > 6);
     let copy = directory.path().join("copy");
     succeeds(&["dump", &url, &copy.display().to_string()]);
     for (copy, original) in content(&copy.join("main")).iter().zip(&before) {
@@ -277,14 +279,23 @@ fn values_that_do_not_match_their_declared_type_are_restored() {
 fn a_dump_is_private_and_creates_no_database() {
     let directory = TempDir::new();
     let path = directory.path().display().to_string();
-    let url = format!("dqlite://{path}/node/x-wal");
+    let name = match library_version().unwrap() < (1, 14, 0) {
+        true => "x-wal",
+        false => "main",
+    };
+    let url = format!("dqlite://{path}/node/{name}");
     fails(
         &["dump", &url, &format!("{path}/copy")],
         "no data directory",
     );
     assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0);
+    if name == "main" {
+        let lost = format!("dqlite://{path}/node/x-wal");
+        fails(&["sql", &lost, "CREATE TABLE t (n)"], "another name");
+    }
+    // The dump is the first request to a node that has started again.
     succeeds(&["sql", &url, "CREATE TABLE t (n)"]);
     succeeds(&["dump", &url, &format!("{path}/copy")]);
-    let dump = directory.path().join("copy/x-wal").metadata().unwrap();
+    let dump = directory.path().join("copy").join(name).metadata().unwrap();
     assert_eq!(dump.permissions().mode() & 0o777, 0o600);
 }

@@ -206,7 +206,7 @@ impl Copy<'_> {
         own.map(|table| table.name.clone()).collect()
     }
 
-    /// Creates the tables, without rows. Returns the names of those that no virtual table has made, the virtual ones
+    /// Creates the tables. Returns the names of those that no virtual table has made, the virtual ones
     /// first.
     fn create_tables(&self, target: &mut Transaction<'_>) -> Result<Vec<String>> {
         let mut created = Vec::new();
@@ -221,9 +221,7 @@ impl Copy<'_> {
             .of_kind("table")
             .filter(|table| names.contains(&table.name))
         {
-            if made.iter().any(|(name, _)| *name == table.name) {
-                target.exec(format!("DELETE FROM {}", quoted(&table.name)), ())?;
-            } else {
+            if made.iter().all(|(name, _)| *name != table.name) {
                 target.exec(&*table.sql, ())?;
                 created.push(table.name.clone());
             }
@@ -239,8 +237,17 @@ impl Copy<'_> {
         size: usize,
         mut send: impl FnMut(&[Batch]) -> Result<()>,
     ) -> Result<()> {
+        // A virtual table begins with rows in the tables of its data. It can be neither renamed nor dropped while these
+        // are empty, so the first rows replace them in one transaction.
+        let mut clear = Batch::new();
+        clear.queue(format!("DELETE FROM {}", quoted(name)), ())?;
+        let mut clear = Some(clear);
         self.source.read_rows(table, name, size, |batches| {
-            send(batches).map_err(|error| error.context(format_args!("the table {table}")))?;
+            let sent = match clear.take() {
+                Some(clear) => send(&[&[clear], batches].concat()),
+                None => send(batches),
+            };
+            sent.map_err(|error| error.context(format_args!("the table {table}")))?;
             self.done += count(batches);
             (self.progress)(self.done, self.total);
             Ok(())

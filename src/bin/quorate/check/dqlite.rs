@@ -24,6 +24,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The largest database whose copies are compared, in bytes. A node does nothing else while it sends its copy.
 const MAX_COPY: i64 = 16 << 20;
 
+/// The code with which newer nodes refuse the dump of a database that they do not have (`DQLITE_NOTFOUND`).
+const NOT_FOUND: i32 = 1002;
+
 /// A node's reply, and how long it took.
 struct Node {
     address: String,
@@ -472,9 +475,10 @@ fn report_leader(
 fn is_behind(client: &ClusterClient, name: &str, leader: &str, node: &str) -> Result<bool, String> {
     let directory = temporary_directory("check").map_err(|error| error.to_string())?;
     let copy_directory = CopyDirectory { directory };
-    let digest = |address: &str| {
-        let files = client.dump_from(address, name);
-        copy_directory.digest(&files.map_err(|error| error.to_string())?)
+    let digest = |address: &str| match client.dump_from(address, name) {
+        Ok(files) => copy_directory.digest(&files).map(Some),
+        Err(error) if error.code() == Some(NOT_FOUND) => Ok(None),
+        Err(error) => Err(error.to_string()),
     };
     let end = Instant::now() + SETTLE;
     let first = digest(node)?;

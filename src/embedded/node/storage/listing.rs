@@ -131,6 +131,8 @@ pub(crate) fn record_end(directory: &Path) {
         let Some(Closed { last, .. }) = listing.closed.last() else {
             return Ok(());
         };
+        // A loss of power must not undo the renaming of a segment that the record counts on.
+        fs::File::open(directory)?.sync_all()?;
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         let mut file = options.open(directory.join(END))?;

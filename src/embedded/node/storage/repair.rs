@@ -22,9 +22,13 @@ pub(crate) fn trim(directory: &Path, survey: &Survey) -> Result<Vec<String>> {
         let path = directory.join(&tail.file);
         if !tail.torn.is_empty() {
             let kept = unused_name(directory, "quorate-torn");
-            write(directory, &kept, &tail.torn)?;
+            // A full disk tears writes too, and must not keep the node from starting.
+            let fate = match write(directory, &kept, &tail.torn) {
+                Ok(()) => format!("its bytes are in {kept}"),
+                Err(error) => format!("its bytes are not kept: {}", error.message()),
+            };
             messages.push(format!(
-                "the last write to {} is incomplete, as after a loss of power, and is dropped; its bytes are in {kept}",
+                "the last write to {} is incomplete, as after a loss of power, and is dropped; {fate}",
                 path.display()
             ));
         }
