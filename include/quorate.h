@@ -1779,6 +1779,26 @@ quorate_status quorate_config_new(const char *url,
  * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the delays between lookups, which double, with jitter, up to the cap; in the first two seconds only once
  * - `retry_limit` (default 0): how often a lookup that found no leader is retried; 0 is until the deadline
  *
+ * Options of the node of a directory:
+ *
+ * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
+ * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
+ * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
+ * - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as in `1024,8192`. Without it, the log follows the size of the data
+ * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
+ * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
+ * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
+ * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions
+ * - `auto_recovery`: whether libdqlite may remove damaged files at the start (1.16)
+ * - `pool_threads`: the number of threads for SQLite's work; 4 without it (1.16.5)
+ * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
+ * - `stop_timeout`: how long the node may take to stop; 10s without it
+ * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
+ * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
+ * - `roles_interval`: how often the leader checks the roles; 30s without it
+ * - `failure_domain`, `weight`: numbers by which roles are given: voters are spread over the domains, and lower weights are preferred
+ * - `role_management`, `target_voters`, `target_standbys`: libdqlite's own management of roles, and the numbers that it aims for (1.15)
+ *
  * Options of Picodata and PostgreSQL:
  *
  * - `user` (default the system's user): the user
@@ -4005,6 +4025,8 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `stop_timeout` (default 10s): how long stopping the node may take before it is given up
  * - `failure_domain`: the number of the failure domain that the node reports
  * - `network_latency`: the average one-way latency to the other nodes, 1ms to 1h
+ * - `fast_election`: start an election as soon as the leader accepts no connections; the default in a new directory
+ *   without `network_latency`
  * - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as
  *   `1024,8192`
  * - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot (libdqlite 1.18.2)

@@ -100,6 +100,25 @@ setters! {
     backoff_factor: Duration,
     backoff_cap: Duration,
     retry_limit: u32,
+    bind_address: &str,
+    network_latency: Duration,
+    fast_election: bool,
+    snapshot_params: (u32, u32),
+    dynamic_trailing: bool,
+    snapshot_compression: bool,
+    block_size: usize,
+    disk_mode: bool,
+    auto_recovery: bool,
+    pool_threads: u32,
+    node_busy_timeout: Duration,
+    stop_timeout: Duration,
+    voters: usize,
+    standbys: usize,
+    roles_interval: Duration,
+    weight: u64,
+    role_management: bool,
+    target_voters: u32,
+    target_standbys: u32,
     user: &str,
     password: &str,
     dbname: &str,
@@ -146,6 +165,7 @@ path_setters! {
     sslcrldir,
     passfile,
     store,
+    library,
 }
 
 impl PoolBuilder {
@@ -200,6 +220,8 @@ mod tests {
         options.retain(|name| *name != "_txlock");
         methods.sort_unstable();
         options.sort_unstable();
+        // Both databases have a `failure_domain`.
+        options.dedup();
         assert_eq!(methods, options);
     }
 

@@ -1,5 +1,6 @@
 //! What a configuration for dqlite has: its own options, and its connection string.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub(crate) struct DqliteConfig {
     pub(crate) process: NodeProcess,
     /// How long that node is kept for a process that opens and closes the directory again and again.
     pub(crate) linger: Duration,
+    pub(crate) node: NodeOptions,
     pub(crate) store: Option<Arc<dyn NodeStore>>,
     pub(crate) lookup: LookupConfig,
 }
@@ -59,7 +61,13 @@ impl DqliteConfig {
                  dqlite:///directory/database",
             ));
         }
-        Ok(())
+        match self.node.any() {
+            None => Ok(()),
+            Some(option) => Err(bad(format!(
+                "the option {option} is for the node of a directory, dqlite:///directory/database: give it to each node of \
+                 a cluster where that is started"
+            ))),
+        }
     }
 }
 
@@ -75,6 +83,7 @@ impl fmt::Debug for DqliteConfig {
             .field("join", &self.join)
             .field("process", &self.process)
             .field("linger", &self.linger)
+            .field("node", &self.node)
             .field("lookup", &self.lookup)
             .finish()
     }
@@ -87,6 +96,23 @@ pub(crate) enum NodeProcess {
     Auto,
     Separate,
     Caller,
+}
+
+/// The options that were given for the node of a directory, with their values as [`Config::get`](crate::Config::get) returns them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NodeOptions(pub(super) BTreeMap<&'static str, String>);
+
+impl NodeOptions {
+    /// Returns the name of one of the options, if any was given.
+    pub(crate) fn any(&self) -> Option<&'static str> {
+        self.0.keys().next().copied()
+    }
+
+    /// Returns the options under the names that an app and its node have for them.
+    pub(crate) fn for_node(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let options = self.0.iter();
+        options.map(|(name, value)| (name.trim_start_matches("node_"), value.as_str()))
+    }
 }
 
 /// How the leader of a dqlite cluster is looked up.

@@ -96,6 +96,7 @@ option_text! {
     Option<Duration> => |limit| format_duration(limit.unwrap_or_default()),
     bool => |on| if *on { "on" } else { "off" }.to_owned(),
     u32 => |number| number.to_string(),
+    u64 => |number| number.to_string(),
     usize => |number| number.to_string(),
     &str => |word| (*word).to_owned(),
     TlsMode => |mode| mode.to_string(),

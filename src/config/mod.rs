@@ -6,6 +6,7 @@ mod duration;
 mod entry;
 #[cfg(feature = "postgres")]
 mod from_postgres;
+mod node;
 mod options;
 pub(crate) mod postgres;
 #[cfg(test)]
@@ -13,7 +14,7 @@ mod tests;
 mod text;
 mod url;
 
-pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeProcess};
+pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 
@@ -193,6 +194,7 @@ impl Config {
                 join: Vec::new(),
                 process: NodeProcess::Auto,
                 linger: dqlite::DEFAULT_LINGER,
+                node: NodeOptions::default(),
                 store: None,
                 lookup: LookupConfig {
                     attempt_timeout: Duration::from_secs(15),

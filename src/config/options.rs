@@ -11,17 +11,18 @@ use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, field, limit, name, path, positive,
     positive_count, switch, text, word, words,
 };
-use crate::config::{Config, Database, SessionReset, bad, dqlite, postgres};
+use crate::config::{Config, Database, SessionReset, bad, dqlite, node, postgres};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
 use crate::sql::Placeholders;
 
 /// Returns the options of a database.
 pub(super) fn options(database: Database) -> impl Iterator<Item = &'static OptionEntry> {
-    SHARED.iter().chain(match database {
-        Database::Dqlite => dqlite::OPTIONS,
-        Database::Picodata => postgres::options::OPTIONS,
-    })
+    let (own, of_node) = match database {
+        Database::Dqlite => (dqlite::OPTIONS, node::OPTIONS),
+        Database::Picodata => (postgres::options::OPTIONS, &[][..]),
+    };
+    SHARED.iter().chain(own).chain(of_node)
 }
 
 /// Returns the options of all databases.

@@ -5,7 +5,7 @@ pub(crate) mod channel;
 mod cluster;
 mod leader;
 mod outcome;
-mod probe;
+pub(crate) mod probe;
 pub(crate) mod session;
 pub(crate) mod wire;
 

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::config::{Config, NodeProcess};
+use crate::config::{Config, NodeOptions, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
 use crate::embedded::app::files::{has_node, store_path};
 use crate::embedded::host::Link;
@@ -64,6 +64,8 @@ struct State {
     failure: Option<Error>,
     /// Whether the node of a cluster ran with options that this process has not given, such as its certificates.
     lacks_options: bool,
+    /// The options with which the node runs, if they are known.
+    node_options: Option<NodeOptions>,
     /// When the last user has left, and how often the next one came within `node_linger`.
     left: Option<Instant>,
     reopenings: u32,
@@ -137,7 +139,15 @@ impl DirectoryUser {
             _ => home.find_node(&mut state, config)?,
         };
         state.users += 1;
+        let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
         drop(state);
+        if let Some(option) = config.dqlite.node.any().filter(|_| !is_applied) {
+            config.logger.warn(format_args!(
+                "the node of {} already runs, with another connection string: options of the node, such as {option}, \
+                 take effect only when it starts",
+                home.path.display()
+            ));
+        }
         let user = DirectoryUser {
             home: Own::new(Some(home)),
             address,
@@ -247,6 +257,7 @@ impl Home {
             link.listen(config.logger.clone(), move || home.on_end(own, since))?;
         }
         state.lacks_options = !found.has_same_settings && !is_private(&found.address);
+        state.node_options = found.has_same_settings.then(|| config.dqlite.node.clone());
         state.runner = Some(found.runner);
         Ok(state.node.insert((found.address.into(), anchor)).clone())
     }

@@ -82,6 +82,8 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `stop_timeout` (default 10s): how long stopping the node may take before it is given up
 /// - `failure_domain`: the number of the failure domain that the node reports
 /// - `network_latency`: the average one-way latency to the other nodes, 1ms to 1h
+/// - `fast_election`: start an election as soon as the leader accepts no connections; the default in a new directory
+///   without `network_latency`
 /// - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as
 ///   `1024,8192`
 /// - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot (libdqlite 1.18.2)

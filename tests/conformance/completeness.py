@@ -16,11 +16,24 @@ NOT_PROVOKED = {
     "buffer_too_small": "only C passes buffers: ffi-tests/bulk.c",
 }
 
+# The options of a node that libdqlite 1.11 refuses, and the one that names another libdqlite.
+# tests/dqlite/directory.rs gives them to each engine.
+NEED_NEWER_ENGINE = {
+    "auto_recovery",
+    "block_size",
+    "library",
+    "node_busy_timeout",
+    "pool_threads",
+    "snapshot_compression",
+    "target_standbys",
+    "target_voters",
+}
+
 
 def options() -> set[str]:
     """Return the names in the tables of options, which no public interface lists."""
     source = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "src/config").rglob("*.rs"))
-    return set(re.findall(r'\b(?:entry|field!|words!|ignored!)\(\s*"(\w+)"', source))
+    return set(re.findall(r'\b(?:entry|field!|words!|ignored!|of_node!)\(\s*"(\w+)"', source))
 
 
 def gaps(cases: list[Case]) -> list[str]:
@@ -36,7 +49,7 @@ def gaps(cases: list[Case]) -> list[str]:
     missing = {
         # This also fails if `options` no longer finds a table.
         "src/config has no option {}, which a case sets": named - options(),
-        "no case sets the option {}": options() - named,
+        "no case sets the option {}": options() - named - NEED_NEWER_ENGINE,
         "no case expects the error kind {}": set(KINDS.values()) - kinds - set(NOT_PROVOKED),
         "no case sends a value of the type {}": types - sent,
         "no case reads a value of the type {}": types - received,

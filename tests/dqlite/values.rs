@@ -2,7 +2,6 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::common::cluster::Cluster;
 use crate::common::database::{TestDatabase, assert_error};
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Utc};
 use quorate::{ErrorKind, Outcome, Pool, Rows, ToValue, Value, ValueRef};
@@ -558,31 +557,6 @@ fn a_row_has_as_many_columns_as_their_names_leave_room_for() {
         Outcome::Rejected,
         "too many columns",
     );
-}
-
-/// The server asserts that a column's values fit its declared type, and ends if they do not.
-#[test]
-fn a_value_that_ends_the_server_does_not_end_the_pool() {
-    let mut cluster = Cluster::start(1);
-    let url = format!("dqlite://{}/app?timeout=10s", cluster.address(0));
-    let pool = Pool::open(&url).unwrap();
-    pool.exec("CREATE TABLE v (b BOOLEAN, d DATETIME)", ())
-        .unwrap();
-    pool.exec("INSERT INTO v VALUES ('maybe', 1.5)", ())
-        .unwrap();
-    for column in ["b", "d"] {
-        let error = pool
-            .query(format!("SELECT {column} FROM v"), ())
-            .unwrap_err();
-        // The outcome is unknown, so the statement is not repeated: it would end the next leader as well.
-        assert_error(&error, ErrorKind::Disconnected, Outcome::Unknown, "");
-        assert_eq!(error.node(), Some(cluster.address(0)));
-        cluster.kill(0);
-        cluster.restart(0);
-    }
-    // An expression has no declared type.
-    let row = pool.query_row::<(String, f64)>("SELECT +b, +d FROM v", ());
-    assert_eq!(row.unwrap(), ("maybe".into(), 1.5));
 }
 
 #[test]

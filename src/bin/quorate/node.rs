@@ -79,14 +79,14 @@ pub(crate) struct Options {
     /// Failure domain that the node reports
     #[arg(long, value_name = "N")]
     failure_domain: Option<u64>,
-    /// Average one-way latency between nodes, in milliseconds (default 200); a dead leader is replaced after about 15
-    /// to 30 times this
+    /// Average one-way latency between nodes, in milliseconds (default 200); a silent leader is replaced after 15 to 30
+    /// times this. Without it, nodes in new directories replace a dead leader at once
     #[arg(long, value_name = "MS")]
     network_latency: Option<u64>,
-    /// Log entries between two snapshots (default 1024)
+    /// Log entries between two snapshots (default 1024, and fewer while they are large)
     #[arg(long, value_name = "N")]
     snapshot_threshold: Option<u32>,
-    /// Log entries kept after a snapshot (default 8192)
+    /// Log entries kept after a snapshot (default 8192, and fewer while they are large)
     #[arg(long, value_name = "N")]
     snapshot_trailing: Option<u32>,
     /// Size of a log block (libdqlite 1.15+)

@@ -34,10 +34,10 @@ fn documented(title: &str) -> Vec<(&'static str, &'static str)> {
 /// Returns the options that the page gives a database, with their defaults.
 fn documented_for(database: Database) -> Vec<(&'static str, &'static str)> {
     let own = match database {
-        Database::Dqlite => "dqlite",
-        Database::Picodata => "Picodata and PostgreSQL",
+        Database::Dqlite => [documented("dqlite"), documented("Options of the node")].concat(),
+        Database::Picodata => documented("Picodata and PostgreSQL"),
     };
-    [documented("Options of all databases"), documented(own)].concat()
+    [documented("Options of all databases"), own].concat()
 }
 
 #[test]
@@ -49,9 +49,8 @@ fn the_page_of_options_has_those_of_each_database_and_no_others() {
         documented.sort_unstable();
         known.sort_unstable();
         assert_eq!(documented, known);
+        assert_eq!(BTreeSet::from_iter(&known).len(), known.len());
     }
-    let names: BTreeSet<_> = all().map(|entry| entry.name).collect();
-    assert_eq!(names.len(), all().count());
 }
 
 #[test]
@@ -284,6 +283,29 @@ const SAMPLES: &[(&str, &str)] = &[
 ];
 
 #[test]
+fn options_of_a_node_need_a_directory() {
+    let url = "dqlite:///data/app?network_latency=50ms&snapshot_params=8,16&node_busy_timeout=1s&failure_domain=7";
+    let config = Config::parse(url).unwrap();
+    let back = Config::parse(&config.to_string()).unwrap();
+    assert_eq!(
+        Vec::from_iter(back.dqlite.node.for_node()),
+        [
+            ("failure_domain", "7"),
+            ("network_latency", "50ms"),
+            ("busy_timeout", "1s"),
+            ("snapshot_params", "8,16")
+        ]
+    );
+    for (url, part) in [
+        ("dqlite://h:1/app?voters=5", "for the node of a directory"),
+        ("dqlite:///data/app?snapshot_params=8", "two numbers"),
+    ] {
+        let error = Config::parse(url).unwrap_err();
+        assert!(error.message().contains(part), "{error}");
+    }
+}
+
+#[test]
 fn shown_options_are_read_back_unchanged() {
     let written = |name| SAMPLES.iter().any(|(sample, _)| *sample == name);
     assert!(
@@ -303,6 +325,10 @@ fn shown_options_are_read_back_unchanged() {
                 continue;
             };
             if is_picodata && matches!(name, "target_session_attrs" | "channel_binding") {
+                continue;
+            }
+            // dqlite's is an option of a node.
+            if start.database == Database::Dqlite && name == "failure_domain" {
                 continue;
             }
             let mut one = start.clone();

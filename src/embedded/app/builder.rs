@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use crate::config::Config;
+use crate::config::{Config, NodeOptions};
 use crate::embedded::app::files::{Wanted, has_node, identify, private_address, store_path};
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
 use crate::embedded::app::{App, first};
@@ -48,6 +48,8 @@ pub struct AppBuilder {
     /// Whether the app serves a connection string. Such an app is not reachable by other nodes without an address,
     /// and data of its own keeps it from joining a cluster.
     is_private: bool,
+    /// The options of that connection string for the app and its node, which are set at the start.
+    named_options: NodeOptions,
 }
 
 impl AppBuilder {
@@ -65,6 +67,7 @@ impl AppBuilder {
             weight: None,
             client: Config::of_cluster(),
             is_private: false,
+            named_options: NodeOptions::default(),
         }
     }
 
@@ -208,6 +211,8 @@ impl AppBuilder {
     pub(crate) fn private(mut self, client: &Config) -> Self {
         self.is_private = true;
         self.listens_first = true;
+        self.node.has_exact_values = true;
+        self.named_options.clone_from(&client.dqlite.node);
         self.node = self.node.tls(client.tls.clone());
         // The pool reports the events.
         self.client.logger = client.logger.without_events();
@@ -247,6 +252,9 @@ impl AppBuilder {
 
     /// Starts the app in a directory that the caller has locked.
     pub(crate) fn start_in(mut self, directory: Directory) -> Result<App> {
+        for (option, value) in std::mem::take(&mut self.named_options).for_node() {
+            self = self.set(option, value)?;
+        }
         self.check()?;
         if let Some(address) = &self.address
             && self.listens_first

@@ -4,31 +4,28 @@ use std::ffi::{c_int, c_uint};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{self, TryRecvError};
 use std::time::Duration;
 use std::{fmt, io};
 
 use crate::embedded::node::address::Address;
+use crate::embedded::node::bounded::start_within;
 use crate::embedded::node::directory::Directory;
+use crate::embedded::node::election::{self, Follower};
 use crate::embedded::node::library::{Library, Optional, Setter};
+use crate::embedded::node::log_size::{self, DEFAULT_SNAPSHOT_PARAMS};
 use crate::embedded::node::raw::{RawNode, text};
 use crate::embedded::node::running::Running;
 use crate::embedded::node::startup::Startup;
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::{Node, files, identity};
-use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::tls::{TlsConfig, TlsMode};
-use crate::net::waker::Waker;
 use crate::node_store::NodeInfo;
 use crate::thread::with_signals_blocked;
-
-/// The threshold and trailing that libdqlite uses by default (`src/server.c`, 1.11 to 1.18).
-const DEFAULT_SNAPSHOT_PARAMS: (u32, u32) = (1024, 8192);
 
 /// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,9 +47,12 @@ pub struct NodeBuilder {
     dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
     pub(crate) is_shared: bool,
+    /// Whether values are sent as they are stored where other dqlite nodes change them, such as NULL in a BOOLEAN.
+    pub(crate) has_exact_values: bool,
     library: Option<PathBuf>,
     failure_domain: Option<u64>,
     network_latency: Option<Duration>,
+    fast_election: Option<bool>,
     snapshot_params: Option<(u32, u32)>,
     dynamic_trailing: bool,
     block_size: Option<usize>,
@@ -78,9 +78,11 @@ impl NodeBuilder {
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
+            has_exact_values: false,
             library: None,
             failure_domain: None,
             network_latency: None,
+            fast_election: None,
             snapshot_params: None,
             dynamic_trailing: false,
             block_size: None,
@@ -170,8 +172,19 @@ impl NodeBuilder {
         self
     }
 
+    /// Sets whether the node starts an election as soon as the leader accepts no connections, without waiting for the
+    /// timeout. A leader that is only busy keeps its role. A majority of the voters must have this for it to take effect.
+    ///
+    /// By default it is on in a data directory that version 0.2 or later has set up, unless the node has a
+    /// [`network_latency`](NodeBuilder::network_latency). It cannot be combined with [`dial`](NodeBuilder::dial).
+    pub fn fast_election(mut self, enabled: bool) -> Self {
+        self.fast_election = Some(enabled);
+        self
+    }
+
     /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after one. `trailing` must be 4 or
-    /// more and not less than `threshold`. The defaults are 1024 and 8192.
+    /// more and not less than `threshold`. By default they are 1024 and 8192, and less while that many entries take
+    /// more than 16 MiB and a third of the data.
     ///
     /// A node that takes a snapshot while it catches up after an absence misses the leader's snapshot if that arrives
     /// meanwhile. The leader sends it again after 30 seconds, and the node lags until then (1.11.1 and 1.18.6). A
@@ -352,6 +365,9 @@ impl NodeBuilder {
         let outer =
             Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
 
+        let is_new = !files::has_log(directory.path())?;
+        let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
+
         let _one_at_a_time = library.setup.lock();
         outer.check_free()?;
         let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
@@ -376,7 +392,24 @@ impl NodeBuilder {
             )?;
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(transport.inner())?;
+            if !self.disk_mode {
+                raw.correct_snapshots();
+            }
+            if self.has_exact_values {
+                raw.send_exact_values();
+            }
+            let params = match follows_data {
+                true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
+                false => None,
+            };
+            if is_new {
+                election::mark(directory.path())?;
+            }
             raw.start()?;
+            if let Some(params) = params {
+                raw.keep(log_size::follow(directory.path().to_owned(), params)?);
+            }
+            self.watch_leader(library, &mut raw, &directory, &bind_address)?;
             Ok::<_, Error>((raw, bound, bind_address))
         })
         .map_err(|error| error.with_node(&self.address))?;
@@ -397,8 +430,46 @@ impl NodeBuilder {
         Ok(node)
     }
 
+    /// Starts the thread for [`fast_election`](NodeBuilder::fast_election), if the node is to have it.
+    fn watch_leader(
+        &self,
+        library: &Library,
+        raw: &mut RawNode,
+        directory: &Directory,
+        local_address: &str,
+    ) -> Result<()> {
+        let is_default = || {
+            // No other machine reaches an abstract socket.
+            let is_in_network = self.dial.is_none() && !self.address.starts_with('@');
+            is_in_network && self.network_latency.is_none() && election::is_marked(directory.path())
+        };
+        match raw.memory().filter(|_| library.has_clock) {
+            Some(memory) if self.fast_election.unwrap_or_else(is_default) => {
+                let node = Follower {
+                    address: self.address.clone(),
+                    local_address: local_address.to_owned(),
+                    memory,
+                    latency: self.network_latency,
+                };
+                raw.keep(election::watch(node, &self.tls)?);
+                Ok(())
+            }
+            None if self.fast_election == Some(true) => Err(Error::new(
+                ErrorKind::Unsupported,
+                "fast_election does not work with this build of libdqlite: set network_latency instead",
+            )),
+            _ => Ok(()),
+        }
+    }
+
     fn check_ranges(&self) -> Result<()> {
         let bad = |message: String| Err(Error::new(ErrorKind::Config, message));
+        if self.fast_election == Some(true) && self.dial.is_some() {
+            return bad(
+                "a node with a dial function has no fast_election: set network_latency instead"
+                    .into(),
+            );
+        }
         if let Some(latency) = self.network_latency
             && !(1..=3_600_000).contains(&latency.as_millis())
         {
@@ -536,92 +607,4 @@ impl fmt::Debug for NodeBuilder {
 /// Converts a duration to whole milliseconds. `check_ranges` has checked that they fit.
 fn milliseconds(duration: Duration) -> c_uint {
     c_uint::try_from(duration.as_millis()).unwrap_or(c_uint::MAX)
-}
-
-/// Runs `start` until the call ends. A result that arrives later is dropped.
-///
-/// libdqlite reads the whole log before it returns, and cannot be interrupted. The start therefore runs on a thread of
-/// its own, which also stops the node if no caller waits for it any more.
-pub(crate) fn start_within<T: Send + 'static>(
-    call: &Call<'_>,
-    start: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    call.check()?;
-    let _running = call.cancel.and_then(CancelHandle::enter);
-    let waker = Waker::current();
-    let (sender, answer) = mpsc::channel();
-    let end = End(Arc::clone(&waker));
-    start_thread("quorate-start", "that starts the node", move || {
-        // Dropped after the sender, even if the start panics.
-        let _end = end;
-        let sender = sender;
-        // If no caller waits, `send` returns the node, which stops here.
-        drop(sender.send(start()));
-    })?;
-    loop {
-        let ended = call.wait(&waker);
-        match (answer.try_recv(), ended) {
-            (Ok(started), _) => return started,
-            (Err(TryRecvError::Disconnected), _) => {
-                let message = "the thread that starts the node has ended without an answer";
-                return Err(Error::new(ErrorKind::Internal, message));
-            }
-            (Err(TryRecvError::Empty), Err(error)) => {
-                return Err(error
-                    .context("the node was still starting, and stops as soon as it has started"));
-            }
-            (Err(TryRecvError::Empty), Ok(())) => {}
-        }
-    }
-}
-
-/// A guard that wakes the caller when the thread ends.
-struct End(Arc<Waker>);
-
-impl Drop for End {
-    fn drop(&mut self) {
-        self.0.wake();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A value that sends a message when it is dropped.
-    struct Started(mpsc::Sender<()>);
-
-    impl Drop for Started {
-        fn drop(&mut self) {
-            let _ = self.0.send(());
-        }
-    }
-
-    #[test]
-    fn a_start_is_awaited_or_abandoned() {
-        let call = |timeout| Call::until(Deadline::after(timeout));
-        let long = Duration::from_secs(20);
-        assert_eq!(start_within(&call(long), || Ok(7)).unwrap(), 7);
-        let error = start_within::<()>(&call(long), || panic!("as a test")).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Internal);
-
-        let (go_on, goes_on) = mpsc::channel::<()>();
-        let (dropped, is_dropped) = mpsc::channel();
-        let cancel = CancelHandle::new();
-        let other = cancel.clone();
-        let start = move || {
-            other.cancel();
-            let _ = goes_on.recv();
-            Ok(Started(dropped))
-        };
-        let call = Call {
-            cancel: Some(&cancel),
-            ..call(long)
-        };
-        let error = start_within(&call, start).map(drop).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Cancelled);
-        assert!(is_dropped.try_recv().is_err());
-        go_on.send(()).unwrap();
-        is_dropped.recv_timeout(long).unwrap();
-    }
 }

@@ -1,12 +1,14 @@
 //! libdqlite, opened at run time: its path, the table of its functions, and its version.
 #![allow(unsafe_code)]
 
-use std::env;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use crate::embedded::node::exit::Uv;
+use crate::embedded::node::imports::Object;
 use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
+use crate::embedded::node::{clock, columns, memory};
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 
@@ -15,6 +17,10 @@ const SONAME: &str = "libdqlite.so.0";
 
 /// The environment variable that names another file to open.
 pub(crate) const PATH_VARIABLE: &str = "QUORATE_LIBDQLITE";
+
+/// The folder, beside the file of this library or program, in which a package may bring a libdqlite. Its file `version`
+/// has the version, such as `1.11.1`.
+const BUNDLE: &str = "engine";
 
 /// A node object of libdqlite, which is used only through a pointer.
 pub(super) type RawHandle = c_void;
@@ -103,6 +109,8 @@ pub(super) struct Library {
     pub(super) sqlite: Option<Sqlite>,
     /// The libuv that libdqlite uses, if its functions were found.
     pub(super) uv: Option<Uv>,
+    /// Whether the [`clock`] of a node can be set forward.
+    pub(super) has_clock: bool,
     /// Locked from the check of a node's address to the end of its start. libdqlite numbers its nodes without a lock,
     /// and two nodes that listen on one address at the same moment would hang in `dqlite_node_start`.
     pub(super) setup: Mutex<()>,
@@ -116,8 +124,8 @@ static OPENED: Mutex<Option<&'static Library>> = Mutex::new(None);
 impl Library {
     /// Opens libdqlite, or returns the library that is already open.
     ///
-    /// The file is `explicit`, or the one that `QUORATE_LIBDQLITE` names, or `libdqlite.so.0` as the dynamic linker
-    /// finds it. A failure is not remembered: a later call tries again.
+    /// The file is `explicit`, or the one that `QUORATE_LIBDQLITE` names, or the one that [`choose`]
+    /// finds. A failure is not remembered: a later call tries again.
     pub(super) fn open(explicit: Option<&Path>) -> Result<&'static Library> {
         let mut opened = OPENED.lock();
         if let Some(library) = *opened {
@@ -143,7 +151,7 @@ impl Library {
             Some(path) => path.to_path_buf(),
             None => env::var_os(PATH_VARIABLE)
                 .filter(|path| !path.is_empty())
-                .map_or_else(|| PathBuf::from(SONAME), PathBuf::from),
+                .map_or_else(choose, PathBuf::from),
         };
         let library: &'static Library = Box::leak(Box::new(Library::load(name)?));
         if let Some(sqlite) = &library.sqlite {
@@ -181,7 +189,27 @@ impl Library {
             )
             .with_source(error)
         })?;
+        let object = Object::at(functions.create as usize).unwrap_or_default();
+        let is_installed = |installed: std::io::Result<()>, otherwise: &str| {
+            let warn = |error: &_| {
+                log::warn!(target: "quorate", "with {}, {otherwise}: {error}", name.display());
+            };
+            installed.inspect_err(warn).is_ok()
+        };
+        is_installed(
+            columns::install(library, &object),
+            "a value that does not match a column declared BOOLEAN, DATE, DATETIME or TIMESTAMP aborts the node",
+        );
+        is_installed(
+            memory::install(library, &object),
+            "the log does not follow the size of the data",
+        );
+        let has_clock = is_installed(
+            clock::install(library, &object),
+            "a dead leader is replaced only after the election timeout",
+        );
         Ok(Library {
+            has_clock,
             name,
             functions,
             sqlite: Sqlite::look_up(library),
@@ -194,9 +222,7 @@ impl Library {
     /// Returns the major, minor and release number that the library reports.
     pub(super) fn version(&self) -> (u32, u32, u32) {
         // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
-        let number = unsafe { (self.functions.version_number)() };
-        let number = u32::try_from(number).unwrap_or(0);
-        (number / 10_000, number / 100 % 100, number % 100)
+        version_of(unsafe { (self.functions.version_number)() })
     }
 
     /// Reports whether a node that has run can be destroyed safely. 1.18.6 aborts the process if a query of the node
@@ -226,6 +252,40 @@ impl Library {
                 ),
             )
         })
+    }
+}
+
+fn version_of(number: c_int) -> (u32, u32, u32) {
+    let number = u32::try_from(number).unwrap_or(0);
+    (number / 10_000, number / 100 % 100, number % 100)
+}
+
+/// Returns the libdqlite that the package has brought, unless there is none or the system has a newer one.
+fn choose() -> PathBuf {
+    match bundled() {
+        Some((path, version)) if system_version().is_none_or(|system| system <= version) => path,
+        _ => SONAME.into(),
+    }
+}
+
+/// Returns the file and the version of the libdqlite in [`BUNDLE`].
+fn bundled() -> Option<(PathBuf, (u32, u32, u32))> {
+    let own = Object::at((bundled as *const ()).addr())?.path().ok()?;
+    let folder = own.parent()?.join(BUNDLE);
+    let version = fs::read_to_string(folder.join("version")).ok()?;
+    let mut numbers = version.trim().split('.').map(|number| number.parse().ok());
+    let version = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let path = folder.join(SONAME);
+    path.is_file().then_some((path, version))
+}
+
+/// Returns the version that the system's libdqlite reports, and unloads it.
+fn system_version() -> Option<(u32, u32, u32)> {
+    // SAFETY: as in `Library::load`. The function takes no arguments and reads a constant.
+    unsafe {
+        let library = libloading::Library::new(SONAME).ok()?;
+        let number = library.get::<unsafe extern "C" fn() -> c_int>(b"dqlite_version_number\0");
+        Some(version_of(number.ok()?()))
     }
 }
 

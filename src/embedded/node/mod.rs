@@ -31,6 +31,8 @@
 //!
 //! - A node has a thread of its own, on which libdqlite runs everything, and uses the threads of libuv's pool, which
 //!   all nodes of a process share. A process may run several nodes, each with its own directory and address.
+//! - Two more threads limit the size of the node's log and watch its leader. For them, and so that no value in a column
+//!   aborts the node, three functions that libdqlite imports are replaced. Other users of SQLite and libuv are not affected.
 //! - libdqlite installs no signal handler and changes no disposition. But libuv, which writes for it, does not
 //!   suppress SIGPIPE: a client that closes its side and resets the connection can end a process that has
 //!   left SIGPIPE at its default (1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these threads with all
@@ -52,17 +54,26 @@
 //!   take down a node that never ran. Whatever is known to fail is refused before it gets there.
 
 mod address;
+mod bounded;
 mod builder;
+mod clock;
+mod columns;
 pub(crate) mod daemon;
 mod directory;
+mod election;
 mod exit;
 mod files;
+mod finalize;
 mod history;
 mod identity;
+mod imports;
 mod library;
+mod log_size;
 pub(crate) mod marks;
+mod memory;
 mod options;
 pub(crate) mod owner;
+mod periodic;
 mod raw;
 mod recovery;
 mod relay;
@@ -87,7 +98,7 @@ pub use crate::embedded::node::storage::survey::Damage;
 pub(crate) use crate::embedded::node::address::{
     Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
 };
-pub(crate) use crate::embedded::node::builder::start_within;
+pub(crate) use crate::embedded::node::bounded::start_within;
 pub(crate) use crate::embedded::node::directory::{
     Directory, SOCKET, dial_shared, listen_in, release_inherited_locks,
 };

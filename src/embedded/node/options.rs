@@ -49,6 +49,7 @@ impl NodeBuilder {
             "stop_timeout" => self.stop_timeout(written.duration()?),
             "failure_domain" => self.failure_domain(written.number()?),
             "network_latency" => self.network_latency(written.duration()?),
+            "fast_election" => self.fast_election(written.boolean()?),
             "snapshot_params" => {
                 let (threshold, trailing) = value
                     .split_once(',')

@@ -13,6 +13,7 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_uint};
 use std::fs;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
@@ -24,16 +25,19 @@ use rustix::io::{FdFlags, fcntl_getfd, fcntl_setfd};
 use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown, sockopt};
 
 use crate::embedded::node::address::Bindable;
+use crate::embedded::node::columns::Exact;
 use crate::embedded::node::library::{
     LastEntryFunction, Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
 };
-use crate::embedded::node::{exit, sqlite, transport};
+use crate::embedded::node::memory::{SnapshotParams, first_allocation};
+use crate::embedded::node::periodic::Periodic;
+use crate::embedded::node::{exit, finalize, sqlite, transport};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::node_store::NodeInfo;
-use crate::process;
+use crate::process::{self, Own};
 
 /// Returns the meaning of a code of `dqlite.h`.
 fn meaning(code: c_int) -> &'static str {
@@ -57,6 +61,13 @@ pub(super) struct RawNode {
     stop_timeout: Duration,
     /// The process that created the node. A forked child has a copy of the object but not its thread.
     process: u32,
+    /// The addresses of the object's bytes, if they are known.
+    memory: Option<Range<usize>>,
+    /// The address of the node's VFS, if it is known.
+    file_system: Option<usize>,
+    exact: Own<Option<Exact>>,
+    /// The threads that serve the node. They end before it stops.
+    threads: Own<Vec<Periodic>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,9 +103,9 @@ impl RawNode {
         let before = sqlite::Before::take(library);
         let mut handle = ptr::null_mut();
         // SAFETY: both texts end with a NUL and are copied before the call returns; `handle` is valid for writes.
-        let code = unsafe {
+        let (code, memory) = first_allocation(|| unsafe {
             (library.functions.create)(id, address.as_ptr(), directory.as_ptr(), &raw mut handle)
-        };
+        });
         let Some(handle) = NonNull::new(handle) else {
             if let Some(before) = before {
                 before.restore();
@@ -111,6 +122,7 @@ impl RawNode {
             // opened. Versions before 1.12 free the object themselves, which is the case above.
             return Err(failed("create the node", code, &message(library, handle)));
         }
+        let file_system = before.and_then(|before| before.added());
         drop(creating);
         let mut node = RawNode {
             library,
@@ -120,6 +132,10 @@ impl RawNode {
             dial: dial.map(Box::new),
             stop_timeout,
             process: process::id(),
+            memory: memory.filter(|memory| memory.start == handle.addr().get()),
+            file_system,
+            exact: Own::new(None),
+            threads: Own::new(Vec::new()),
         };
         let argument: *const Arc<DialFn> = node.dial.as_deref().map_or(ptr::null(), ptr::from_ref);
         node.call("set the connect function", |functions, handle| {
@@ -212,6 +228,7 @@ impl RawNode {
         // There is only one attempt to stop the node, whatever its result.
         self.state = State::Abandoned;
         let start = Instant::now();
+        self.threads.clear();
         if let Some(address) = &self.address {
             disconnect(address, self.stop_timeout / 2);
         }
@@ -297,6 +314,51 @@ impl RawNode {
             // SAFETY: the handle is alive; the function is the table's.
             unsafe { enable(handle) }
         })
+    }
+}
+
+/// What this library adds to a node.
+impl RawNode {
+    pub(super) fn memory(&self) -> Option<Range<usize>> {
+        self.memory.clone()
+    }
+
+    /// Makes the node send each value as it is stored; see [`Exact`].
+    pub(super) fn send_exact_values(&mut self) {
+        *self.exact = self.file_system.map(Exact::new);
+    }
+
+    /// Sets the snapshot parameters of a node that is not started, and returns their place if it is found. Only a
+    /// thread that is given to [`keep`](Self::keep) may use it.
+    pub(super) fn find_snapshot_params(
+        &mut self,
+        (threshold, trailing): (u32, u32),
+    ) -> Result<Option<SnapshotParams>> {
+        let Some(memory) = self.memory() else {
+            return Ok(None);
+        };
+        let set = |threshold, trailing| self.set_snapshot_params(threshold, trailing, None);
+        // SAFETY: this is the node's first allocation, and the thread that uses the result ends before the node does.
+        let found = unsafe { SnapshotParams::find(&memory, set) }?;
+        self.set_snapshot_params(threshold, trailing, None)?;
+        Ok(found)
+    }
+
+    /// Corrects the end of a snapshot, in the versions that need it. The node must not be in disk mode.
+    pub(super) fn correct_snapshots(&mut self) {
+        // SAFETY: the memory is the node's first allocation, which starts out as zeros, and the version is checked.
+        let install = |memory: &Range<usize>| unsafe { finalize::install(memory) };
+        if self.state == State::Created
+            && finalize::is_needed(self.library.version())
+            && !self.memory.as_ref().is_some_and(install)
+        {
+            log::warn!(target: "quorate", "this libdqlite may crash after a snapshot if it has several databases");
+        }
+    }
+
+    /// Keeps a thread until the running node is stopped.
+    pub(super) fn keep(&mut self, thread: Periodic) {
+        self.threads.push(thread);
     }
 }
 

@@ -35,6 +35,14 @@ impl Running {
         self.failure.get().map(Error::copy)
     }
 
+    #[cfg(test)]
+    pub(super) fn memory(&self) -> Option<std::ops::Range<usize>> {
+        match &*self.state.lock() {
+            State::Runs(raw, _) => raw.memory(),
+            _ => None,
+        }
+    }
+
     pub(super) fn handover(&self) -> Result<()> {
         if !self.state.is_ours() {
             return Err(Error::new(

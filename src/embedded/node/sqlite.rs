@@ -93,6 +93,13 @@ impl Before {
         }
     }
 
+    /// Returns the address of the VFS that was inserted after the head since then.
+    pub(super) fn added(&self) -> Option<usize> {
+        // SAFETY: the head lives as long as SQLite, and `next` is read under the list's lock.
+        let second = self.sqlite.locked(|| unsafe { (*self.head).next });
+        (second != self.second).then(|| second.addr())
+    }
+
     /// Removes the VFS that was inserted after the head since then, without reading it, because its memory is
     /// freed.
     pub(super) fn restore(self) {

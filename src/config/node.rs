@@ -1,0 +1,56 @@
+//! The options of a connection string for the node of its directory. The node checks their ranges when it starts.
+
+use crate::config::entry::{
+    Fault, OptionEntry, OptionText, count, duration, entry, name, positive, switch,
+};
+
+/// Returns the entry of an option whose value a function parses.
+macro_rules! of_node {
+    ($name:literal, $parse:expr) => {
+        entry(
+            $name,
+            |config, value| {
+                config.dqlite.node.0.insert($name, $parse(value)?.text());
+                Ok(())
+            },
+            |config| config.dqlite.node.0.get($name).cloned(),
+        )
+    };
+}
+
+pub(super) const OPTIONS: &[OptionEntry] = &[
+    of_node!("bind_address", name),
+    of_node!("network_latency", positive),
+    of_node!("fast_election", switch),
+    of_node!("snapshot_params", two_numbers),
+    of_node!("dynamic_trailing", switch),
+    of_node!("snapshot_compression", switch),
+    of_node!("block_size", count::<usize>),
+    of_node!("disk_mode", switch),
+    of_node!("auto_recovery", switch),
+    of_node!("pool_threads", count::<u32>),
+    // `busy_timeout` is the pool's.
+    of_node!("node_busy_timeout", duration),
+    of_node!("stop_timeout", duration),
+    of_node!("library", name),
+    of_node!("voters", count::<usize>),
+    of_node!("standbys", count::<usize>),
+    of_node!("roles_interval", positive),
+    of_node!("failure_domain", count::<u64>),
+    of_node!("weight", count::<u64>),
+    of_node!("role_management", switch),
+    of_node!("target_voters", count::<u32>),
+    of_node!("target_standbys", count::<u32>),
+];
+
+impl OptionText for (u32, u32) {
+    fn text(&self) -> String {
+        format!("{},{}", self.0, self.1)
+    }
+}
+
+fn two_numbers(value: &str) -> Result<(u32, u32), Fault> {
+    let numbers = value.split_once(',');
+    let numbers = numbers.and_then(|(first, second)| count(first).ok().zip(count(second).ok()));
+    numbers.ok_or(Fault::Expected("two numbers such as 1024,8192"))
+}
