@@ -116,7 +116,8 @@ impl RecoveringSession {
                 }
             }
             if !is_submitted && retries.writer.is_none() && lease.meets_writers(sql) {
-                retries.wait_for_turn(lease, self.pool.config.busy_timeout(), call)?;
+                let timeout = lease.busy_timeout().unwrap_or_default();
+                retries.wait_for_turn(lease, timeout, call)?;
             }
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
@@ -173,6 +174,7 @@ impl RecoveringSession {
             lease.ping_others();
         }
         self.by_savepoint = lease.was_begun_by_savepoint();
+        let busy_timeout = lease.busy_timeout();
         let session = lease.session()?;
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;
         let endpoint = Arc::clone(lease.endpoint());
@@ -187,7 +189,8 @@ impl RecoveringSession {
             return self.retry_suspect_text(error, &endpoint, call, retries);
         }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
-            let waited = retries.wait_for_lock(self.pool.config.busy_timeout(), call);
+            let timeout = busy_timeout.unwrap_or_else(|| self.pool.config.busy_timeout());
+            let waited = retries.wait_for_lock(timeout, call);
             return waited.map_err(|_| error);
         }
         let backoff = retries.backoff.get_or_insert_with(retry_backoff);

@@ -25,6 +25,7 @@ pub(crate) struct Prober {
     statement_cache: usize,
     max_message: u32,
     attempt_timeout: Duration,
+    busy_timeout: Duration,
     logger: Logger,
     /// The number of changes that the sessions have made to the schema.
     schema_changes: Arc<AtomicU64>,
@@ -56,6 +57,7 @@ impl Prober {
             statement_cache: config.statement_cache,
             max_message: config.dqlite.max_message,
             attempt_timeout: config.dqlite.lookup.attempt_timeout,
+            busy_timeout: config.dqlite.busy_timeout,
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
         })
@@ -204,6 +206,7 @@ impl Prober {
             DqliteSession::open(channel, address, &self.name, self.statement_cache, call)?
                 .check_name(&self.name, call)?
                 .with_logger(self.logger.clone())
+                .with_busy_timeout(self.busy_timeout)
                 .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
     }

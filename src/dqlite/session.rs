@@ -12,6 +12,7 @@ mod hazards;
 mod kind;
 mod name;
 mod operands;
+mod pragmas;
 mod rows;
 mod run;
 mod savepoint;
@@ -21,6 +22,7 @@ mod statements;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW};
@@ -29,6 +31,7 @@ use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::kind::Hazard;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::{adapted, adapted_items};
+use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
 use crate::dqlite::session::savepoint::Savepoint;
 use crate::dqlite::session::statements::{Prepared, Statement, one_statement};
@@ -76,8 +79,12 @@ pub(crate) struct DqliteSession {
     explained: Option<(String, Program)>,
     /// Whether the last statement that was queried, or reached in a batch, may have changed the database.
     may_have_written: bool,
-    /// Whether the server has accepted the [`settings`], or needs none.
+    /// Whether the server has accepted the [`settings`].
     has_settings: bool,
+    /// Whether an ATTACH was sent.
+    has_attached: bool,
+    /// The pool's option, until `PRAGMA busy_timeout` changes it.
+    busy_timeout: Duration,
     /// Whether the server is known to have applied its whole log, because it has run a statement.
     has_caught_up: bool,
     guards: Guards,
@@ -166,6 +173,8 @@ impl DqliteSession {
             explained: None,
             may_have_written: false,
             has_settings: false,
+            has_attached: false,
+            busy_timeout: Duration::ZERO,
             has_caught_up: false,
             guards: Guards::default(),
             transaction: Transaction::default(),
@@ -181,6 +190,11 @@ impl DqliteSession {
 
     pub(crate) fn with_logger(mut self, logger: Logger) -> Self {
         self.logger = logger;
+        self
+    }
+
+    pub(crate) fn with_busy_timeout(mut self, timeout: Duration) -> Self {
+        self.busy_timeout = timeout;
         self
     }
 
@@ -336,7 +350,11 @@ impl Session for DqliteSession {
 
     fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
         self.channel.note_statement(sql, 1);
-        if is_blank(sql, Dialect::Sqlite) {
+        let is_answered = matches!(
+            pragmas::treatment(sql),
+            Treatment::Replace(_) | Treatment::BusyTimeout(_)
+        );
+        if is_answered || is_blank(sql, Dialect::Sqlite) {
             return Ok(Description::default());
         }
         if self.has_old_schema() {
@@ -363,14 +381,19 @@ impl Session for DqliteSession {
 
     fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.answered(sql);
         if is_blank(sql, Dialect::Sqlite) {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
         let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         let kind = statement.kind;
-        if kind.several && (!params.is_empty() || kind.hazard == Some(Hazard::InScript)) {
+        let needs_care = self.has_attached || kind.hazard == Some(Hazard::InScript);
+        if kind.several && (!params.is_empty() || needs_care) {
             return self.exec_each(sql, params, call);
+        }
+        if kind.hazard == Some(Hazard::LongScript) {
+            return self.exec_in_parts(sql, call);
         }
         if self.optimizes_alone(kind) {
             return self.optimize(sql, params, call);
@@ -397,6 +420,7 @@ impl Session for DqliteSession {
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.answered(sql);
         if is_blank(sql, Dialect::Sqlite) {
             self.written = ExecResult::default();
             self.may_have_written = false;
@@ -444,6 +468,7 @@ impl Session for DqliteSession {
         let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
             || kind.writes_and_returns_rows && self.has_returning != Some(true)
             || !self.is_harmless(kind)
+            || self.has_attached
             || self.may_need_settings(kind)
             || kind.counts && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
             // Before the end of a transaction, the connection is checked.
@@ -532,7 +557,8 @@ impl Session for DqliteSession {
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
-        self.begin_batch(&adapted_items(items)?, call)
+        let items = self.answered_items(items);
+        self.begin_batch(&adapted_items(&items)?, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
@@ -576,6 +602,10 @@ impl SingleWriter for DqliteSession {
         let known = self.statements.get(sql).map(|prepared| prepared.kind);
         let kind = known.or_else(|| Kind::of(sql).ok());
         kind.is_some_and(|kind| kind.counts || kind.locks || kind.changes_schema)
+    }
+
+    fn busy_timeout(&self) -> Duration {
+        self.busy_timeout
     }
 
     fn was_begun_by_savepoint(&self) -> bool {

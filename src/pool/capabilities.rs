@@ -67,6 +67,9 @@ pub(crate) trait SingleWriter {
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &str) -> bool;
 
+    /// Returns for how long a statement that meets the lock is retried.
+    fn busy_timeout(&self) -> std::time::Duration;
+
     /// Reports whether a savepoint opened the transaction, so that releasing it commits.
     fn was_begun_by_savepoint(&self) -> bool;
 }

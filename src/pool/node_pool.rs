@@ -124,6 +124,11 @@ impl Lease {
             .is_some_and(|one| one.needs_write_lock(sql))
     }
 
+    /// See [`SingleWriter::busy_timeout`].
+    pub(crate) fn busy_timeout(&mut self) -> Option<std::time::Duration> {
+        self.single_writer().map(|one| one.busy_timeout())
+    }
+
     /// See [`SingleWriter::was_begun_by_savepoint`].
     pub(crate) fn was_begun_by_savepoint(&mut self) -> bool {
         self.single_writer()

@@ -65,7 +65,8 @@ pub(crate) use crate::sql::session::{
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
-    drops_table, has_fail_clause, may_have_more_columns, may_optimize, pragma_name,
+    Pragma, attaches, calls_optimize, drops_table, has_fail_clause, may_have_more_columns,
+    may_optimize, pragma,
 };
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{

@@ -42,15 +42,77 @@ pub(crate) fn may_optimize(sql: &str) -> bool {
     })
 }
 
-/// Returns the name of the pragma that the first statement of a text runs, in lower case.
-pub(crate) fn pragma_name(sql: &str) -> Option<String> {
+/// Reports whether a query calls the function `optimize`, or reads `pragma_optimize` without the argument -1, with which
+/// that only lists what it would do.
+pub(crate) fn calls_optimize(sql: &str) -> bool {
+    let tokens: Vec<_> = Tokens::new(sql, Dialect::Sqlite).collect();
+    tokens.iter().enumerate().any(|(index, token)| {
+        let mut next = tokens.iter().skip(index + 1).map(|one| one.text(sql));
+        let is = |name: &str| unquoted(token.text(sql)).eq_ignore_ascii_case(name);
+        let is_table = token.kind != TokenKind::Text
+            || (index.checked_sub(1).and_then(|before| tokens.get(before)))
+                .is_some_and(|before| before.is_word(sql, "from") || before.is_word(sql, "join"));
+        match is("pragma_optimize") {
+            true => is_table && !next.take(4).eq(["(", "-", "1", ")"]),
+            false => is("optimize") && next.next() == Some("("),
+        }
+    })
+}
+
+/// Reports whether the first statement of a text is an ATTACH.
+pub(crate) fn attaches(sql: &str) -> bool {
     let mut tokens = Tokens::new(sql, Dialect::Sqlite);
-    first_token(&mut tokens).filter(|first| first.is_word(sql, "pragma"))?;
-    let mut name = tokens.next()?;
-    if tokens.next().is_some_and(|dot| dot.kind == TokenKind::Dot) {
-        name = tokens.next()?;
+    first_token(&mut tokens).is_some_and(|first| first.is_word(sql, "attach"))
+}
+
+/// A PRAGMA statement. Its words are in lower case, and have no quotes.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pragma {
+    /// It follows EXPLAIN. Many pragmas take effect nevertheless, because they do so when they are prepared.
+    pub(crate) is_explained: bool,
+    pub(crate) schema: Option<String>,
+    pub(crate) name: String,
+    pub(crate) argument: Option<String>,
+    /// It has no syntax error, and the text has no other statement.
+    pub(crate) is_whole_text: bool,
+}
+
+/// Returns the pragma that is the first statement of a text.
+pub(crate) fn pragma(sql: &str) -> Option<Pragma> {
+    let mut tokens = Tokens::new(sql, Dialect::Sqlite);
+    let mut first = first_token(&mut tokens)?;
+    let is_explained = first.is_word(sql, "explain");
+    while is_explained && (["explain", "query", "plan"].iter()).any(|word| first.is_word(sql, word))
+    {
+        first = tokens.next()?;
     }
-    Some(unquoted(name.text(sql)).to_ascii_lowercase())
+    if !first.is_word(sql, "pragma") {
+        return None;
+    }
+    let word = |token: Token| unquoted(token.text(sql)).to_ascii_lowercase();
+    let mut tokens = tokens.peekable();
+    let mut pragma = Pragma {
+        is_explained,
+        name: word(tokens.next()?),
+        is_whole_text: true,
+        ..Pragma::default()
+    };
+    if tokens.next_if(|one| one.kind == TokenKind::Dot).is_some() {
+        pragma.schema = Some(std::mem::replace(&mut pragma.name, word(tokens.next()?)));
+    }
+    if let Some(opening) = tokens.next_if(|one| matches!(one.text(sql), "=" | "==" | "(")) {
+        let sign = tokens.next_if(|one| matches!(one.text(sql), "+" | "-"));
+        let sign = sign.map_or("", |sign| sign.text(sql).trim_start_matches('+'));
+        let value = tokens.next()?;
+        pragma.argument = Some(format!("{sign}{}", word(value)));
+        pragma.is_whole_text = matches!(
+            value.kind,
+            TokenKind::Word | TokenKind::QuotedName | TokenKind::Text | TokenKind::Number
+        ) && (opening.kind != TokenKind::Open
+            || tokens.next_if(|one| one.kind == TokenKind::Close).is_some());
+    }
+    pragma.is_whole_text &= tokens.all(|one| one.kind == TokenKind::Semicolon);
+    Some(pragma)
 }
 
 /// Reports whether the rows of a statement may have more than `limit` columns: it has that many commas, or a `*` that
@@ -115,9 +177,37 @@ mod tests {
             "; pragma main . 'Optimize'(2)",
             "PRAGMA [OPTIMIZE]=2",
         ] {
-            assert_eq!(pragma_name(text).as_deref(), Some("optimize"), "{text}");
+            assert_eq!(pragma(text).unwrap().name, "optimize", "{text}");
         }
-        assert_eq!(pragma_name("SELECT optimize"), None);
+        assert_eq!(pragma("SELECT optimize"), None);
+        let mut random = fastrand::Rng::with_seed(29);
+        for (text, argument, is_whole_text) in [
+            ("PRAGMA main . x = 'WAL' ; ;", Some("wal"), true),
+            ("EXPLAIN QUERY PLAN PRAGMA x ( - 5 )", Some("-5"), true),
+            ("PRAGMA x = + 5 ; SELECT 1", Some("5"), false),
+            ("PRAGMA x ( 5", Some("5"), false),
+            ("PRAGMA x = ?", Some("?"), false),
+            ("PRAGMA x y", None, false),
+        ] {
+            for _ in 0..100 {
+                let mut gap = || {
+                    random
+                        .choice([" ", "\n", "/* = off */", " -- (1)\n"])
+                        .unwrap()
+                };
+                let text: String = text.split(' ').flat_map(|word| [word, gap()]).collect();
+                let found = pragma(&text).unwrap();
+                assert_eq!(
+                    (&*found.name, found.argument.as_deref(), found.is_whole_text),
+                    ("x", argument, is_whole_text),
+                    "{text}"
+                );
+            }
+        }
+        assert!(calls_optimize("SELECT optimize (f) FROM f"));
+        assert!(!calls_optimize(
+            "SELECT optimize, 'pragma_optimize' FROM pragma_optimize(-1)"
+        ));
         assert!(may_optimize("SELECT * FROM \"pragma_optimize\"") && !may_optimize("SELECT 1"));
         assert!(drops_table("drop /**/ TABLE t") && !drops_table("DROP INDEX t"));
     }

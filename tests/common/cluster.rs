@@ -136,6 +136,11 @@ impl Cluster {
         self.version < (1, 14, 0)
     }
 
+    /// Reports whether the nodes run 1.18.2 or later, which returns the rows of a write, and runs statements in a new way.
+    pub fn is_new(&self) -> bool {
+        self.version >= (1, 18, 2)
+    }
+
     /// Sends SIGKILL and waits for the process to end.
     pub fn kill(&mut self, index: usize) {
         self.signal(index, Signal::KILL);
@@ -253,6 +258,9 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        if thread::panicking() && self.has_lost_a_node() {
+            (0..self.nodes.len()).for_each(|index| eprintln!("node {index}: {}", self.log(index)));
+        }
         for node in &mut self.nodes {
             if let Some(mut child) = node.child.take() {
                 let _ = child.kill();

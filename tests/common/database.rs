@@ -63,6 +63,11 @@ impl TestDatabase {
         self.cluster.is_old()
     }
 
+    /// Reports whether the node is libdqlite 1.18.2 or later.
+    pub fn is_new(&self) -> bool {
+        self.cluster.is_new()
+    }
+
     /// Runs `body` and checks that the pool has not dialled: its connections stayed usable and in step.
     pub fn without_connects<T>(&self, body: impl FnOnce() -> T) -> T {
         let before = self.pool.stats().connects;

@@ -2,7 +2,7 @@
 //!
 //! dqlite asserts that a column declared BOOLEAN holds integers, and that a column declared DATE, DATETIME or
 //! TIMESTAMP holds integers and texts (1.11.1 and 1.18.6). SQLite stores any other value as well, and the next SELECT
-//! of the column crashes the server, and then the next leader. Each session therefore reads the declared types of a
+//! of the column crashes a server that another library runs, and then the next leader. Each session therefore reads the declared types of a
 //! table once, when it first writes a value into it that could do harm.
 
 use std::collections::HashMap;
@@ -69,7 +69,7 @@ impl Guards {
 }
 
 impl DqliteSession {
-    /// Fails if a parameter would crash the server when it is read back.
+    /// Fails if a parameter would crash the server when it is read back, or a write would go to an attached database.
     ///
     /// # Errors
     ///
@@ -82,6 +82,9 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<()> {
         let kind = statement.kind;
+        if self.has_attached && kind.may_write && !kind.pragma && !kind.several {
+            self.check_attached(statement.sql, call)?;
+        }
         if !kind.counts || kind.several || params.is_empty() || !may_crash_server(params) {
             return Ok(());
         }

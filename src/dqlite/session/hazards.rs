@@ -1,7 +1,7 @@
 //! Statements that would crash the server. They are made harmless, or refused before they are sent.
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::outcome::SQLITE_ROW;
+use crate::dqlite::outcome::{SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::{Hazard, Kind};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -11,6 +11,8 @@ use crate::value::params::ParamsRef;
 
 /// The value of `PRAGMA auto_vacuum` with which `PRAGMA incremental_vacuum` has an effect.
 const INCREMENTAL: i64 = 2;
+/// SQLite numbers the main database 0 and the temporary one 1.
+const FIRST_ATTACHED: i64 = 2;
 const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
 
 fn refused(message: &str) -> Result<()> {
@@ -28,7 +30,15 @@ impl DqliteSession {
     #[cold]
     pub(super) fn defuse(&mut self, kind: Kind, call: &Call<'_>) -> Result<()> {
         match kind.hazard {
-            Some(Hazard::WideRows) => {
+            Some(Hazard::WritingQuery) if !self.may_optimize(call)? => refused(
+                "a query that optimizes is a write, and may crash a dqlite node here: run it in a transaction that was \
+                 begun with BEGIN IMMEDIATE",
+            ),
+            Some(Hazard::Attach) => {
+                self.has_attached = true;
+                Ok(())
+            }
+            Some(Hazard::WideRows | Hazard::WritingQuery) => {
                 // The buffer doubles for this row, and never shrinks.
                 self.run_internal("SELECT zeroblob(4096)", call)?;
                 self.has_large_buffer = true;
@@ -43,6 +53,43 @@ impl DqliteSession {
             }
             Some(Hazard::Checkpoint) if !self.needs_savepoints(call)? => refused(
                 "PRAGMA wal_checkpoint may crash a dqlite node, which writes checkpoints by itself: leave it out",
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if a statement would write to an attached database that has a name. Only 1.11 can attach one. It does not
+    /// replicate the write, and fails in the middle of it or aborts.
+    #[cold]
+    pub(super) fn check_attached(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
+        if self.is_since_1_15(call)? {
+            return Ok(());
+        }
+        let mut named = Vec::new();
+        self.each_row("PRAGMA database_list", call, |row| {
+            let (number, file) = (row.get::<i64>(0)?, row.get::<Option<&str>>(2)?);
+            if number >= FIRST_ATTACHED && file.is_some_and(|file| !file.is_empty()) {
+                named.push(number);
+            }
+            Ok(())
+        })
+        .map_err(|error| as_not_sent(error).with_outcome(Outcome::NotSent))?;
+        if named.is_empty() {
+            return Ok(());
+        }
+        let mut writes = false;
+        let listed = self.each_row(&format!("EXPLAIN {sql}"), call, |row| {
+            let (database, is_write) = (row.get::<i64>(2)?, row.get::<i64>(3)? != 0);
+            writes |= row.get::<&str>(1)? == "Transaction" && is_write && named.contains(&database);
+            Ok(())
+        });
+        match listed {
+            // The statement itself reports why it cannot be prepared.
+            Err(error) if error.primary_code() != Some(SQLITE_ERROR) => {
+                Err(as_not_sent(error).with_outcome(Outcome::NotSent))
+            }
+            _ if writes => refused(
+                "a write to an attached database may crash a dqlite node: open that database with a connection of its own",
             ),
             _ => Ok(()),
         }
@@ -93,13 +140,13 @@ impl DqliteSession {
         if let Some(known) = self.has_returning {
             return Ok(known);
         }
-        // The versions that need savepoints would wait for the lock. All of them have RETURNING.
-        let has_returning = self.needs_savepoints(call)?
-            || match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
-                Ok(()) => true,
-                Err(error) if error.code() == Some(SQLITE_ROW) => false,
-                Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
-            };
+        let has_returning = match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
+            Ok(()) => true,
+            Err(error) if error.code() == Some(SQLITE_ROW) => false,
+            // From 1.18.2 on, this needs the lock. The code that queues for it is the code that sends the rows of a write.
+            Err(error) if error.kind() == ErrorKind::Busy && self.needs_savepoints(call)? => true,
+            Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
+        };
         Ok(*self.has_returning.insert(has_returning))
     }
 }

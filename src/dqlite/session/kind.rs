@@ -2,11 +2,16 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use crate::dqlite::session::pragmas::{self, Treatment};
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{self, Dialect, Effect, Keyword, Statements};
 
 /// The most columns whose types fit into the space that the server's buffer has left at its first size.
 const SAFE_COLUMNS: usize = 32;
+
+/// The most statements that are sent as one text. The server calls itself for each one that commits nothing, and some
+/// thousands overflow its stack.
+pub(super) const SAFE_STATEMENTS: usize = 200;
 
 /// The properties of a text that the driver has to know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,13 +71,10 @@ impl Kind {
         }
         let shape = sql::shape(text, Dialect::Sqlite);
         let verb = shape.verb;
-        if (verb == Keyword::Pragma || shape.statements == Statements::Many) && crashes_server(text)
+        if matches!(verb, Keyword::Pragma | Keyword::Explain)
+            || shape.statements == Statements::Many
         {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                "a pragma that sets a journal mode other than WAL, or the page size, may crash a dqlite node: leave \
-                 it out",
-            ));
+            pragmas::check(text)?;
         }
         let deletes = verb == Keyword::Pragma && is_delete_database(text);
         let sets_pragma = verb == Keyword::Pragma && text.contains('=');
@@ -159,30 +161,54 @@ pub(super) enum Hazard {
     IncrementalVacuum,
     /// `PRAGMA wal_checkpoint`, which 1.18.2 and later refuse themselves.
     Checkpoint,
-    /// One of several statements is such a pragma.
+    /// A query that writes, by the function `optimize` of full-text search or by the table `pragma_optimize`.
+    WritingQuery,
+    /// ATTACH, after which a write may go to a database that the server has not set up.
+    Attach,
+    /// One of several statements has a hazard, or is a pragma that the driver answers.
     InScript,
+    /// It has more than [`SAFE_STATEMENTS`] statements.
+    LongScript,
 }
 
 impl Hazard {
     /// Returns the hazard of a text with one statement. `rows` says whether it returns rows.
     pub(super) fn of(text: &str, rows: bool) -> Option<Hazard> {
-        match sql::pragma_name(text).as_deref() {
+        let pragma = sql::pragma(text).filter(|pragma| !pragma.is_explained);
+        match pragma.as_ref().map(|pragma| pragma.name.as_str()) {
             Some("optimize") if !only_lists(text) => Some(Hazard::Optimize),
             Some("incremental_vacuum") => Some(Hazard::IncrementalVacuum),
             Some("wal_checkpoint") => Some(Hazard::Checkpoint),
             Some(_) => None,
-            None => {
-                (rows && sql::may_have_more_columns(text, SAFE_COLUMNS)).then_some(Hazard::WideRows)
+            None if is_writing_query(text) => Some(Hazard::WritingQuery),
+            None if rows => {
+                sql::may_have_more_columns(text, SAFE_COLUMNS).then_some(Hazard::WideRows)
             }
+            None => sql::attaches(text).then_some(Hazard::Attach),
         }
     }
 
     /// Returns the hazard of a text with several statements.
     pub(super) fn of_script(text: &str) -> Option<Hazard> {
-        let mut statements = sql::statements(text, Dialect::Sqlite);
-        (names(text, b"pragma") && statements.any(|one| Hazard::of(one, false).is_some()))
+        let statements = || sql::statements(text, Dialect::Sqlite);
+        if statements().nth(SAFE_STATEMENTS).is_some() {
+            return Some(Hazard::LongScript);
+        }
+        let needs_care =
+            |one| Hazard::of(one, false).is_some() || pragmas::treatment(one) != Treatment::Send;
+        let words = [&b"pragma"[..], b"optimize", b"attach"];
+        (words.iter().any(|word| names(text, word)) && statements().any(needs_care))
             .then_some(Hazard::InScript)
     }
+}
+
+fn is_writing_query(text: &str) -> bool {
+    names(text, b"optimize")
+        && matches!(
+            sql::shape(text, Dialect::Sqlite).verb,
+            Keyword::Select | Keyword::Values
+        )
+        && sql::calls_optimize(text)
 }
 
 /// Reports whether `PRAGMA optimize` has an odd argument, with which it only lists what it would do.
@@ -197,16 +223,4 @@ fn only_lists(text: &str) -> bool {
         _ => argument.parse(),
     };
     mask.is_ok_and(|mask| mask % 2 == 1)
-}
-
-/// Reports whether a text has a PRAGMA that crashes a node of 1.11.1: one that sets a journal mode other than WAL, or
-/// the page size.
-pub(super) fn crashes_server(text: &str) -> bool {
-    let sets =
-        |one: &str| names(one, b"page_size") || names(one, b"journal_mode") && !names(one, b"wal");
-    sets(text)
-        && sql::statements(text, Dialect::Sqlite).any(|one| {
-            let is_pragma = sql::shape(one, Dialect::Sqlite).verb == Keyword::Pragma;
-            is_pragma && one.contains(['=', '(']) && sets(one)
-        })
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::dqlite::outcome::{SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
 use crate::dqlite::session::savepoint::Savepoint;
 use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::dqlite::wire::response::Response;
@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::Idle;
 use crate::pool::driver::{ExecResult, Session};
-use crate::sql::Effect;
+use crate::sql::{self, Dialect, Effect};
 use crate::value::params::ParamsRef;
 
 const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
@@ -170,6 +170,22 @@ impl DqliteSession {
         Ok(result)
     }
 
+    /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
+    pub(super) fn exec_in_parts(&mut self, sql: &str, call: &Call<'_>) -> Result<ExecResult> {
+        check_no_returning(sql)?;
+        let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
+        let mut result = ExecResult::default();
+        for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {
+            result = (self.exec(&part.join(";"), ParamsRef::Positional(&[]), call)).map_err(
+                |error| match index == 0 || error.message().contains(SOME_APPLIED) {
+                    true => error,
+                    false => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
+                },
+            )?;
+        }
+        Ok(result)
+    }
+
     /// Runs a statement that returns rows, and receives the first part of them.
     pub(super) fn query_statement(
         &mut self,
@@ -180,6 +196,9 @@ impl DqliteSession {
         self.written = ExecResult::default();
         self.has_session_state |= statement.kind.marks;
         self.check_support(statement.kind, params.len(), call)?;
+        if self.may_need_settings(statement.kind) && !statement.kind.pragma {
+            self.send_settings(call)?;
+        }
         self.send(statement, true, params, call)?;
         self.begin_rows(statement.kind, statement.id())?;
         self.has_caught_up = true;

@@ -173,6 +173,10 @@ impl DqliteSession {
             return Ok(Statement::prepared(sql, prepared));
         }
         let mut statement = Statement::of(sql)?;
+        if !statement.kind.several {
+            // This comes first, so that a program can ask with a statement that the server would not prepare.
+            self.check_returning(statement.kind, call)?;
+        }
         if statement.kind.preparable && self.statements.size() > 0 {
             statement.prepared = Some(self.prepare_text(sql, statement.kind, call)?);
         }
@@ -281,6 +285,15 @@ impl DqliteSession {
                 ),
             ));
         }
+        self.check_returning(kind, call)?;
+        match self.is_harmless(kind) {
+            true => Ok(()),
+            false => self.defuse(kind, call),
+        }
+    }
+
+    /// Fails if a statement writes and returns rows, and the server does not support that.
+    fn check_returning(&mut self, kind: Kind, call: &Call<'_>) -> Result<()> {
         if kind.writes_and_returns_rows {
             let fault = if !self.is_since_1_15(call)? {
                 Some(
@@ -299,10 +312,7 @@ impl DqliteSession {
                 ));
             }
         }
-        match self.is_harmless(kind) {
-            true => Ok(()),
-            false => self.defuse(kind, call),
-        }
+        Ok(())
     }
 }
 
@@ -350,7 +360,10 @@ mod tests {
     fn a_pragma_that_ends_the_server_is_refused() {
         for text in [
             "PRAGMA journal_mode = delete",
-            "PRAGMA page_size=4096",
+            "PRAGMA page_size=512",
+            "PRAGMA journal_mode = off /* wal */",
+            "EXPLAIN PRAGMA journal_mode = delete",
+            "PRAGMA count_changes = 1",
             "pragma main.Journal_Mode('off')",
             "SELECT 1; PRAGMA journal_mode=TRUNCATE",
         ] {

@@ -195,7 +195,12 @@ impl Dqlite {
         if is_new && sql.starts_with("ATTACH ") {
             return Err((ERROR_AUTH, "not authorized"));
         }
-        let statement = known(sql);
+        // The driver prepares its settings, and never runs them.
+        let statement = known(if sql.starts_with("PRAGMA ") {
+            "SELECT 1"
+        } else {
+            sql
+        });
         session.statements.push(statement);
         let (db, id) = (0, session.statements.len() as u32 - 1);
         let params = statement.parameters() as u64;

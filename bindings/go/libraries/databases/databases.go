@@ -18,7 +18,7 @@ type Database struct {
 	URL string
 	// Postgres reports whether the database is one of PostgreSQL, and not of dqlite.
 	Postgres bool
-	// Returning reports whether writes may have a RETURNING, which dqlite supports since 1.15.
+	// Returning reports whether writes may have a RETURNING, which dqlite supports since 1.18.2.
 	Returning bool
 }
 
@@ -64,7 +64,7 @@ func Postgres(t *testing.T) Database {
 func (d Database) NeedReturning(t *testing.T) {
 	t.Helper()
 	if !d.Returning {
-		t.Skip("SKIPPED: the library cannot do without RETURNING, which dqlite offers from 1.15 on")
+		t.Skip("SKIPPED: the library cannot do without RETURNING, which dqlite offers from 1.18.2 on")
 	}
 }
 

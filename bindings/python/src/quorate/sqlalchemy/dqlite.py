@@ -16,7 +16,7 @@ from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.sqlite import base
 from sqlalchemy.engine import Dialect, default
 
-from quorate import NotSupportedError, Outcome
+from quorate import Error, NotSupportedError, Outcome
 from quorate.sqlalchemy import rebuild
 from quorate.sqlalchemy.common import OverQuorate
 from quorate.sqlalchemy.literals import inline_parameters
@@ -113,13 +113,18 @@ class DqliteTypeCompiler(base.SQLiteTypeCompiler):
 
 
 def _has_returning(connection: Any) -> bool:
-    """Return whether the server is dqlite 1.15 or later. That version began to replicate what a RETURNING writes, and
-    to accept more parameters; the latter can be tried without harm."""
-    values = [0] * (_FEW + 1)
+    """Return whether the driver sends a write with RETURNING to this server. It decides that before the server sees the
+    statement, which SQLite never runs: its schema cannot be written."""
+    autocommit, connection.autocommit = connection.autocommit, True
     try:
-        connection.execute(f"SELECT 1 WHERE 1 IN ({', '.join('?' * len(values))})", values).close()
+        connection.execute("DELETE FROM sqlite_master WHERE 0 RETURNING 1").close()
     except NotSupportedError:
         return False
+    except Error as error:
+        if "may not be modified" not in str(error):
+            raise
+    finally:
+        connection.autocommit = autocommit
     return True
 
 
@@ -128,7 +133,7 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
 
     driver = "dqlite"
     supports_statement_cache = True
-    # Servers before 1.15 do not replicate what a RETURNING writes, so the driver refuses it there; see `initialize`.
+    # The driver refuses a write with RETURNING before dqlite 1.18.2; see `initialize`.
     insert_returning = False
     update_returning = False
     delete_returning = False
