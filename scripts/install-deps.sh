@@ -53,6 +53,12 @@ need_c_programs() {
     has setarch || need setarch util-linux
 }
 
+need_other_engines() {
+    # Gives copies of the test programs the libc of another release.
+    has patchelf || need patchelf patchelf
+    need_binutils
+}
+
 need_postgres() {
     has postgres || ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 ||
         need "a PostgreSQL server" postgresql
@@ -291,6 +297,11 @@ rust)
     need_component fmt rustfmt
     need_component clippy clippy
     ;;
+engines)
+    need_compiler
+    need_libdqlite
+    need_other_engines
+    ;;
 simulation)
     need_compiler
     ;;
@@ -311,12 +322,13 @@ test | all)
     need_c_programs
     need_test_servers
     need_libpq
+    need_other_engines
     need_packages
     need_component fmt rustfmt
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|all" >&2
+    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|engines|all" >&2
     exit 2
     ;;
 esac

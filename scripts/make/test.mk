@@ -3,8 +3,8 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - rust-test - conformance - faults-quick -+- ffi-test ----+- go-test
-#                   |                                         +- python-test -+
+#     test-programs - rust-test - debian-13-quick - conformance - faults-quick -+- ffi-test ----+- go-test
+#                   |                                                           +- python-test -+
 #                   +- test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
@@ -12,7 +12,7 @@ RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 3
 
-.PHONY: test quick rust-test c-test test-programs test-libraries
+.PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines
 
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
@@ -23,7 +23,8 @@ test: install-deps
 		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
 stage/rust-test stage/test-libraries: stage/test-programs
-stage/conformance: stage/rust-test
+stage/debian-13-quick: stage/rust-test
+stage/conformance: stage/debian-13-quick
 stage/faults-quick: stage/conformance
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
 stage/go-test: stage/ffi-test stage/python-test stage/go-check
@@ -31,6 +32,7 @@ stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
+stage/debian-13-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test: HOW = logged
 stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
@@ -52,6 +54,28 @@ test-libraries: build
 rust-test:
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
+
+# The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
+# talk to servers that play a script.
+ENGINE_TESTS := batch:: directory:: dump:: generated:: guarded_values:: hazards:: large_writes:: \
+	partial_writes:: statements:: transactions:: values::
+
+debian-13-quick:
+	@scripts/install-deps.sh engines
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh --quiet $(ENGINE_TESTS) --skip ed_transactions::
+
+test-debian-13: test-programs
+	@scripts/install-deps.sh engines
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh
+
+# The figures of docs/dqlite.md, with the system's libdqlite or QUORATE_LIBDQLITE, and with Debian 13's.
+FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
+test-engines: export GENERATED_SEEDS ?= 50
+test-engines: export REWRITES ?= 5000
+test-engines:
+	@scripts/install-deps.sh engines
+	cargo test --all-features --test dqlite -- $(FIGURES)
+	scripts/test-on-debian-13.sh $(FIGURES)
 
 c-test: ffi-test
 

@@ -386,7 +386,7 @@ fn returning_in_a_batch_is_read_to_its_end() {
         .unwrap();
     match db.send_batch(&batch) {
         Err(error) => {
-            assert!(db.is_old());
+            assert!(!db.is_new());
             assert_error(
                 &error,
                 ErrorKind::Unsupported,
@@ -396,7 +396,7 @@ fn returning_in_a_batch_is_read_to_its_end() {
             assert_eq!(count(&db), 0);
         }
         Ok(mut results) => {
-            assert!(!db.is_old());
+            assert!(db.is_new());
             inserted(&mut results, 1);
             assert_eq!(results.query_row::<(i64,)>().unwrap(), (2,));
             drop(results);

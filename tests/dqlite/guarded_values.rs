@@ -127,7 +127,7 @@ fn the_types_are_read_once_and_again_before_a_value_is_refused() {
     let insert = "INSERT INTO v (b, x) VALUES (?, ?)";
     pool.exec(insert, (1, 2)).unwrap();
     // A newer server gets the text, with the end of its savepoint.
-    let write = if db.is_old() { EXEC } else { EXEC_SQL };
+    let write = if db.is_new() { EXEC_SQL } else { EXEC };
     assert_eq!(tap.take(), [PREPARE, write], "numbers do no harm");
     for expected in [&[QUERY_SQL, write][..], &[write], &[write]] {
         pool.exec(insert, (1, "text")).unwrap();

@@ -1,6 +1,9 @@
 //! Writes that SQLite does with temporary files, or with a part of the database written before the commit, unless it is
 //! told to keep them in memory. dqlite 1.11 crashed on the former and refused the latter.
 
+use quorate::Pool;
+
+use crate::common::cluster::Cluster;
 use crate::common::database::TestDatabase;
 
 /// Returns a database with a table of 10 MB.
@@ -27,6 +30,11 @@ fn large_updates_follow_each_other() {
 #[test]
 fn large_databases_can_be_vacuumed() {
     let db = database("");
+    if !db.is_old() && !db.is_new() {
+        // 1.15 to 1.18.1 forbid the temporary database that VACUUM attaches.
+        let error = db.exec("VACUUM", ()).unwrap_err();
+        return assert!(error.message().contains("too many attached"), "{error}");
+    }
     assert_eq!(
         db.exec("DELETE FROM t WHERE id % 2", ())
             .unwrap()
@@ -51,4 +59,23 @@ fn temporary_tables_can_be_large() {
         .query_row("SELECT count(*) FROM copy", ())
         .unwrap();
     assert_eq!(rows, (20_000,));
+}
+
+#[test]
+fn a_database_grows_while_a_snapshot_of_several_is_written() {
+    let options = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
+    let cluster = Cluster::start_with(1, &options);
+    let pools = ["first", "second"].map(|name| {
+        let pool = Pool::open(&format!("dqlite://{}/{name}", cluster.address(0))).unwrap();
+        pool.exec("CREATE TABLE t AS SELECT randomblob(1000000) AS b", ())
+            .unwrap();
+        pool
+    });
+    for _ in 0..100 {
+        (pools[0].exec("INSERT INTO t VALUES (randomblob(5000))", ())).unwrap();
+    }
+    for pool in pools {
+        let checked: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
+        assert_eq!(checked, "ok");
+    }
 }

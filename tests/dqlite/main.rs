@@ -3,9 +3,11 @@
 mod batch;
 mod callbacks;
 mod deadlines;
+mod directory;
 mod dump;
 mod ended_transactions;
 mod failover;
+mod generated;
 mod guarded_values;
 mod hazards;
 mod large_writes;
@@ -22,3 +24,8 @@ mod view;
 mod writers;
 
 use quorate_testing as common;
+
+/// Returns the number in an environment variable, with which a test runs for longer.
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| value.parse().expect(name))
+}

@@ -86,7 +86,9 @@ fn a_write_is_rejected_only_if_it_has_kept_nothing() {
                     connection.exec("BEGIN", ()).unwrap();
                 }
                 let error = run(&mut connection, sql);
-                assert_eq!(error.outcome(), outcome, "{sql}: {error}");
+                // 1.15 to 1.18.1 cannot explain a write, so a FAIL anywhere in the schema leaves a doubt.
+                let may_doubt = !db.is_old() && !db.is_new() && error.outcome() == Outcome::Unknown;
+                assert!(error.outcome() == outcome || may_doubt, "{sql}: {error}");
                 if in_transaction {
                     connection.exec("COMMIT", ()).unwrap();
                 }

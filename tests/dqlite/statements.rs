@@ -128,7 +128,7 @@ fn a_statement_is_prepared_once_and_the_oldest_is_finalized() {
     pool.exec("INSERT INTO t VALUES (?, ?)", (1, 1)).unwrap();
     pool.exec("INSERT INTO t VALUES (?, ?)", (2, 2)).unwrap();
     // A newer server gets the text, with the end of its savepoint.
-    let write = if db.is_old() { EXEC } else { EXEC_SQL };
+    let write = if db.is_new() { EXEC_SQL } else { EXEC };
     assert_eq!(tap.take(), [PREPARE, FINALIZE, write, write]);
     pool.exec("CREATE TABLE u (x)", ()).unwrap();
     assert_eq!(tap.take(), [EXEC_SQL]);
@@ -480,7 +480,7 @@ fn returning_among_several_statements_is_refused_before_it_is_sent() {
     assert_eq!(error.outcome(), Outcome::Unknown);
     assert_eq!(
         error.primary_code(),
-        Some(if db.is_old() { 100 } else { 1 })
+        Some(if db.is_new() { 1 } else { 100 })
     );
     db.exec("INSERT INTO t VALUES (2, 2); SELECT 1 WHERE 0", ())
         .unwrap();
@@ -706,7 +706,7 @@ fn returning(db: &TestDatabase, pool: &Pool) {
     let mut batch = Batch::new();
     batch.queue("INSERT INTO t VALUES (100, 100)", ()).unwrap();
     batch.queue(insert, (5, 6)).unwrap();
-    if db.is_old() {
+    if !db.is_new() {
         for error in [
             pool.query(insert, (1, 2)).unwrap_err(),
             pool.exec(insert, (1, 2)).unwrap_err(),
@@ -796,12 +796,12 @@ fn returning_is_refused_if_it_is_not_replicated() {
     let pool = db.pool_with("");
     match pool.send_batch(&batch) {
         Ok(mut results) => {
-            assert!(!db.is_old());
+            assert!(db.is_new());
             results.exec().unwrap();
             assert_eq!(results.query_row::<(i64,)>().unwrap(), (7,));
         }
         Err(error) => {
-            assert!(db.is_old());
+            assert!(!db.is_new());
             assert_error(
                 &error,
                 ErrorKind::Unsupported,
@@ -815,7 +815,7 @@ fn returning_is_refused_if_it_is_not_replicated() {
 #[test]
 fn rows_written_with_returning_are_on_every_node() {
     let mut cluster = Cluster::start(3);
-    if cluster.is_old() {
+    if !cluster.is_new() {
         return;
     }
     let url = format!("dqlite://{}/app", cluster.addresses().join(","));
@@ -974,6 +974,11 @@ fn explain_runs_nothing() {
         "EXPLAIN QUERY PLAN SELECT * FROM t",
         "EXPLAIN DELETE FROM t RETURNING n",
     ] {
+        // 1.15 to 1.18.1 cannot explain a write.
+        if !db.is_old() && !db.is_new() && !sql.contains("SELECT") {
+            assert_eq!(db.exec(sql, ()).unwrap_err().code(), Some(100), "{sql}");
+            continue;
+        }
         let rows = db.query(sql, ()).unwrap();
         assert!(!rows.columns().is_empty(), "{sql}");
         rows.close().unwrap();
@@ -999,13 +1004,12 @@ fn a_trigger_is_one_statement_and_attach_is_refused_by_the_server() {
         Ok(_) => assert!(db.is_old()),
         Err(error) => {
             assert!(!db.is_old());
-            assert_error(
-                &error,
-                ErrorKind::Database,
-                Outcome::Rejected,
-                "not authorized",
-            );
-            assert_eq!(error.code(), Some(23));
+            let (code, part) = match db.is_new() {
+                true => (23, "not authorized"),
+                false => (1, "too many attached databases"),
+            };
+            assert_error(&error, ErrorKind::Database, Outcome::Rejected, part);
+            assert_eq!(error.code(), Some(code));
         }
     }
 }
@@ -1182,7 +1186,7 @@ fn a_second_writer_is_busy() {
         assert!(error.is_retryable());
         assert!(!second.in_transaction());
     }
-    if !db.is_old() {
+    if db.is_new() {
         // Sent as a text, for which the server returns another error.
         let pool = db.pool_with("statement_cache=0&busy_timeout=0");
         let returning = "INSERT INTO t VALUES (1, 1) RETURNING id";
