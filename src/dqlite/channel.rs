@@ -212,7 +212,7 @@ impl Channel {
             let at_once = STEP.max(2 * self.stream.unread().len());
             self.stream.fill(whole.min(at_once), call)?;
         }
-        if header.kind == RESPONSE_RESULT
+        if matches!(header.kind, RESPONSE_RESULT | RESPONSE_FAILURE)
             && let Some(watch) = &self.watch
         {
             watch.check_files()?;

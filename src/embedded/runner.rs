@@ -51,6 +51,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
     let mut why_here = (config.dqlite.process == NodeProcess::Caller)
         .then(|| "node_process is `caller`".to_owned());
     let (mut without_host, mut next_launch, mut pause) = (start, start, PAUSE.0);
+    let (mut is_locked, mut was_killed) = (false, false);
     loop {
         if marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host)) {
             let time = config.timeout.unwrap_or(HOST_TIMEOUT).max(ANSWER_TIMEOUT);
@@ -64,7 +65,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
                     Directory::in_use(directory).context("its node has not started in time")
                 );
             }
-            (without_host, next_launch) = (Instant::now(), start);
+            (without_host, next_launch, is_locked) = (Instant::now(), start, false);
         } else if dial_other(directory).is_ok()
             && let Some(address) = recorded_address(directory)?
         {
@@ -73,7 +74,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
                 address,
                 has_same_settings: true,
             });
-        } else if without_host.elapsed() >= START_TIMEOUT && next_launch != start {
+        } else if is_locked && without_host.elapsed() >= START_TIMEOUT {
             return Err(Directory::in_use(directory).context(
                 "it accepts no other process: connect to its address, or stop the process that runs it",
             ));
@@ -81,7 +82,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
             if let Some(found) = run_here(directory, config, reason)? {
                 return Ok(found);
             }
-            next_launch = Instant::now();
+            is_locked = true;
         } else if Instant::now() >= next_launch {
             let call = Call::until(Deadline::after(host_timeout(directory)));
             match host::launch(directory, config, &call)? {
@@ -90,8 +91,10 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
                 }
                 Launched::Taken => {
                     release_inherited_locks(directory);
-                    next_launch = Instant::now() + LAUNCH_PAUSE;
+                    (next_launch, is_locked) = (Instant::now() + LAUNCH_PAUSE, true);
                 }
+                Launched::Killed(error) if was_killed => return Err(error),
+                Launched::Killed(_) => was_killed = true,
                 Launched::NoProgram(reason) if config.dqlite.process == NodeProcess::Separate => {
                     return Err(Error::new(
                         ErrorKind::Node,
@@ -143,7 +146,7 @@ fn run_here(path: &Path, config: &Config, reason: &str) -> Result<Option<Found>>
         describe(config, path),
         Call::until(Deadline::after(host_timeout(path))),
     );
-    let app = start_within(&call, || app.start_in(directory))?;
+    let app = start_within(&call, || app.start_in(directory.pinned()))?;
     let path = path.display();
     (config.logger).info(format_args!(
         "the node of {path} runs in this process: {reason}"

@@ -137,7 +137,10 @@ fn a_crash_is_the_error_of_one_call_and_names_the_statement() {
     wait_for("another host", DEADLINE, || {
         hosts(&directory).into_iter().find(|host| *host != killed)
     });
-    assert_eq!(count(&pool), 1);
+    let rows: (i64,) = wait_for("the rows", DEADLINE, || {
+        pool.query_row("SELECT count(*) FROM t", ()).ok()
+    });
+    assert_eq!(rows, (1,));
 }
 
 #[test]

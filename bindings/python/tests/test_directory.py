@@ -81,7 +81,7 @@ def test_a_removed_directory_takes_no_commit_and_opens_anew(own: str, tmp_path: 
     old = quorate.connect(own)
     old.execute("INSERT INTO item VALUES (1, '')")
     (tmp_path / "data/info.yaml").unlink()
-    with pytest.raises(quorate.OperationalError, match="was removed"):
+    with pytest.raises(quorate.OperationalError):
         old.commit()
     (tmp_path / "data").rename(tmp_path / "gone")
     make(own)

@@ -48,6 +48,8 @@ pub(crate) enum Launched {
     Running(Link, Welcome),
     /// Another process has locked the directory.
     Taken,
+    /// The host was killed before its node ran. The error is for a caller that does not try again.
+    Killed(Error),
     /// No host can be started, for this reason.
     NoProgram(String),
 }
@@ -85,6 +87,13 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
                 await_end(host.exit);
                 if error.message().starts_with(NO_SOCKET) {
                     return Ok(Launched::NoProgram(error.message().into()));
+                }
+                if error.kind() == ErrorKind::Disconnected && !host.report.end().1 {
+                    let directory = directory.display();
+                    let message = format!(
+                        "the process of the node in {directory} was killed at its start: it may lack memory for the databases"
+                    );
+                    return Ok(Launched::Killed(Error::new(ErrorKind::Node, message)));
                 }
                 Err(failed_start(error, directory, &host.report))
             }

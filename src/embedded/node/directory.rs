@@ -44,6 +44,8 @@ pub(crate) struct Directory {
     handle: Option<Own<File>>,
     /// Whether this process is the host of the directory, which has the socket there itself.
     pub(super) is_hosted: bool,
+    /// Whether libdqlite reaches the directory through `handle`, and not by its path.
+    is_pinned: bool,
 }
 
 impl Directory {
@@ -74,6 +76,12 @@ impl Directory {
     /// Declares that this process is the host of the directory.
     pub(crate) fn hosted(mut self) -> Directory {
         self.is_hosted = true;
+        self.pinned()
+    }
+
+    /// Keeps libdqlite, which opens its files by their paths, out of a new directory that has replaced this one.
+    pub(crate) fn pinned(mut self) -> Directory {
+        self.is_pinned = Path::new("/proc/self/fd").is_dir();
         self
     }
 
@@ -178,6 +186,7 @@ impl Directory {
                 path: path.to_owned(),
                 handle: Some(Own::new(handle)),
                 is_hosted: false,
+                is_pinned: false,
             })),
             Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
             Err(error) => Err(failed("cannot lock", path, error.into())),
@@ -213,9 +222,8 @@ impl Directory {
         if library.functions.set_auto_recovery.function.is_some() {
             files::check_lengths(&self.path)?;
         }
-        // libdqlite opens its files by their paths. A host must not reach a new directory that has replaced its own.
         let path = match &self.handle {
-            Some(handle) if self.is_hosted => {
+            Some(handle) if self.is_pinned => {
                 format!("/proc/self/fd/{}", handle.as_raw_fd()).into()
             }
             _ => self.path.clone(),
