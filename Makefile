@@ -13,7 +13,7 @@ DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check check-released test-released bench bench-proofs fuzz install-deps
+.PHONY: help demo check check-released test-released directory-load bench bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
@@ -27,6 +27,7 @@ help:
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
 	@echo "make test-released   the tests of the last release, against today's library and bindings"
+	@echo "make directory-load  eight processes open a directory, write and close it, for a minute"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make bench-proofs  what it costs on PostgreSQL to be certain of outcomes, values and sessions"
@@ -68,6 +69,10 @@ check-released:
 test-released:
 	@scripts/install-deps.sh test
 	tests/released/run.sh
+
+directory-load:
+	@scripts/install-deps.sh rust
+	QUORATE_TEST_SECONDS=60 cargo test --all-features --test nodes host::eight_processes -- --nocapture
 
 bench:
 	@scripts/install-deps.sh bench

@@ -3,6 +3,6 @@
 Further hosts are passed as `?host=host:port`, because SQLAlchemy accepts one address before the path. One is enough,
 the others are learned. All other options are those of the driver.
 
-`quorate+dqlite:///data/app` is the database `app` in the directory `data`, whose node runs in this process. As with
+`quorate+dqlite:///data/app` is the database `app` in the directory `data`, which needs no server. As with
 SQLite, an absolute path has four slashes: `quorate+dqlite:////srv/data/app`.
 """
