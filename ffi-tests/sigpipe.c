@@ -3,15 +3,16 @@
 #include "test.h"
 #include <errno.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 /* Duplicates of all sockets that were dialled, since the pool's thread dials as well. */
 static int dialled[256];
-static atomic_int count;
+static int count;
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static int32_t dial(void *user_data, const char *address, size_t len, int64_t timeout_ms)
 {
@@ -31,16 +32,18 @@ static int32_t dial(void *user_data, const char *address, size_t len, int64_t ti
         close(fd);
         return -failure;
     }
-    int place = count++;
-    CHECK(place < 256);
-    dialled[place] = dup(fd);
+    CHECK(pthread_mutex_lock(&lock) == 0 && count < 256);
+    dialled[count++] = dup(fd);
+    CHECK(pthread_mutex_unlock(&lock) == 0);
     return fd;
 }
 
 /* Makes every later write raise SIGPIPE. */
 static void shut(void)
 {
+    CHECK(pthread_mutex_lock(&lock) == 0);
     for (int i = 0; i < count; i++) shutdown(dialled[i], SHUT_RDWR);
+    CHECK(pthread_mutex_unlock(&lock) == 0);
 }
 
 int main(void)
@@ -64,8 +67,8 @@ int main(void)
         shut();
         pid_t child = fork();
         if (child == 0) {
-            ssize_t sent = write(dialled[0], "x", 1);
-            _exit(sent == 1);
+            /* The first write only reports the reset, if an answer for the pool's thread has met the shut socket. */
+            _exit(write(dialled[0], "x", 1) == 1 || write(dialled[0], "x", 1) == 1);
         }
         CHECK(waitpid(child, &status, 0) == child && WIFSIGNALED(status) && WTERMSIG(status) == SIGPIPE);
         /* A statement that was not sent is retried on a new socket, except in a
