@@ -106,6 +106,7 @@ mod postgres;
 mod process;
 #[cfg(feature = "r2d2")]
 pub mod r2d2;
+mod receipts;
 #[cfg(test)]
 mod simulation;
 mod sql;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
-use crate::connection::Connection;
 use crate::connection::batch::{Batch, BatchResults};
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction::Transaction;
+use crate::connection::{Connection, group};
 use crate::embedded::home;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
@@ -20,6 +20,9 @@ use crate::pool::inner::PoolInner;
 use crate::pool::running::RunningPool;
 use crate::pool::stats::{EndpointStats, Stats};
 use crate::process::Own;
+use crate::receipts::ReceiptBackend;
+use crate::receipts::settle::settle;
+use crate::receipts::token::Receipt;
 use crate::sql::TransactionMode;
 use crate::topology::Instance;
 use crate::value::convert::FromRow;
@@ -38,7 +41,7 @@ use crate::value::params::Params;
 ///
 /// With dqlite, all connections go to the leader. A statement that never left this process, or that a server refused
 /// because it is not the leader, is retried on the leader until the deadline. A statement whose outcome is unknown is
-/// never retried.
+/// never retried; with the option `exactly_once`, the new leader is asked for it.
 ///
 /// With Picodata, calls are spread over the instances of the cluster, each of which has up to `pool_max_conns`
 /// connections. An instance that cannot be reached gets no calls while there are others.
@@ -102,6 +105,10 @@ impl Pool {
             }
             Database::Picodata => crate::picodata::backend(&config, Arc::clone(&cluster))?,
         };
+        let backend = match config.pool.exactly_once {
+            true => Box::new(ReceiptBackend::new(&config, backend)),
+            false => backend,
+        };
         Pool::start(config, cluster, backend)
     }
 
@@ -154,16 +161,16 @@ impl Pool {
     /// the parameters; with the other databases such a text has no parameters. The result is that of the last
     /// statement. A statement that does return rows runs too, and its rows are discarded.
     ///
+    /// With dqlite, writes that wait at the same time share one commit; see the option `group_commit`.
+    ///
     /// # Errors
     ///
     /// The server's error, or the error that kept the statement from reaching the server.
     /// [`Error::outcome`](crate::Error::outcome) says whether the statement may have been applied.
     pub fn exec(&self, sql: impl AsRef<str>, params: impl Params) -> Result<ExecResult> {
         let sql = sql.as_ref();
-        params.with_values(|params| {
-            let mut connection = self.acquire_for_call(RoutingHint::Statement(sql, params))?;
-            connection.run(sql, |session, call| session.exec(sql, params, call))
-        })
+        let cancel = self.cancel.as_ref();
+        params.with_values(|params| group::exec(self.inner(), sql, params, self.deadline, cancel))
     }
 
     /// Runs statements that return no rows, like [`exec`](Pool::exec), and returns only the number of changed rows.
@@ -264,6 +271,32 @@ impl Pool {
     ) -> Result<T, E> {
         self.acquire_for_call(RoutingHint::Any)?
             .try_transaction(mode, body)
+    }
+
+    /// Reports whether the write was applied whose error had this [token](Error::token). If it was not, it never will
+    /// be, and can be made again.
+    ///
+    /// Any pool of the same database can ask, in any process and as often as it likes. The call waits for a leader.
+    ///
+    /// ```no_run
+    /// # fn pay(pool: &quorate::Pool, stored: &str) -> quorate::Result<()> {
+    /// if !pool.settle(stored)? {
+    ///     pool.exec("UPDATE account SET balance = balance - 5 WHERE id = 1", ())?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if the text is no token.
+    /// [`ErrorKind::NoRows`](crate::ErrorKind::NoRows) if its receipt has expired, after a week, or is in another
+    /// database. [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) if no leader answers. The outcome is still unknown then.
+    pub fn settle(&self, token: &str) -> Result<bool> {
+        let receipt = Receipt::of_token(token)?;
+        self.on_all(|pool, call| {
+            let backend = pool.backend.without_receipts().unwrap_or(&*pool.backend);
+            Ok(settle(backend, &pool.config, receipt, call)?.is_some())
+        })
     }
 
     /// Checks whether the server responds over a connection of the pool: with dqlite the leader, with Picodata every

@@ -5,12 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::bad;
 use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count, word,
     words,
 };
 use crate::config::text::fault_of_new_name;
+use crate::config::{GroupCommit, bad};
 use crate::error::Result;
 use crate::net::address::Address;
 use crate::node_store::NodeStore;
@@ -24,6 +24,7 @@ pub(super) const DEFAULT_LINGER: Duration = Duration::from_secs(2);
 pub(crate) struct DqliteConfig {
     pub(crate) busy_timeout: Duration,
     pub(crate) transaction_mode: TransactionMode,
+    pub(crate) group_commit: GroupCommit,
     pub(crate) max_message: u32,
     pub(crate) store_path: Option<String>,
     /// The directory with the data of this process's own node.
@@ -76,6 +77,7 @@ impl fmt::Debug for DqliteConfig {
         f.debug_struct("DqliteConfig")
             .field("busy_timeout", &self.busy_timeout)
             .field("transaction_mode", &self.transaction_mode)
+            .field("group_commit", &self.group_commit)
             .field("max_message", &self.max_message)
             .field("store", &self.store_path)
             .field("directory", &self.directory)
@@ -158,6 +160,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         |c, v| transaction_mode(v).map(|v| c.dqlite.transaction_mode = v),
         |_| None,
     ),
+    field!("group_commit", dqlite.group_commit, group_commit),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh_interval", refresh_interval, positive),
     entry(
@@ -201,6 +204,24 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
 
 fn transaction_mode(value: &str) -> Result<TransactionMode, Fault> {
     TransactionMode::named(&word(value)).ok_or(Fault::Expected("deferred, immediate or exclusive"))
+}
+
+fn group_commit(value: &str) -> Result<GroupCommit, Fault> {
+    match crate::config::parse_switch(value) {
+        Some(true) => Ok(GroupCommit::On),
+        Some(false) => Ok(GroupCommit::Off),
+        None if word(value) == "pool" => Ok(GroupCommit::Pool),
+        None => Err(Fault::Expected("pool, on or off")),
+    }
+}
+
+impl OptionText for GroupCommit {
+    fn text(&self) -> String {
+        match self {
+            GroupCommit::Pool => "pool".to_owned(),
+            other => (*other == GroupCommit::On).text(),
+        }
+    }
 }
 
 fn message_size(value: &str) -> Result<u32, Fault> {

@@ -22,7 +22,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::postgres::{Balance, PostgresConfig};
+use crate::config::postgres::{Balance, PostgresConfig, Scheme};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Event, LogLevel, Logger};
 use crate::net::deadline::Deadline;
@@ -89,6 +89,17 @@ pub(crate) struct PoolConfig {
     pub(crate) acquire_timeout: Option<Duration>,
     pub(crate) on_connect: OnConnect,
     pub(crate) session_reset: SessionReset,
+    pub(crate) exactly_once: bool,
+}
+
+/// Which writes of dqlite share a commit with those that wait at the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum GroupCommit {
+    Off,
+    /// Those that are made on the pool.
+    Pool,
+    /// Also those on a connection that the program holds.
+    On,
 }
 
 /// After which statements a session is reset for its next user.
@@ -172,6 +183,7 @@ impl Config {
                 acquire_timeout: Some(Duration::from_secs(10)),
                 on_connect: OnConnect::default(),
                 session_reset: SessionReset::Auto,
+                exactly_once: false,
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,
@@ -187,6 +199,7 @@ impl Config {
             dqlite: DqliteConfig {
                 busy_timeout: Duration::from_secs(5),
                 transaction_mode: TransactionMode::Immediate,
+                group_commit: GroupCommit::Pool,
                 max_message: 64 * 1024 * 1024,
                 store_path: None,
                 directory: None,
@@ -341,6 +354,22 @@ impl Config {
         }
     }
 
+    /// Returns which writes share a commit. PostgreSQL and Picodata do not have one write lock.
+    #[inline]
+    pub(crate) fn group_commit(&self) -> GroupCommit {
+        match self.database {
+            Database::Dqlite => self.dqlite.group_commit,
+            Database::Picodata => GroupCommit::Off,
+        }
+    }
+
+    pub(crate) fn no_receipts_in_picodata() -> Error {
+        bad(
+            "the option exactly_once needs a transaction that holds a write and its receipt, and Picodata has none that \
+             spans replicasets; leave the option out, and give each row a key by which a second INSERT fails",
+        )
+    }
+
     /// Returns the SQL dialect of the database.
     pub(crate) fn dialect(&self) -> Dialect {
         self.database.dialect()
@@ -358,6 +387,11 @@ impl Config {
             Database::Dqlite => {
                 dqlite::check_name(&self.name)?;
                 self.dqlite.check_node()
+            }
+            Database::Picodata
+                if self.pool.exactly_once && self.postgres.scheme == Scheme::Picodata =>
+            {
+                Err(Config::no_receipts_in_picodata())
             }
             Database::Picodata => self.postgres.validate(&self.hosts),
         }

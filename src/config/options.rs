@@ -134,6 +134,7 @@ const SHARED: &[OptionEntry] = &[
         "always" => SessionReset::Always,
         "explicit" => SessionReset::Explicit
     ]),
+    field!("exactly_once", pool.exactly_once, switch),
 ];
 
 /// The largest values that Linux accepts (`MAX_TCP_KEEPCNT` and `MAX_TCP_KEEPIDLE` in its `include/net/tcp.h`).

@@ -264,7 +264,12 @@ impl BatchProgress {
                 });
             }
         }
-        let Some(error) = first else { return Ok(()) };
+        let Some(mut error) = first else {
+            return Ok(());
+        };
+        if self.len > 1 {
+            error = error.without_token();
+        }
         if self.applied && error.outcome() != Outcome::Unknown {
             return Err(error
                 .with_outcome(Outcome::Unknown)

@@ -101,6 +101,8 @@ impl Many {
                 first.get_or_insert(error);
             }
         }
+        // A token tells of one statement, not of all.
+        let first = first.map(Error::without_token);
         self.applied |= progress.has_applied();
         self.pending |= progress.has_pending();
         if let Some(error) = first {
@@ -140,7 +142,7 @@ impl Many {
     /// Returns an error that ends the rows, with the outcome of all of them.
     fn with_outcome(&self, connection: &Connection, error: Error) -> Error {
         match self.applied || self.stays() && connection.can_commit_after(&error) {
-            true => error.with_outcome(Outcome::Unknown),
+            true => error.with_outcome(Outcome::Unknown).without_token(),
             false => error,
         }
     }

@@ -7,6 +7,7 @@
 //! | `transaction` | transactions and savepoints |
 //! | `retry` | whether a whole transaction is retried, and when |
 //! | `many` | one statement with many sets of parameters |
+//! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
 //! | `drain` | what is cleaned up before the next use |
@@ -14,6 +15,7 @@
 pub(crate) mod batch;
 mod bounds;
 mod drain;
+pub(crate) mod group;
 pub(crate) mod many;
 mod recovery;
 pub(crate) mod retry;
@@ -25,6 +27,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::connection::group::Turn;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction_state::{Begun, TransactionState};
@@ -174,7 +177,8 @@ impl Connection {
         cancel.clone()
     }
 
-    /// Returns the address of the node that the connection is open to. Empty after a failure that closed it.
+    /// Returns the address of the node that the connection is open to. Empty after a failure that closed it, and after
+    /// a write that a group has committed.
     pub fn node(&self) -> &str {
         self.session.lease.as_ref().map_or("", Lease::node)
     }
@@ -204,7 +208,13 @@ impl Connection {
             }
             verified?;
         }
-        params.with_values(|params| self.run(sql, |session, call| session.exec(sql, params, call)))
+        params.with_values(|params| {
+            let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
+                Some(Turn::Done(result)) => return result,
+                turn => turn,
+            };
+            self.run(sql, |session, call| session.exec(sql, params, call))
+        })
     }
 
     /// Runs statements that return no rows, like [`exec`](Connection::exec), and returns only the number of changed
@@ -230,6 +240,10 @@ impl Connection {
     #[inline]
     pub(crate) fn start_query(&mut self, sql: &str, params: impl Params) -> Result<()> {
         params.with_values(|params: ParamsRef<'_>| {
+            let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
+                Some(Turn::Done(result)) => return result.map(drop),
+                turn => turn,
+            };
             self.start_reading(sql, |session, call| session.query(sql, params, call))
         })
     }
@@ -361,7 +375,7 @@ impl Connection {
         params: ParamsRef<'_>,
     ) -> Option<(&mut Socket, bool)> {
         self.session.ready()?;
-        if self.session.lease.as_mut()?.meets_writers(sql) {
+        if self.joins_groups(sql) || self.session.lease.as_mut()?.meets_writers(sql) {
             return None;
         }
         let (deadline, now) = self.begin_run().ok()?;

@@ -18,7 +18,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::driver::{NextRow, RoutingHint, Session};
+use crate::pool::driver::{ExecResult, NextRow, RoutingHint, Session};
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
 use crate::pool::writers::Writer;
@@ -46,6 +46,10 @@ pub(super) struct RecoveringSession {
     pub(super) lost_session_state: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
+    /// The result of the last statement, if a group has run it. There is no session then.
+    pub(super) shared: Option<ExecResult>,
+    /// How much of the next statement's `busy_timeout` is used up.
+    pub(super) waited_for_group: Duration,
 }
 
 impl RecoveringSession {
@@ -60,6 +64,8 @@ impl RecoveringSession {
             by_savepoint: false,
             lost_session_state: false,
             is_submitted: false,
+            shared: None,
+            waited_for_group: Duration::ZERO,
         }
     }
 
@@ -87,7 +93,11 @@ impl RecoveringSession {
         call: &Call<'_>,
         mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
-        let mut retries = Retries::default();
+        let mut retries = Retries {
+            waited: std::mem::take(&mut self.waited_for_group),
+            ..Retries::default()
+        };
+        self.shared = None;
         self.note_ended();
         loop {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
@@ -193,6 +203,12 @@ impl RecoveringSession {
             let waited = retries.wait_for_lock(timeout, call);
             return waited.map_err(|_| error);
         }
+        // The statement may be what ends its server, and would end every other one.
+        let is_lost =
+            error.kind() == ErrorKind::Disconnected && error.outcome() == Outcome::Rejected;
+        if is_lost && std::mem::replace(&mut retries.was_lost, true) {
+            return Err(error);
+        }
         let backoff = retries.backoff.get_or_insert_with(retry_backoff);
         if !gone || !is_transient(&error) || backoff.pause(call).is_err() {
             return Err(error);
@@ -257,7 +273,10 @@ impl RecoveringSession {
 
     pub(super) fn next_row(&mut self) -> Result<NextRow> {
         let Some(lease) = &mut self.lease else {
-            return Err(closed_by_error());
+            return self
+                .shared
+                .map(|_| NextRow::End)
+                .ok_or_else(closed_by_error);
         };
         let session = lease.session()?;
         match session.next_row() {
@@ -297,6 +316,10 @@ pub(super) struct Retries<'a> {
     writer: Option<Writer>,
     /// Whether a connection has ended while the statement was prepared.
     has_suspect_text: bool,
+    /// Whether a connection has ended after the statement was sent, and a receipt has shown that it was not applied.
+    was_lost: bool,
+    /// How long the statement has waited for the lock before.
+    waited: Duration,
 }
 
 impl<'a> Retries<'a> {
@@ -304,7 +327,8 @@ impl<'a> Retries<'a> {
     fn busy(&mut self, timeout: Duration, call: &Call<'a>) -> &mut (Backoff, Call<'a>) {
         self.busy.get_or_insert_with(|| {
             let backoff = Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1);
-            (backoff, call.at_most(Deadline::after(timeout)))
+            let left = timeout.saturating_sub(self.waited);
+            (backoff, call.at_most(Deadline::after(left)))
         })
     }
 

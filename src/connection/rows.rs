@@ -2,7 +2,6 @@
 
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
-use std::sync::LazyLock;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
@@ -250,6 +249,9 @@ impl Connection {
     /// Passes rows to `take` while it returns true, within the bounds of one call. Returns false if there
     /// are no more rows.
     pub(crate) fn advance_while(&mut self, take: &mut dyn FnMut(&Row<'_>) -> bool) -> Result<bool> {
+        if self.session.shared.is_some() {
+            return Ok(false);
+        }
         let advanced = self.read(|session, call| {
             loop {
                 match session.next_row()? {
@@ -296,21 +298,21 @@ impl Connection {
     pub(crate) fn columns(&self) -> &Columns {
         match self.session.peek() {
             Some(session) => session.columns(),
-            None => no_columns(),
+            None => Columns::none(),
         }
     }
 
     /// Returns the result of the statement whose response is being read, if it returns no rows.
     pub(crate) fn written(&self) -> ExecResult {
-        let session = self.session.peek();
-        session.map_or_else(ExecResult::default, Session::written)
+        let own = self.session.peek().map(Session::written);
+        own.or(self.session.shared).unwrap_or_default()
     }
 
     #[inline]
     pub(crate) fn row(&self) -> Row<'_> {
         match self.session.peek() {
             Some(session) => Row::new(session.columns(), session.cells(), session.data()),
-            None => Row::new(no_columns(), &[], &[]),
+            None => Row::new(Columns::none(), &[], &[]),
         }
     }
 
@@ -322,7 +324,9 @@ impl Connection {
     }
 
     fn try_close_rows(&mut self) -> Result<()> {
-        if self.session.read(|session| Ok(session.try_close_rows()))? {
+        if self.session.shared.is_some()
+            || self.session.read(|session| Ok(session.try_close_rows()))?
+        {
             return Ok(());
         }
         let writes = self.session.peek().is_some_and(Session::rows_write);
@@ -405,12 +409,6 @@ impl Connection {
         }
         Err(self.no_row())
     }
-}
-
-#[cold]
-fn no_columns() -> &'static Columns {
-    static NONE: LazyLock<Columns> = LazyLock::new(Columns::default);
-    &NONE
 }
 
 /// The first row of a query. Dropping it closes the rows, for example if a conversion of the caller panics.

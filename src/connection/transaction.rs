@@ -354,6 +354,11 @@ pub(crate) fn commit(connection: &mut Connection) -> Result<()> {
         }
         Err(error) => error,
     };
+    // A statement has committed a part before, of which the token does not tell.
+    let error = match connection.session.begun {
+        Begun::Ended => error.without_token(),
+        _ => error,
+    };
     connection.roll_back();
     if error.code() == Some(AUTOCOMMIT_ERROR) {
         // SQLite has rolled back by itself (INSERT OR ROLLBACK, RAISE, a full disk), and the statements after that

@@ -18,6 +18,7 @@ mod run;
 mod savepoint;
 mod settings;
 mod statements;
+mod together;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
-use crate::dqlite::outcome::{Program, SQLITE_ERROR, SQLITE_ROW};
+use crate::dqlite::outcome::{Doubt, Program, SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::kind::Hazard;
@@ -38,13 +39,13 @@ use crate::dqlite::session::statements::{Prepared, Statement, one_statement};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::{PARAMS_SCHEMA_U8, PREPARE_SCHEMA_OFFSET};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
-use crate::pool::capabilities::SingleWriter;
+use crate::pool::capabilities::{Recorded, Recording, Shared, SingleWriter};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Dialect, Effect, is_blank};
@@ -608,7 +609,32 @@ impl SingleWriter for DqliteSession {
         self.busy_timeout
     }
 
-    fn was_begun_by_savepoint(&self) -> bool {
+    fn was_begun_by_savepoint(&mut self) -> bool {
         self.transaction.by_savepoint
+    }
+
+    fn may_have_kept_rows(&mut self, error: &Error) -> bool {
+        error.outcome() == Outcome::Unknown && Doubt::of(error, false).is_some()
+    }
+
+    fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {
+        self.end_by_rollback(call)
+    }
+
+    fn commit_after(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult> {
+        self.commit_with(write, call)
+    }
+
+    fn exec_recorded(
+        &mut self,
+        writes: &[(&str, ParamsRef<'_>)],
+        recording: &Recording,
+        call: &Call<'_>,
+    ) -> Result<Recorded> {
+        self.record(writes, recording, call)
+    }
+
+    fn exec_together(&mut self, writes: &[&BatchItem], call: &Call<'_>) -> Result<Vec<Shared>> {
+        self.share_commit(writes, call)
     }
 }

@@ -62,6 +62,7 @@ struct Detail {
     code: Option<i32>,
     sqlstate: Option<String>,
     fields: Fields,
+    token: Option<String>,
     node: Option<String>,
     causes: Vec<NodeCause>,
     source: Option<Box<dyn StdError + Send + Sync>>,
@@ -88,6 +89,7 @@ impl Error {
                 code: None,
                 sqlstate: None,
                 fields: Fields::default(),
+                token: None,
                 node: None,
                 causes: Vec::new(),
                 source: None,
@@ -193,6 +195,12 @@ impl Error {
         self
     }
 
+    /// Sets the token by which the outcome, which is unknown, can be asked for later.
+    pub(crate) fn with_token(mut self, token: &str) -> Self {
+        self.detail.token = Some(token.to_owned());
+        self.with_outcome(Outcome::Unknown)
+    }
+
     /// Sets the node that was asked, unless a lower layer has already set it.
     pub fn with_node(mut self, node: impl Into<String>) -> Self {
         self.detail.node.get_or_insert_with(|| node.into());
@@ -230,6 +238,7 @@ impl Error {
                 code: detail.code,
                 sqlstate: detail.sqlstate.clone(),
                 fields: detail.fields.clone(),
+                token: detail.token.clone(),
                 node: detail.node.clone(),
                 causes: detail.causes.iter().map(NodeCause::copy).collect(),
                 source: None,
@@ -344,6 +353,19 @@ impl Error {
         &self.detail.fields
     }
 
+    /// Returns the token of a write whose outcome is unknown, with the option `exactly_once`. It can be stored, and any
+    /// process can later ask with it whether the write was applied: [`Pool::settle`](crate::Pool::settle).
+    pub fn token(&self) -> Option<&str> {
+        let token = self.detail.token.as_deref();
+        token.filter(|_| self.outcome() == Outcome::Unknown)
+    }
+
+    /// Removes the token, from the error of more than the write that it stands for.
+    pub(crate) fn without_token(mut self) -> Self {
+        self.detail.token = None;
+        self
+    }
+
     /// Returns the address of the node that was asked.
     pub fn node(&self) -> Option<&str> {
         self.detail.node.as_deref()
@@ -403,7 +425,10 @@ impl fmt::Display for Error {
         }
         // A query that finds no row has run to its end. What is unknown is only whether it was one that writes.
         if detail.outcome == Outcome::Unknown && detail.kind != ErrorKind::NoRows {
-            write!(f, " (outcome unknown)")?;
+            match self.token() {
+                Some(token) => write!(f, " (outcome unknown, token {token})")?,
+                None => write!(f, " (outcome unknown)")?,
+            }
         }
         for cause in &detail.causes {
             write!(f, "; {}: {}", cause.node, cause.error)?;
@@ -433,6 +458,9 @@ impl fmt::Debug for Error {
         }
         if !detail.fields.is_empty() {
             out.field("fields", &detail.fields);
+        }
+        if let Some(token) = self.token() {
+            out.field("token", &token);
         }
         if let Some(node) = &detail.node {
             out.field("node", node);

@@ -59,6 +59,7 @@ pub struct quorate_error {
     detail: Option<Text>,
     hint: Option<Text>,
     sqlstate: Option<Text>,
+    token: Option<Text>,
     fields: Vec<(ErrorField, Text)>,
     node: Option<Text>,
     causes: Vec<(Text, quorate_error)>,
@@ -87,6 +88,7 @@ impl quorate_error {
             detail: error.detail().map(Text::new),
             hint: error.hint().map(Text::new),
             sqlstate: error.sqlstate().map(Text::new),
+            token: error.token().map(Text::new),
             fields: fields
                 .map(|(field, text)| (field, Text::new(text)))
                 .collect(),
@@ -220,6 +222,16 @@ pub unsafe extern "C" fn quorate_error_hint(
     out_len: *mut usize,
 ) -> *const c_char {
     answer_text(error, out_len, |error| error.hint.as_ref())
+}
+
+/// Returns the token of a write whose outcome is unknown, with the option `exactly_once`, or NULL if there is none. It
+/// can be stored, and given to `quorate_pool_settle` in any process. `out_len` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_error_token(
+    error: *const quorate_error,
+    out_len: *mut usize,
+) -> *const c_char {
+    answer_text(error, out_len, |error| error.token.as_ref())
 }
 
 /// Returns the five characters of the SQLSTATE, or NULL if the server sent none. `out_len` may be NULL.

@@ -7,7 +7,7 @@
 use std::ffi::c_char;
 
 use crate::api::pool::Pool;
-use crate::connection::{Connection, transaction};
+use crate::connection::{Connection, group, transaction};
 use crate::error::Result;
 use crate::ffi::batch::{quorate_batch, quorate_results};
 use crate::ffi::boundary::{OptionalOut, Out, answer, borrow, boundary, free, give};
@@ -116,10 +116,8 @@ pub unsafe extern "C" fn quorate_pool_exec(
         let sql = text(sql, sql_len, "sql")?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
-            let result = connection.exec(sql, params);
-            drop(connection);
-            Ok(result?.into())
+            let inner = pool.pool.inner();
+            Ok(group::exec(inner, sql, params, bounds.deadline, bounds.cancel)?.into())
         })
     })
 }
@@ -224,6 +222,29 @@ pub unsafe extern "C" fn quorate_pool_acquire(
     })
 }
 
+/// Asks whether the write was applied whose error had this token; see `quorate_error_token`. If it was not, it never
+/// will be, and can be made again. Any pool of the same database can ask, in any process. `cancel` may be NULL.
+///
+/// Returns `QUORATE_STATUS_NO_ROWS` if the receipt has expired, after a week, or is in another database. The outcome
+/// is still unknown then, as after any other error.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pool_settle(
+    pool: *const quorate_pool,
+    token: *const c_char,
+    token_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_applied: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_applied, "out_applied"), || {
+        let pool = borrow(pool, "pool")?;
+        let token = text(token, token_len, "token")?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        Ok(pool.within(&bounds).settle(token)?)
+    })
+}
+
 /// Checks over a connection of the pool that the server responds: with dqlite the leader, with Picodata every
 /// instance. `cancel` may be NULL.
 #[unsafe(no_mangle)]
@@ -317,6 +338,12 @@ pub enum quorate_stat {
     Instances = 16,
     /// With Picodata: the number of instances that calls may go to now.
     UsableInstances = 17,
+    /// With dqlite: the number of commits of a group, in which the writes that waited share a transaction.
+    Groups = 18,
+    /// The number of writes that groups have committed.
+    GroupedWrites = 19,
+    /// The most writes that one group has committed.
+    LargestGroup = 20,
 }
 
 /// Gets a statistic of the pool; `stat` is a `quorate_stat`. Never blocks on the network.
@@ -358,6 +385,9 @@ fn statistic(pool: &Pool, stat: i32) -> FfiResult<u64> {
         15 => stats.topology_failing.into(),
         16 => stats.instances.into(),
         17 => stats.usable_instances.into(),
+        18 => stats.groups,
+        19 => stats.grouped_writes,
+        20 => stats.largest_group,
         _ => return Err(Failure::misuse(format!("{stat} is not a quorate_stat"))),
     })
 }

@@ -8,7 +8,7 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
 use crate::value::ValueRef;
-use crate::value::params::ParamsRef;
+use crate::value::params::{BatchItem, ParamsRef};
 
 /// A backend whose calls may be spread over several servers, as Picodata's are.
 pub(crate) trait Instances {
@@ -71,13 +71,90 @@ pub(crate) trait SingleWriter {
     fn busy_timeout(&self) -> std::time::Duration;
 
     /// Reports whether a savepoint opened the transaction, so that releasing it commits.
-    fn was_begun_by_savepoint(&self) -> bool;
+    fn was_begun_by_savepoint(&mut self) -> bool;
+
+    /// Reports whether a write that has failed in a transaction may have kept rows that it would also keep outside of one.
+    fn may_have_kept_rows(&mut self, error: &Error) -> bool;
+
+    /// Rolls back the transaction, and returns false if an error has ended it before. The session is broken if this fails.
+    fn roll_back(&mut self, call: &Call<'_>) -> Result<bool>;
+
+    /// Runs a write without parameters and, if it succeeds, commits the transaction, in one round trip.
+    fn commit_after(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult>;
+
+    /// Runs writes without rows, and statements that record them, in one transaction. All of it is committed, or nothing.
+    ///
+    /// # Errors
+    ///
+    /// Nothing was applied. [`Error::item`] is the write that has failed, if one has.
+    fn exec_recorded(
+        &mut self,
+        writes: &[(&str, ParamsRef<'_>)],
+        recording: &Recording,
+        call: &Call<'_>,
+    ) -> Result<Recorded>;
+
+    /// Runs writes that can share a transaction in one, and returns what has become of each.
+    ///
+    /// # Errors
+    ///
+    /// Nothing was applied, for a reason that is not that of one write.
+    fn exec_together(&mut self, writes: &[&BatchItem], call: &Call<'_>) -> Result<Vec<Shared>>;
+
+    /// Returns the token of the next [`exec_together`](SingleWriter::exec_together), if that leaves a receipt.
+    fn next_token(&mut self, _call: &Call<'_>) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    /// Keeps the receipt as it is from now on, because a caller has got its token.
+    fn retire_receipt(&mut self) {}
+}
+
+/// The statements that record writes in a receipt.
+pub(crate) struct Recording {
+    /// For several writes: the statement before them, and the text after them, which commits.
+    pub(crate) around: Option<(String, String)>,
+    /// What runs after each write that succeeds. For a single write, it commits.
+    pub(crate) after_each: String,
+    /// The query for the recorded results, which are one text.
+    pub(crate) query: String,
+}
+
+/// What has become of writes that were sent with their receipt.
+pub(crate) enum Recorded {
+    /// With the recorded results.
+    Applied(String),
+    /// Only the receipt can tell.
+    InDoubt(Error),
+    /// The only write has failed and was undone. By itself it might have kept some rows.
+    KeepsRows,
+}
+
+/// What has become of one write of a group.
+pub(crate) enum Shared {
+    Done(Result<ExecResult>),
+    /// It was not applied, and can be in the next group.
+    Again,
+    /// It was not applied, and must run by itself.
+    Alone,
+}
+
+impl Shared {
+    /// Returns the results of a group that was not applied because of one of its writes, or `None` if there is no such.
+    pub(crate) fn without(culprit: Option<usize>, writes: usize) -> Option<Vec<Shared>> {
+        let culprit = culprit.filter(|index| *index < writes)?;
+        let result = |index| match index == culprit {
+            true => Shared::Alone,
+            false => Shared::Again,
+        };
+        Some((0..writes).map(result).collect())
+    }
 }
 
 /// A session that can send BEGIN with the first statement of the transaction, as PostgreSQL's can.
 pub(crate) trait DeferredBegin {
     /// Reports whether a transaction can be begun by [`begin_with`](DeferredBegin::begin_with) later, instead of now.
-    fn may_begin_later(&self) -> bool;
+    fn may_begin_later(&mut self) -> bool;
 
     /// Begins a transaction in the same round trip as the next call, which must run `sql`. Returns false if that is not
     /// possible. If the server cannot begin the transaction, it does not run the statement.

@@ -53,6 +53,11 @@ pub(crate) trait Backend: Send + Sync + 'static {
     fn instances(&self) -> Option<&dyn Instances> {
         None
     }
+
+    /// Returns the backend of the database, if this one adds receipts to it.
+    fn without_receipts(&self) -> Option<&dyn Backend> {
+        None
+    }
 }
 
 /// One attempt to connect to one of several endpoints.
@@ -193,6 +198,11 @@ pub(crate) trait Session: Send {
 
     /// Reports whether nothing has been received from the server since [`idle`](Session::idle) was last called.
     fn is_silent(&self) -> bool;
+
+    /// Reports whether the server has transactions, which Picodata has not.
+    fn has_transactions(&self) -> bool {
+        true
+    }
 
     /// Reports whether a transaction is open on the server.
     fn in_transaction(&self) -> bool;

@@ -14,6 +14,7 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
+use crate::pool::groups::Groups;
 use crate::pool::node_pool::{NodePool, Unavailable};
 use crate::pool::queue::Queue;
 use crate::pool::stats::Counters;
@@ -30,8 +31,9 @@ pub(crate) struct PoolInner {
     pub(crate) backend: Box<dyn Backend>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) signal: Signal,
+    pub(crate) groups: Arc<Groups>,
     pub(super) endpoints: Mutex<Endpoints>,
-    /// The threads that open connections.
+    /// The threads that open connections or run groups.
     pub(super) connect_threads: Arc<Queue<()>>,
     /// Cancelled when the pool closes, which ends the worker and the calls that wait for a connection.
     pub(crate) closing: CancelHandle,
@@ -54,6 +56,7 @@ impl PoolInner {
             backend,
             counters: Arc::default(),
             signal: Signal::default(),
+            groups: Arc::default(),
             endpoints: Mutex::default(),
             connect_threads: Arc::new(Queue::new(u32::MAX)),
             closing: CancelHandle::for_pool(),

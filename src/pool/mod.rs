@@ -15,6 +15,7 @@
 //! | `node_pool`, `queue` | the connections of one endpoint: their limit, the waiters, those in use, the idle ones |
 //! | `opening` | how new connections are opened, and the statements that run on each |
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
+//! | `groups` | the writes that wait to share a commit there |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
 //! | `stats` | the statistics |
 
@@ -22,6 +23,7 @@ pub(crate) mod capabilities;
 mod checkout;
 pub(crate) mod cluster;
 pub(crate) mod driver;
+pub(crate) mod groups;
 pub(crate) mod inner;
 pub(crate) mod node_pool;
 pub(crate) mod opening;

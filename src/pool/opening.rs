@@ -196,7 +196,7 @@ impl PoolInner {
         let work = {
             let (inner, endpoint, waiter) =
                 (Arc::clone(self), Arc::clone(endpoint), Arc::clone(&waiter));
-            let running = RunningThread::enter(&self.connect_threads);
+            let running = self.enter_thread();
             move || {
                 inner.finish(&endpoint, place, time_limit, &waiter);
                 // `finish` has released the pool and the user's objects in it.
@@ -274,6 +274,11 @@ impl PoolInner {
         self.prepare(place, session, call)
     }
 
+    /// Counts a thread that the close of the pool waits for, until the result is dropped.
+    pub(crate) fn enter_thread(&self) -> Option<RunningThread> {
+        RunningThread::enter(&self.connect_threads)
+    }
+
     /// Runs the statements of the option `on_connect` on a new session.
     pub(super) fn prepare(
         &self,
@@ -294,7 +299,7 @@ impl PoolInner {
 ///
 /// [`ErrorKind::Config`], which no retry fixes, if the server refuses a statement, with the server's code and
 /// message; otherwise the original error. Both name the statement.
-fn run_on_connect(
+pub(crate) fn run_on_connect(
     statements: &OnConnect,
     session: &mut dyn Session,
     call: &Call<'_>,

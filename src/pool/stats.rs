@@ -52,6 +52,12 @@ pub struct Stats {
     pub instances: u32,
     /// With Picodata: the number of instances that calls may go to now.
     pub usable_instances: u32,
+    /// With dqlite: the total number of commits of a group, in which the writes that waited share a transaction.
+    pub groups: u64,
+    /// The total number of writes that groups have committed.
+    pub grouped_writes: u64,
+    /// The most writes that one group has committed.
+    pub largest_group: u64,
 }
 
 /// The state of a pool's connections to one node or instance.
@@ -99,6 +105,9 @@ pub(crate) struct Counters {
     pub(super) connect_failures: Counter,
     pub(super) failures: Counter,
     refreshes: Counter,
+    groups: Counter,
+    grouped_writes: Counter,
+    largest_group: Counter,
     refresh_failures: Counter,
     topology: Mutex<TopologyState>,
 }
@@ -110,6 +119,13 @@ struct TopologyState {
 }
 
 impl Counters {
+    /// Counts a group that has committed this number of writes.
+    pub(crate) fn count_group(&self, writes: u64) {
+        self.groups.add(u64::from(writes > 0));
+        self.grouped_writes.add(writes);
+        self.largest_group.0.fetch_max(writes, Ordering::Relaxed);
+    }
+
     pub(crate) fn refreshed(&self, ok: bool) {
         self.refreshes.add(1);
         let mut topology = self.topology.lock();
@@ -134,6 +150,9 @@ impl Counters {
             failures: self.failures.get(),
             refreshes: self.refreshes.get(),
             refresh_failures: self.refresh_failures.get(),
+            groups: self.groups.get(),
+            grouped_writes: self.grouped_writes.get(),
+            largest_group: self.largest_group.get(),
             topology_age: topology.read.map(system::elapsed),
             topology_failing: topology.is_failing,
             ..Stats::default()

@@ -334,6 +334,10 @@ impl Session for PostgresSession {
         self.channel.stream.is_silent()
     }
 
+    fn has_transactions(&self) -> bool {
+        self.options.server == Server::Postgres
+    }
+
     fn in_transaction(&self) -> bool {
         let idle = !self.reading.is_open() && self.steps.is_empty();
         let status = self.channel.transaction_status().filter(|_| idle);
@@ -511,7 +515,7 @@ impl Session for PostgresSession {
 }
 
 impl DeferredBegin for PostgresSession {
-    fn may_begin_later(&self) -> bool {
+    fn may_begin_later(&mut self) -> bool {
         self.options.server == Server::Postgres
             && self.channel.is_at_rest()
             && !self.in_transaction()

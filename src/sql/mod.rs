@@ -17,6 +17,8 @@
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
+//! | `work` | does it need a receipt, and can it run in the transaction that has one? |
+//! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
 //! Every function is pure, takes time linear in the length of the text, and never panics. Offsets are in
 //! bytes. Malformed text is split in the same way as its server splits it, so that the server is the one to
@@ -31,12 +33,14 @@ mod parameter;
 mod placeholder;
 mod session;
 mod shape;
+mod sharing;
 mod split;
 mod sqlite;
 pub(crate) mod statement_cache;
 mod token;
 mod transaction;
 mod words;
+mod work;
 mod written;
 
 #[cfg(any(test, fuzzing))]
@@ -63,6 +67,7 @@ pub(crate) use crate::sql::session::{
     only_sets_up_session, redefines, session_effect,
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
+pub(crate) use crate::sql::sharing::{Tables, begins_write};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
     Pragma, attaches, calls_optimize, drops_table, has_fail_clause, may_have_more_columns,
@@ -72,4 +77,5 @@ pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,
 };
+pub(crate) use crate::sql::work::{Work, work};
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

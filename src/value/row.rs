@@ -76,6 +76,13 @@ pub(crate) struct ServerType {
 }
 
 impl Columns {
+    /// Returns the columns of a statement without rows.
+    #[cold]
+    pub(crate) fn none() -> &'static Columns {
+        static NONE: std::sync::LazyLock<Columns> = std::sync::LazyLock::new(Columns::default);
+        &NONE
+    }
+
     /// Returns columns with only their names known.
     pub(crate) fn named(names: impl IntoIterator<Item = String>) -> Self {
         let named = |name| Column {

@@ -8,6 +8,7 @@ mod dump;
 mod ended_transactions;
 mod failover;
 mod generated;
+mod groups;
 mod guarded_values;
 mod hazards;
 mod large_writes;

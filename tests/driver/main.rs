@@ -4,6 +4,7 @@ mod cancelled_rows;
 mod children;
 mod connecting;
 mod discarded_connections;
+mod exactly_once;
 mod first_rows;
 mod long_durations;
 mod lost_transaction;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 22] = [
+const ROOMS: [&str; 23] = [
     "error",
     "process",
     "system",
@@ -21,6 +21,7 @@ const ROOMS: [&str; 22] = [
     "config",
     "pool",
     "connection",
+    "receipts",
     "postgres",
     "picodata",
     "dqlite",

@@ -298,6 +298,10 @@ fn stats(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
     if shell.database() == Database::Picodata {
         rows.push(("instances", number(stats.instances.into())));
         rows.push(("usable_instances", number(stats.usable_instances.into())));
+    } else {
+        rows.push(("groups", number(stats.groups)));
+        rows.push(("grouped_writes", number(stats.grouped_writes)));
+        rows.push(("largest_group", number(stats.largest_group)));
     }
     let rows = rows.iter();
     let rows = rows.map(|(name, value)| [ValueRef::Text(name), ValueRef::Text(value)]);

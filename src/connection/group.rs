@@ -1,0 +1,247 @@
+//! Group commit on dqlite: the writes that wait for the database share one transaction. `pool/groups` has their queue.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::GroupCommit;
+use crate::connection::Connection;
+use crate::connection::transaction_state::TransactionState;
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::pool::capabilities::{Shared, SingleWriter};
+use crate::pool::driver::{ExecResult, RoutingHint, Session, read_rows};
+use crate::pool::groups::{Alone, Runner};
+use crate::pool::inner::PoolInner;
+use crate::sql::{self, Tables};
+use crate::value::ValueRef;
+use crate::value::params::{BatchItem, ParamsRef};
+use crate::{system, thread};
+
+/// The longest that a write waits for its group to be sent, and that the runner waits for a connection or the lock. The
+/// writes then run alone, and each gets its own error.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// How long the server has to answer the runner's own queries.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The size of a text and its values from which on a write runs alone, in bytes. Copying it would cost more than sharing
+/// saves.
+const MAX_SIZE: usize = 32 * 1024;
+
+pub(crate) const SCHEMA_VERSION: &str = "PRAGMA schema_version";
+pub(crate) const DEFINITIONS: &str = "SELECT tbl_name, sql FROM sqlite_master WHERE type <> 'index' \
+                                      UNION ALL SELECT tbl_name, sql FROM sqlite_temp_master WHERE type <> 'index'";
+
+/// How a write goes on.
+pub(super) enum Turn {
+    Done(Result<ExecResult>),
+    /// It runs on a connection of its own, after it has waited so long for a group.
+    Alone(Option<Alone>, Duration),
+}
+
+/// Runs a text for a caller who is promised no particular connection.
+pub(crate) fn exec(
+    pool: &Arc<PoolInner>,
+    sql: &str,
+    params: ParamsRef<'_>,
+    mut deadline: Option<Deadline>,
+    cancel: Option<&CancelHandle>,
+) -> Result<ExecResult> {
+    let (mut _alone, mut waited) = (None, Duration::ZERO);
+    if pool.config.group_commit() != GroupCommit::Off && sql::begins_write(sql) {
+        pool.check_open()?;
+        let _running = cancel.and_then(CancelHandle::enter);
+        let call = Call::within(*deadline.insert(pool.begin(deadline, None).0), cancel);
+        match join(pool, sql, params, &call, || {}) {
+            Turn::Done(result) => return result,
+            Turn::Alone(alone, time) => (_alone, waited) = (alone, time),
+        }
+    }
+    let hint = RoutingHint::Statement(sql, params);
+    let mut connection = Connection::check_out(pool, hint, deadline, cancel)?;
+    connection.session.waited_for_group = waited;
+    connection.run(sql, |session, call| session.exec(sql, params, call))
+}
+
+impl Connection {
+    /// Reports whether `sql` takes its turn by [`join_group`](Connection::join_group).
+    #[inline]
+    pub(super) fn joins_groups(&self, sql: &str) -> bool {
+        self.session.pool.config.group_commit() == GroupCommit::On
+            && self.session.transaction == TransactionState::Sound
+            && !self.session.is_submitted
+            && !self.session.lost_session_state
+            && !self.in_transaction()
+            && !self.session.peek().is_some_and(Session::has_session_state)
+            && sql::begins_write(sql)
+    }
+
+    /// Runs a write in a group, if others are under way. Its session returns to the pool meanwhile, since the runner may
+    /// need it.
+    pub(super) fn join_group(&mut self, sql: &str, params: ParamsRef<'_>) -> Turn {
+        let deadline = match self.begin_run() {
+            Ok((deadline, _)) => deadline,
+            Err(error) => return Turn::Done(Err(error)),
+        };
+        let (_running, call) = self.cancel.enter(deadline);
+        let session = &mut self.session;
+        let turn = join(&session.pool, sql, params, &call, || session.lease = None);
+        match &turn {
+            Turn::Done(result) => session.shared = result.as_ref().ok().copied(),
+            Turn::Alone(_, waited) => {
+                session.waited_for_group = *waited;
+                self.next_call = Some(deadline);
+            }
+        }
+        turn
+    }
+}
+
+/// Lets a write run alone if it meets no other one or cannot share, and otherwise waits for its group.
+fn join(
+    pool: &Arc<PoolInner>,
+    sql: &str,
+    params: ParamsRef<'_>,
+    call: &Call<'_>,
+    before_wait: impl FnOnce(),
+) -> Turn {
+    let groups = &pool.groups;
+    let alone = groups.try_alone();
+    if alone.is_some() {
+        return Turn::Alone(alone, Duration::ZERO);
+    }
+    // Half of each time limit is kept for an attempt of its own.
+    let config = &pool.config;
+    let limits = [
+        call.deadline.remaining(),
+        Some(config.busy_timeout()),
+        config.pool.acquire_timeout,
+    ];
+    let halves = limits.into_iter().flatten().map(|limit| limit / 2);
+    let wait = halves.fold(MAX_WAIT, Duration::min);
+    let is_small = sql.len().saturating_add(size(params)) < MAX_SIZE;
+    if wait.is_zero() || !is_small || call.check().is_err() || !groups.may_share(sql) {
+        return Turn::Alone(None, Duration::ZERO);
+    }
+    before_wait();
+    let write = BatchItem {
+        sql: sql.into(),
+        params: params.into(),
+    };
+    let began = system::now();
+    match groups.wait(write, Deadline::after(wait), call, |runner| {
+        start(pool, runner)
+    }) {
+        Some(result) => Turn::Done(result),
+        None => Turn::Alone(None, system::elapsed(began).min(wait)),
+    }
+}
+
+fn size(params: ParamsRef<'_>) -> usize {
+    let size = |value: &ValueRef<'_>| match value {
+        ValueRef::Text(text) | ValueRef::Json(text) | ValueRef::Decimal(text) => text.len(),
+        ValueRef::Blob(bytes) => bytes.len(),
+        _ => size_of::<u64>(),
+    };
+    match params {
+        ParamsRef::Positional(values) => values.iter().map(size).sum(),
+        ParamsRef::Named(named) => named.iter().map(|(_, value)| size(value)).sum(),
+    }
+}
+
+fn start(pool: &Arc<PoolInner>, runner: Runner) {
+    let (own, running) = (Arc::clone(pool), pool.enter_thread());
+    let started = thread::start("quorate-group", move || {
+        if let Err(error) = run(&own, runner) {
+            let logger = &own.config.logger;
+            logger.debug(format_args!("the writes that wait run alone: {error}"));
+            own.groups.give_up(runner);
+        }
+        // The user's objects in the pool are released before the thread counts as ended.
+        drop(own);
+        drop(running);
+    });
+    if started.is_err() {
+        pool.groups.give_up(runner);
+    }
+}
+
+/// Runs groups until no write waits.
+fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
+    // The callers of a group are likely to write again at once, so the next one is begun before they are back. A caller
+    // that was alone in its group writes faster without one.
+    let mut size = 0;
+    while size > 1 || pool.groups.goes_on(runner) {
+        let deadline = Some(Deadline::after(MAX_WAIT));
+        let mut connection = Connection::check_out(pool, RoutingHint::Any, deadline, None)?;
+        let mut is_expected = size > 1;
+        // By this text the runner takes its turn among the calls that wait for the write lock.
+        size = connection.run("BEGIN IMMEDIATE", |session, _| {
+            match std::mem::take(&mut is_expected) || pool.groups.has_waiting() {
+                true => run_group(pool, session),
+                false => Ok(0),
+            }
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs the writes that wait, and returns their number.
+///
+/// # Errors
+///
+/// None of them was applied, and they wait again.
+fn run_group(pool: &PoolInner, session: &mut dyn Session) -> Result<usize> {
+    let call = Call::until(Deadline::after(QUERY_TIMEOUT));
+    let token = single_writer(session)?.next_token(&call)?;
+    // More writes arrive during this round trip.
+    let tables = read_tables(pool, session, &call).map_err(Error::into_rolled_back)?;
+    let group = pool.groups.take(token, |sql| tables.let_share(sql));
+    let writes = group.writes();
+    let size = writes.len();
+    if size == 0 {
+        return Ok(0);
+    }
+    let writer = single_writer(session)?;
+    let (results, ended) = match writer.exec_together(&writes, &group.call()) {
+        Ok(results) => (results, Ok(size)),
+        Err(error) => ((0..size).map(|_| Shared::Again).collect(), Err(error)),
+    };
+    let is_applied = |result: &&Shared| matches!(result, Shared::Done(Ok(_)));
+    let applied = results.iter().filter(is_applied).count();
+    pool.counters.count_group(applied as u64);
+    if !pool.groups.finish(group, results) {
+        writer.retire_receipt();
+    }
+    ended
+}
+
+fn single_writer(session: &mut dyn Session) -> Result<&mut dyn SingleWriter> {
+    let missing = || Error::new(ErrorKind::Internal, "a group needs a session with dqlite");
+    session.single_writer().ok_or_else(missing)
+}
+
+fn read_tables(
+    pool: &PoolInner,
+    session: &mut dyn Session,
+    call: &Call<'_>,
+) -> Result<Arc<Tables>> {
+    let mut version = None;
+    read_rows(session, SCHEMA_VERSION, call, |row| {
+        if let [ValueRef::Int(number)] = row {
+            version = Some(*number);
+        }
+    })?;
+    let missing = || Error::new(ErrorKind::Protocol, "the schema has no version");
+    pool.groups.tables(version.ok_or_else(missing)?, || {
+        let mut definitions = Vec::new();
+        read_rows(session, DEFINITIONS, call, |row| {
+            if let [ValueRef::Text(table), ValueRef::Text(sql)] = row {
+                definitions.push(((*table).to_owned(), (*sql).to_owned()));
+            }
+        })?;
+        Ok(Tables::new(&definitions))
+    })
+}

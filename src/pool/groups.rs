@@ -1,0 +1,334 @@
+//! The writes of a pool that wait to share a commit. `connection/group` runs them.
+//!
+//! A write that meets no other one runs alone, on the thread of its caller. Those that arrive meanwhile wait here, and a
+//! thread of the pool, the runner, takes all of them at once. No caller runs a group, since it must be free to return at
+//! its own deadline.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::{Deadline, Moment};
+use crate::net::waker::Waker;
+use crate::pool::capabilities::Shared;
+use crate::pool::driver::ExecResult;
+use crate::sql::Tables;
+use crate::value::params::BatchItem;
+
+/// The most writes in a group. More hardly raise the rate, and make each caller wait longer.
+const MAX_WRITES: usize = 128;
+
+/// How long the tables that a runner has read keep a write from waiting for a group.
+const TABLES_TRUSTED: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct Groups {
+    state: Mutex<State>,
+    tables: Mutex<Option<KnownTables>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The number of writes that run alone.
+    alone: usize,
+    /// The runner that takes the waiting writes. One that has kept a write waiting for too long is replaced.
+    runner: Option<Runner>,
+    runners_started: u64,
+    waiting: VecDeque<Arc<Member>>,
+}
+
+/// Identifies a runner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Runner(u64);
+
+struct KnownTables {
+    schema_version: i64,
+    checked: Moment,
+    tables: Arc<Tables>,
+}
+
+/// A write that waits for a group, or is in one.
+pub(crate) struct Member {
+    pub(crate) write: BatchItem,
+    deadline: Deadline,
+    /// From then on it runs alone, unless it has been sent.
+    wait_limit: Deadline,
+    waker: Arc<Waker>,
+    progress: Mutex<Progress>,
+}
+
+enum Progress {
+    Waiting,
+    Sent(Arc<Sending>),
+    /// With `None`, it was not applied and runs alone.
+    Ended(Option<Result<ExecResult>>),
+    /// Its call has returned.
+    Left,
+}
+
+/// What the members of a group share while it is sent.
+struct Sending {
+    token: Option<String>,
+    /// The number of members whose calls have not returned. The last one cancels the group.
+    present: AtomicUsize,
+    cancel: CancelHandle,
+}
+
+/// A write that runs alone, until this is dropped.
+pub(crate) struct Alone(Arc<Groups>);
+
+impl Drop for Alone {
+    fn drop(&mut self) {
+        self.0.state.lock().alone -= 1;
+    }
+}
+
+/// The members that a runner has taken. Those that get no result because of a panic learn that theirs is unknown.
+pub(crate) struct Group {
+    members: Vec<Arc<Member>>,
+    sending: Arc<Sending>,
+}
+
+impl Groups {
+    /// Lets a write run alone if no other one is under way.
+    pub(crate) fn try_alone(self: &Arc<Self>) -> Option<Alone> {
+        let mut state = self.state.lock();
+        (state.alone == 0 && state.runner.is_none()).then(|| {
+            state.alone += 1;
+            Alone(Arc::clone(self))
+        })
+    }
+
+    /// Reports whether a write may be able to share. The runner decides that, by the tables as they are then.
+    pub(crate) fn may_share(&self, sql: &str) -> bool {
+        let known = self.tables.lock().as_ref().and_then(|known| {
+            let is_trusted = Moment::recent().since(known.checked) < TABLES_TRUSTED;
+            is_trusted.then(|| Arc::clone(&known.tables))
+        });
+        known.unwrap_or_default().let_share(sql)
+    }
+
+    /// Returns the tables of this version of the schema, and calls `read` if they are not known.
+    pub(crate) fn tables(
+        &self,
+        schema_version: i64,
+        read: impl FnOnce() -> Result<Tables>,
+    ) -> Result<Arc<Tables>> {
+        let known = self.tables.lock().as_ref().and_then(|known| {
+            (known.schema_version == schema_version).then(|| Arc::clone(&known.tables))
+        });
+        let tables = known.map_or_else(|| read().map(Arc::new), Ok)?;
+        *self.tables.lock() = Some(KnownTables {
+            schema_version,
+            checked: Moment::recent(),
+            tables: Arc::clone(&tables),
+        });
+        Ok(tables)
+    }
+
+    /// Waits until a group has run the write. Calls `start` if there is no runner. Returns `None` if the write was not
+    /// applied and must run alone, which it does at `wait_limit` at the latest unless it has been sent.
+    pub(crate) fn wait(
+        &self,
+        write: BatchItem,
+        wait_limit: Deadline,
+        call: &Call<'_>,
+        start: impl FnOnce(Runner),
+    ) -> Option<Result<ExecResult>> {
+        let member = Arc::new(Member {
+            write,
+            deadline: call.deadline,
+            wait_limit,
+            waker: Waker::current(),
+            progress: Mutex::new(Progress::Waiting),
+        });
+        let mut state = self.state.lock();
+        state.waiting.push_back(Arc::clone(&member));
+        let is_new = state.runner.is_none();
+        state.runners_started += u64::from(is_new);
+        let next = Runner(state.runners_started);
+        let runner = *state.runner.get_or_insert(next);
+        drop(state);
+        if is_new {
+            start(runner);
+        }
+        let mut limited = call.at_most(wait_limit);
+        loop {
+            let is_over = limited.wait(&member.waker).is_err();
+            let mut progress = member.progress.lock();
+            match std::mem::replace(&mut *progress, Progress::Left) {
+                Progress::Ended(result) => return result,
+                Progress::Waiting if is_over => break,
+                Progress::Sent(sending) if is_over => match call.check() {
+                    Err(end) => return Some(Err(sending.leave(end))),
+                    Ok(()) => (*progress, limited) = (Progress::Sent(sending), *call),
+                },
+                unchanged => *progress = unchanged,
+            }
+        }
+        let mut state = self.state.lock();
+        state.waiting.retain(|other| !Arc::ptr_eq(other, &member));
+        let ended = call.check();
+        // Its connection may be dead. The next write starts another runner.
+        state.runner.take_if(|own| ended.is_ok() && *own == runner);
+        ended.err().map(Err)
+    }
+
+    /// Takes the waiting writes for a group. Those that `can_share` refuses run alone. `token` is that of its receipt.
+    pub(crate) fn take(&self, token: Option<String>, can_share: impl Fn(&str) -> bool) -> Group {
+        let mut members: Vec<_> = {
+            let waiting = &mut self.state.lock().waiting;
+            waiting.drain(..waiting.len().min(MAX_WRITES)).collect()
+        };
+        let sending = Arc::new(Sending {
+            token,
+            // One more, until all are counted.
+            present: AtomicUsize::new(1),
+            cancel: CancelHandle::new(),
+        });
+        let mut last: Option<(Arc<str>, bool)> = None;
+        members.retain(|member| {
+            let sql = &member.write.sql;
+            last.take_if(|(known, _)| known != sql);
+            let (_, shares) = last.get_or_insert_with(|| (Arc::clone(sql), can_share(sql)));
+            if !*shares {
+                member.end(None);
+                return false;
+            }
+            let mut progress = member.progress.lock();
+            let waits = matches!(*progress, Progress::Waiting);
+            if waits {
+                sending.present.fetch_add(1, Ordering::AcqRel);
+                *progress = Progress::Sent(Arc::clone(&sending));
+            }
+            waits
+        });
+        sending.count_out();
+        Group { members, sending }
+    }
+
+    /// Gives each member of a group its result. Returns false if one had left, perhaps with the token.
+    pub(crate) fn finish(&self, mut group: Group, results: Vec<Shared>) -> bool {
+        let (mut again, mut has_all) = (Vec::new(), true);
+        let answered = results.len().min(group.members.len());
+        for (member, result) in group.members.drain(..answered).zip(results) {
+            has_all &= match result {
+                Shared::Done(result) => member.end(Some(result)),
+                Shared::Alone => member.end(None),
+                Shared::Again => {
+                    let is_present = member.wait_again();
+                    again.push(member);
+                    is_present
+                }
+            };
+        }
+        let waiting = &mut self.state.lock().waiting;
+        for member in again.into_iter().rev() {
+            if matches!(*member.progress.lock(), Progress::Waiting) {
+                waiting.push_front(member);
+            }
+        }
+        has_all
+    }
+
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.state.lock().waiting.is_empty()
+    }
+
+    /// Reports whether a runner has more to do. If not, it ends.
+    pub(crate) fn goes_on(&self, runner: Runner) -> bool {
+        let mut state = self.state.lock();
+        if state.waiting.is_empty() {
+            state.runner.take_if(|own| *own == runner);
+            return false;
+        }
+        *state.runner.get_or_insert(runner) == runner
+    }
+
+    /// Ends a runner that has failed. The writes that wait for it run alone, and get errors of their own.
+    pub(crate) fn give_up(&self, runner: Runner) {
+        let mut state = self.state.lock();
+        if state.runner.is_some_and(|own| own != runner) {
+            return;
+        }
+        state.runner = None;
+        let waiting = std::mem::take(&mut state.waiting);
+        drop(state);
+        for member in waiting {
+            member.end(None);
+        }
+    }
+}
+
+impl Member {
+    /// Returns false if the member has left.
+    fn end(&self, result: Option<Result<ExecResult>>) -> bool {
+        let mut progress = self.progress.lock();
+        let is_present = !matches!(*progress, Progress::Left);
+        if is_present {
+            *progress = Progress::Ended(result);
+            drop(progress);
+            self.waker.wake();
+        }
+        is_present
+    }
+
+    /// Takes a member that was not applied out of its group. Returns false if it has left.
+    fn wait_again(&self) -> bool {
+        let mut progress = self.progress.lock();
+        // Under the lock, so that a member whose limit passes later finds itself waiting.
+        if matches!(*progress, Progress::Sent(_)) && !self.wait_limit.has_passed() {
+            *progress = Progress::Waiting;
+            return true;
+        }
+        drop(progress);
+        self.end(None)
+    }
+}
+
+impl Sending {
+    /// Returns the error of a member whose call ends before its group.
+    fn leave(&self, end: Error) -> Error {
+        self.count_out();
+        let error = end.with_outcome(Outcome::Unknown);
+        match &self.token {
+            Some(token) => error.with_token(token),
+            None => error,
+        }
+    }
+
+    fn count_out(&self) {
+        if self.present.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.cancel.cancel();
+        }
+    }
+}
+
+impl Group {
+    pub(crate) fn writes(&self) -> Vec<&BatchItem> {
+        self.members.iter().map(|member| &member.write).collect()
+    }
+
+    /// Returns a call that lasts as long as that of any member.
+    pub(crate) fn call(&self) -> Call<'_> {
+        let deadlines = self.members.iter().map(|member| member.deadline);
+        let later = |one: Deadline, other| if one.min(other) == one { other } else { one };
+        let deadline = deadlines.reduce(later).unwrap_or(Deadline::NONE);
+        Call::within(deadline, Some(&self.sending.cancel))
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        for member in &self.members {
+            let text = "the thread that ran the write with others has failed";
+            let error = Error::new(ErrorKind::Internal, text);
+            member.end(Some(Err(error.with_outcome(Outcome::Unknown))));
+        }
+    }
+}

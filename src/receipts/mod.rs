@@ -1,0 +1,93 @@
+//! The option `exactly_once`: each commit leaves a receipt, by which a lost answer is settled.
+//!
+//! It is a backend around that of a database, whose sessions it wraps. So all calls and all languages have it, and the
+//! pool sees only the results: a write that was applied, one that was not, or an error with a token.
+//!
+//! | file | contents |
+//! | --- | --- |
+//! | `table` | the table of receipts, and its statements |
+//! | `token` | which commit of which receipt an error is about |
+//! | `store` | the receipts of a pool that no session has, and how they are made and removed |
+//! | `settle` | how the leader is asked about a commit, and kept from applying it later |
+//! | `session` | the session that adds the receipts |
+
+mod session;
+pub(crate) mod settle;
+mod store;
+pub(crate) mod table;
+pub(crate) mod token;
+
+use std::sync::Arc;
+
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::capabilities::Instances;
+use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::receipts::session::ReceiptSession;
+use crate::receipts::store::Store;
+
+pub(crate) struct ReceiptBackend(Arc<Store>);
+
+impl ReceiptBackend {
+    pub(crate) fn new(config: &Config, backend: Box<dyn Backend>) -> Self {
+        ReceiptBackend(Arc::new(Store::new(config, backend)))
+    }
+
+    fn wrap(&self, endpoint: &str, session: Box<dyn Session>) -> Result<Box<dyn Session>> {
+        let session = ReceiptSession::new(session, endpoint, Arc::clone(&self.0))?;
+        Ok(Box::new(session))
+    }
+}
+
+impl Backend for ReceiptBackend {
+    fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
+        let mut route = self.0.backend.route(target, call)?;
+        if let Some(route) = &mut route
+            && let Some(session) = route.session.take()
+        {
+            route.session = Some(self.wrap(&route.endpoint, session)?);
+        }
+        Ok(route)
+    }
+
+    fn connect(
+        &self,
+        endpoint: &str,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<Box<dyn Session>> {
+        self.wrap(endpoint, self.0.backend.connect(endpoint, attempt, call)?)
+    }
+
+    fn report(&self, endpoint: &str, error: &Error) -> bool {
+        self.0.backend.report(endpoint, error)
+    }
+
+    fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
+        self.0.backend.refresh(ask, call)
+    }
+
+    fn reset(&self) {
+        self.0.backend.reset();
+    }
+
+    fn close(&self, deadline: Deadline) -> Result<()> {
+        self.0.remove_free(deadline);
+        self.0.backend.close(deadline)
+    }
+
+    fn wait_for_threads(&self, deadline: Deadline) {
+        self.0.remove_free(deadline);
+        self.0.backend.wait_for_threads(deadline);
+    }
+
+    fn instances(&self) -> Option<&dyn Instances> {
+        self.0.backend.instances()
+    }
+
+    fn without_receipts(&self) -> Option<&dyn Backend> {
+        Some(&*self.0.backend)
+    }
+}

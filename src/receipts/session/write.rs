@@ -1,0 +1,207 @@
+//! A write outside of a transaction of the program. It runs in one of the driver, which has its receipt.
+
+use std::time::Duration;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::capabilities::Recorded;
+use crate::pool::driver::{ExecResult, Session};
+use crate::receipts::session::commit::{NO_PARAMS, for_answer};
+use crate::receipts::session::{Last, Own, ReceiptSession};
+use crate::receipts::table;
+use crate::sql::{self, Dialect, Work};
+use crate::value::params::ParamsRef;
+
+/// How long a rollback may take at least, which is enough for a server that responds, and at most.
+const UNDO_TIME: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+
+/// PostgreSQL's codes for a statement that cannot run in a transaction block, or commits itself.
+const NEEDS_NO_TRANSACTION: [&str; 2] = ["25001", "2D000"];
+/// Its codes for a prepared statement that is outdated or gone. Outside of a transaction, its session would retry.
+const OUTDATED: [&str; 2] = ["0A000", "26000"];
+
+/// Returns the error of a statement whose transaction is never committed.
+pub(super) fn uncommitted(error: Error) -> Error {
+    match error.outcome() {
+        Outcome::Unknown => error.with_outcome(Outcome::Rejected),
+        _ => error,
+    }
+}
+
+impl ReceiptSession {
+    /// Runs a write of dqlite in one request with its receipt and its commit.
+    pub(super) fn exec_recorded(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        let recorded = self.record(&[(sql, params)], call).map_err(|mut error| {
+            error.take_item();
+            error
+        });
+        match recorded? {
+            Some(results) => Ok(results.into_iter().next().unwrap_or_default()),
+            None => self.inner()?.exec(sql, params, call),
+        }
+    }
+
+    /// Runs writes of dqlite in one transaction, and returns their results. Returns `None` if the only one was undone
+    /// after an error with which it would keep some rows. No receipt tells of that.
+    pub(super) fn record(
+        &mut self,
+        writes: &[(&str, ParamsRef<'_>)],
+        call: &Call<'_>,
+    ) -> Result<Option<Vec<ExecResult>>> {
+        let missing = || Error::new(ErrorKind::Internal, "a write of dqlite has no receipt");
+        let mut owned = self.owned.take().ok_or_else(missing)?;
+        owned.receipt = owned.receipt.next();
+        let recording = owned.table.recording(owned.receipt, writes.len());
+        let writer = self.inner()?.single_writer().ok_or_else(missing)?;
+        let recorded = writer.exec_recorded(writes, &recording, &for_answer(call));
+        if self.in_transaction() {
+            // The session is broken, and the transaction must not be taken for one of the program.
+            self.close_inner();
+        }
+        let results = match recorded {
+            Ok(Recorded::Applied(results)) => {
+                self.keep_used(owned);
+                results
+            }
+            Ok(Recorded::InDoubt(error)) => self.after_lost_answer(owned.receipt, error, call)?,
+            Ok(Recorded::KeepsRows) => {
+                self.owned = Some(owned);
+                return Ok(None);
+            }
+            // Only the wait for an answer has ended, and the rest of the time is for another attempt.
+            Err(error) if error.kind() == ErrorKind::Timeout && call.check().is_ok() => {
+                self.owned = Some(owned);
+                self.close_inner();
+                return Err(Error::new(
+                    ErrorKind::Disconnected,
+                    "the server has not answered",
+                ));
+            }
+            Err(error) => return Err(self.refused(owned, error)),
+        };
+        table::results(&results, writes.len()).map(Some)
+    }
+
+    /// Begins a transaction, and calls `run` in it. After an error none is open. Nor is one after a statement that cannot
+    /// run in a transaction, which has then run without.
+    pub(super) fn run_in_own<R>(
+        &mut self,
+        sql: &str,
+        work: Work,
+        call: &Call<'_>,
+        run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
+    ) -> Result<R> {
+        self.note(work);
+        let has_code = |error: &Error, codes: [&str; 2]| {
+            error.sqlstate().is_some_and(|code| codes.contains(&code))
+        };
+        match self.try_in_own(sql, call, run) {
+            Err(error) if self.is_broken() => Err(error),
+            Err(error) if has_code(&error, NEEDS_NO_TRANSACTION) => run(self.inner()?),
+            Err(error) if error.kind() == ErrorKind::Busy && has_code(&error, OUTDATED) => {
+                self.try_in_own(sql, call, run)
+            }
+            done => done,
+        }
+    }
+
+    fn try_in_own<R>(
+        &mut self,
+        sql: &str,
+        call: &Call<'_>,
+        run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
+    ) -> Result<R> {
+        let begin = match self.dialect {
+            Dialect::Sqlite => "BEGIN IMMEDIATE",
+            _ => "BEGIN",
+        };
+        self.own = Own::Running;
+        let inner = self.inner()?;
+        let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql)) {
+            true => Ok(()),
+            false => inner.exec(begin, NO_PARAMS, call).map(drop),
+        };
+        let done = begun.and_then(|()| run(inner));
+        if let Some(later) = inner.deferred_begin() {
+            later.end_begin();
+        }
+        let error = match done {
+            Ok(result) => {
+                self.own = Own::Rows;
+                return Ok(result);
+            }
+            Err(error) => error,
+        };
+        if (inner.single_writer()).is_some_and(|writer| writer.may_have_kept_rows(&error)) {
+            self.own = Own::Rows;
+            return self.commit_own(call).and(Err(error));
+        }
+        self.undo(call);
+        Err(uncommitted(error))
+    }
+
+    /// Commits at once after a statement that has no rows. Otherwise that follows the last row.
+    pub(super) fn begin_rows(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
+        match self.columns().is_empty() && !sql::shape(sql, self.dialect).is_query() {
+            true => self.end_rows(call),
+            false => Ok(()),
+        }
+    }
+
+    /// Discards the remaining rows of a write, if there is one, and commits it.
+    #[inline]
+    pub(super) fn end_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        if !matches!(self.own, Own::Rows | Own::RowsEnded) {
+            return Ok(());
+        }
+        let last = Last {
+            columns: self.columns().clone(),
+            written: self.written(),
+            has_changed_rows: self.rows_are_changed_rows(),
+        };
+        self.last = Some(last);
+        if let Err(error) = self.inner()?.close_rows(call) {
+            self.undo(call);
+            return Err(uncommitted(error));
+        }
+        self.commit_own(call)
+    }
+
+    pub(super) fn commit_own(&mut self, call: &Call<'_>) -> Result<()> {
+        if std::mem::replace(&mut self.own, Own::None) == Own::None {
+            return Ok(());
+        }
+        self.commit(call).map(drop).inspect_err(|_| self.undo(call))
+    }
+
+    /// Rolls back the driver's transaction, or closes the connection.
+    pub(super) fn undo(&mut self, call: &Call<'_>) {
+        self.own = Own::None;
+        let (least, most) = UNDO_TIME;
+        let left = call
+            .check()
+            .map_or(Some(least), |()| call.deadline.remaining());
+        let call = Call::until(Deadline::after(left.unwrap_or(most).clamp(least, most)));
+        let Some(inner) = self
+            .inner
+            .as_deref_mut()
+            .filter(|inner| inner.in_transaction())
+        else {
+            return;
+        };
+        let is_undone = !inner.is_broken()
+            && match inner.single_writer() {
+                Some(writer) => writer.roll_back(&call).is_ok(),
+                None => inner.exec("ROLLBACK", NO_PARAMS, &call).is_ok(),
+            };
+        if !is_undone {
+            self.close_inner();
+        }
+    }
+}

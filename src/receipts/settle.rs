@@ -1,0 +1,138 @@
+//! Settles a commit whose answer was lost.
+//!
+//! The request may still be on its way, so looking is not enough. The receipt is closed first, by a write: only a leader
+//! can commit that, it waits for a commit that is under way, and it makes a later one fail. The row is final then.
+
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::driver::{Attempt, Backend, RoutingHint, Session, Target, read_rows};
+use crate::pool::inner::retry_backoff;
+use crate::pool::opening::run_on_connect;
+use crate::receipts::table::{KEPT, NAME, Table};
+use crate::receipts::token::Receipt;
+use crate::value::ValueRef;
+use crate::value::params::ParamsRef;
+
+/// How long the first attempt may take. Each one that reaches its limit doubles that of the next. A leader that has
+/// stopped answers nothing, while another one may be elected soon.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
+
+/// PostgreSQL's code for a write in a read-only transaction, as on a standby.
+pub(super) const READ_ONLY: &str = "25006";
+
+/// Returns the recorded results if the commit was applied, and `None` if it was not and never will be.
+///
+/// # Errors
+///
+/// No leader has answered before the end of the call, or the receipt has expired. The outcome is `Unknown`.
+pub(crate) fn settle(
+    backend: &dyn Backend,
+    config: &Config,
+    receipt: Receipt,
+    call: &Call<'_>,
+) -> Result<Option<String>> {
+    let (mut backoff, mut limit) = (retry_backoff(), FIRST_ATTEMPT);
+    let mut before = None;
+    let error = loop {
+        let attempt = call.at_most(Deadline::after(limit));
+        let ask = |session: &mut dyn Session| ask(session, config, receipt, &attempt);
+        let error = match with_session(backend, config, &attempt, ask) {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        if attempt.deadline.has_passed() {
+            limit = limit.saturating_mul(2);
+        }
+        // Closing a receipt twice does no harm.
+        let error = error.into_rolled_back();
+        let is_passing = error.is_retryable() || error.sqlstate() == Some(READ_ONLY);
+        if !is_passing {
+            break error;
+        }
+        if let Err(end) = backoff.pause(call) {
+            let reason = before.filter(|_| error.kind() == ErrorKind::Timeout);
+            break end.and(format_args!(
+                "no leader has told the outcome: {}",
+                reason.unwrap_or(error)
+            ));
+        }
+        before = Some(error);
+    };
+    Err(error.with_outcome(Outcome::Unknown))
+}
+
+fn ask(
+    session: &mut dyn Session,
+    config: &Config,
+    receipt: Receipt,
+    call: &Call<'_>,
+) -> Result<Option<String>> {
+    let table = Table::find(session, config.dialect(), call)?.ok_or_else(expired)?;
+    session.exec(&table.close(receipt.id), ParamsRef::Positional(&[]), call)?;
+    let mut found = None;
+    read_rows(session, &table.read(receipt.id), call, |row| {
+        if let [ValueRef::Int(number), ValueRef::Text(results)] = row {
+            found = Some((*number, (*results).to_owned()));
+        }
+    })?;
+    match found {
+        Some((number, results)) if number == receipt.number => Ok(Some(results)),
+        Some((number, _)) if number < receipt.number => Ok(None),
+        _ => Err(expired()),
+    }
+}
+
+fn expired() -> Error {
+    let days = KEPT.as_secs() / (24 * 3600);
+    Error::new(
+        ErrorKind::NoRows,
+        format!(
+            "the table {NAME} has no receipt for the token, so the outcome cannot be told: a receipt expires after {days} \
+             days, and is only in the database that was written to; look for the rows themselves"
+        ),
+    )
+}
+
+/// Calls `work` with a session of its own, which needs no permit: the callers that hold them all may be waiting for it.
+pub(super) fn with_session<R>(
+    backend: &dyn Backend,
+    config: &Config,
+    call: &Call<'_>,
+    work: impl FnOnce(&mut dyn Session) -> Result<R>,
+) -> Result<R> {
+    let target = Target {
+        avoid: &[],
+        load: &|_| 0,
+        hint: RoutingHint::Any,
+        refresh: &|| {},
+        ask: &|_, _| None,
+    };
+    let none = || Error::new(ErrorKind::Connect, "no server can be reached");
+    let route = backend.route(&target, call)?.ok_or_else(none)?;
+    let session = match route.session {
+        Some(session) => Ok(session),
+        None => backend.connect(&route.endpoint, Attempt::ALONE, call),
+    };
+    let done = session.and_then(|mut session| {
+        let done = check_server(&mut *session)
+            .and_then(|()| run_on_connect(&config.pool.on_connect, &mut *session, call))
+            .and_then(|()| work(&mut *session));
+        session.close();
+        done
+    });
+    done.inspect_err(|error| {
+        backend.report(&route.endpoint, error);
+    })
+}
+
+/// Fails if the server is Picodata, which a connection string for PostgreSQL may lead to.
+pub(super) fn check_server(session: &mut dyn Session) -> Result<()> {
+    match session.has_transactions() {
+        true => Ok(()),
+        false => Err(Config::no_receipts_in_picodata()),
+    }
+}

@@ -1,0 +1,213 @@
+//! Which of SQLite's writes do the same in a transaction that they share with others as in one of their own.
+//!
+//! | what does not | because |
+//! | --- | --- |
+//! | a deferred foreign key | it is checked at the commit, when another write may have satisfied it |
+//! | a ROLLBACK clause | it undoes the other writes |
+//! | several rows with IGNORE, REPLACE or ON CONFLICT, or into a STRICT table | within a transaction, SQLite may keep no journal for such a statement, and then cannot undo it after a value of the wrong type (`sqlite3MayAbort` in `build.c`) |
+//! | `changes()` and the like | they would tell of the write before it |
+//!
+//! A write reaches other tables by triggers, views and foreign keys, in both directions. So whatever holds for a table
+//! holds for all that are connected with it, by a name in a definition.
+
+use std::collections::HashMap;
+
+use crate::sql::dialect::Dialect;
+use crate::sql::shape::{Keyword, Statements, shape};
+use crate::sql::token::{TokenKind, Tokens};
+use crate::sql::written::inserts_one_row;
+
+/// What the words of a definition or of a statement show.
+#[derive(Debug, Clone, Copy, Default)]
+struct Traits {
+    never_shares: bool,
+    may_lack_journal: bool,
+    has_trigger: bool,
+}
+
+impl Traits {
+    fn add(&mut self, other: Traits) {
+        self.never_shares |= other.never_shares;
+        self.may_lack_journal |= other.may_lack_journal;
+        self.has_trigger |= other.has_trigger;
+    }
+}
+
+/// The tables and views of a database, by their names in lower case.
+#[derive(Debug, Default)]
+pub(crate) struct Tables(HashMap<String, Traits>);
+
+/// Reports whether a text begins with INSERT, UPDATE, DELETE or REPLACE. One that begins with WITH may never end, and
+/// would keep the others waiting.
+pub(crate) fn begins_write(sql: &str) -> bool {
+    Keyword::first(sql, Dialect::Sqlite).is_dml()
+}
+
+impl Tables {
+    /// Reads definitions, each with the name of the table that it belongs to.
+    pub(crate) fn new(definitions: &[(String, String)]) -> Self {
+        let mut numbers = HashMap::new();
+        for (table, _) in definitions {
+            let next = numbers.len();
+            numbers.entry(table.to_ascii_lowercase()).or_insert(next);
+        }
+        // A forest in which connected tables have the same root.
+        let mut parents: Vec<usize> = (0..numbers.len()).collect();
+        let mut found = Vec::with_capacity(definitions.len());
+        for (table, sql) in definitions {
+            let own = numbers[&table.to_ascii_lowercase()];
+            let traits = scan(sql, |name| {
+                if let Some(other) = numbers.get(name) {
+                    let other = root(&mut parents, *other);
+                    parents[other] = root(&mut parents, own);
+                }
+            });
+            found.push((own, traits));
+        }
+        let mut all = vec![Traits::default(); parents.len()];
+        for (own, traits) in found {
+            all[root(&mut parents, own)].add(traits);
+        }
+        let tables = numbers.into_iter();
+        Tables(
+            tables
+                .map(|(name, number)| (name, all[root(&mut parents, number)]))
+                .collect(),
+        )
+    }
+
+    /// Reports whether a text is one write without rows, which can share a transaction.
+    pub(crate) fn let_share(&self, sql: &str) -> bool {
+        let shape = shape(sql, Dialect::Sqlite);
+        if shape.statements != Statements::One || !shape.keyword.is_dml() || shape.returning {
+            return false;
+        }
+        let mut traits = Traits::default();
+        let own = scan(sql, |name| {
+            traits.add(self.0.get(name).copied().unwrap_or_default());
+        });
+        traits.add(own);
+        let is_one_row = || !traits.has_trigger && inserts_one_row(sql, Dialect::Sqlite);
+        !traits.never_shares && (!traits.may_lack_journal || is_one_row())
+    }
+}
+
+fn root(parents: &mut [usize], mut number: usize) -> usize {
+    while parents[number] != number {
+        parents[number] = parents[parents[number]];
+        number = parents[number];
+    }
+    number
+}
+
+/// Returns the traits of a text, and calls `take` with each token that may be the name of a table, in lower case. SQLite
+/// takes a string for a name too.
+fn scan(sql: &str, mut take: impl FnMut(&str)) -> Traits {
+    let (mut traits, mut name, mut before) = (Traits::default(), String::new(), String::new());
+    for token in Tokens::new(sql, Dialect::Sqlite) {
+        std::mem::swap(&mut name, &mut before);
+        let text = token.text(sql);
+        name.clear();
+        let inner = text
+            .get(1..text.len().saturating_sub(1))
+            .unwrap_or_default();
+        match text.get(..1) {
+            Some("[") => name.push_str(inner),
+            Some(quote @ ("\"" | "'" | "`")) => name = inner.replace(&quote.repeat(2), quote),
+            _ => name.push_str(text),
+        }
+        name.make_ascii_lowercase();
+        take(&name);
+        match (token.kind, name.as_str()) {
+            (TokenKind::Word, "rollback" | "deferred" | "recursive") => traits.never_shares = true,
+            (TokenKind::Word, "ignore" | "replace" | "conflict" | "strict") => {
+                traits.may_lack_journal = true;
+            }
+            (TokenKind::Word, "trigger") => traits.has_trigger = true,
+            (TokenKind::Open, _) => {
+                let counts = ["changes", "total_changes", "last_insert_rowid"];
+                traits.never_shares |= counts.contains(&before.as_str());
+            }
+            _ => {}
+        }
+    }
+    traits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tables() -> Tables {
+        let definitions = [
+            ("plain", "CREATE TABLE plain (a UNIQUE, changes)"),
+            ("top", "CREATE TABLE top (id INTEGER PRIMARY KEY)"),
+            (
+                "Pa\"rent",
+                "CREATE TABLE \"Pa\"\"rent\" (id REFERENCES top ON DELETE CASCADE)",
+            ),
+            (
+                "child",
+                "CREATE TABLE child (p REFERENCES [pa\"rent] DEFERRABLE INITIALLY DEFERRED)",
+            ),
+            ("log", "CREATE TABLE log (a NOT NULL ON CONFLICT ROLLBACK)"),
+            ("logged", "CREATE TABLE logged (a)"),
+            (
+                "logged",
+                "CREATE TRIGGER t AFTER INSERT ON logged BEGIN INSERT INTO log VALUES (new.a); END",
+            ),
+            ("typed", "CREATE TABLE typed (a INT) STRICT"),
+        ];
+        Tables::new(&definitions.map(|(table, sql)| (table.to_owned(), sql.to_owned())))
+    }
+
+    #[test]
+    fn a_write_shares_unless_it_or_a_connected_table_forbids_it() {
+        let tables = tables();
+        for text in [
+            "INSERT INTO plain VALUES (?, ?), (?, ?)",
+            "UPDATE plain SET changes = changes + 1",
+            "INSERT OR FAIL INTO plain SELECT * FROM plain",
+            "INSERT OR IGNORE INTO plain VALUES (1, 2)",
+            "INSERT INTO plain VALUES (1, 2) ON CONFLICT DO NOTHING",
+            "INSERT INTO typed VALUES (?)",
+        ] {
+            assert!(tables.let_share(text), "{text}");
+        }
+        for text in [
+            "SELECT 1",
+            "INSERT INTO plain VALUES (1, 2); DELETE FROM plain",
+            "DELETE FROM plain RETURNING a",
+            "INSERT OR ROLLBACK INTO plain VALUES (1, 2)",
+            "INSERT INTO plain VALUES (last_insert_rowid(), 2)",
+            "INSERT OR IGNORE INTO plain VALUES (1, 2), (3, 4)",
+            "UPDATE typed SET a = ?",
+            "INSERT INTO 'Child' VALUES (1)",
+            "DELETE FROM main.`TOP`",
+            "INSERT INTO logged VALUES (NULL)",
+        ] {
+            assert!(!tables.let_share(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_clause_reaches_every_table_of_a_chain_in_any_order() {
+        let mut random = fastrand::Rng::with_seed(30);
+        for _ in 0..200 {
+            let length = random.usize(1..12);
+            let with_clause = random.usize(..length);
+            let mut definitions: Vec<_> = (0..length)
+                .map(|n| {
+                    let clause = if n == with_clause { "DEFERRED" } else { "" };
+                    let sql = format!("CREATE TABLE t{n} (a REFERENCES t{} {clause})", n + 1);
+                    (format!("t{n}"), sql)
+                })
+                .collect();
+            definitions.push(("apart".into(), "CREATE TABLE apart (a)".into()));
+            random.shuffle(&mut definitions);
+            let tables = Tables::new(&definitions);
+            assert!((0..length).all(|n| !tables.let_share(&format!("DELETE FROM t{n}"))));
+            assert!(tables.let_share("DELETE FROM apart"));
+        }
+    }
+}

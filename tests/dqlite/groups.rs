@@ -1,0 +1,303 @@
+//! Writes that share a commit, compared with the same writes one by one in SQLite.
+
+use std::sync::{Barrier, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use quorate::{CancelHandle, ErrorKind, ExecResult, Outcome, Pool, Result};
+
+use crate::common::cluster::Cluster;
+use crate::common::database::TestDatabase;
+use crate::common::tap::Tap;
+use crate::common::wait_for;
+
+const LONG: Duration = Duration::from_secs(60);
+const PATIENT: &str = "timeout=60s&busy_timeout=60s";
+
+const SCHEMA: &str = "
+    CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT UNIQUE, n INTEGER CHECK (n < 5));
+    CREATE TABLE part (id INTEGER PRIMARY KEY, item REFERENCES item ON DELETE CASCADE);
+    CREATE TABLE counted (a UNIQUE);
+    CREATE TABLE total (n);
+    INSERT INTO total VALUES (0);
+    CREATE TRIGGER counts AFTER INSERT ON counted BEGIN
+        UPDATE total SET n = n + 1;
+        SELECT RAISE(ABORT, 'three') WHERE new.a = 3;
+        SELECT RAISE(FAIL, 'four') WHERE new.a = 4;
+    END;
+    CREATE TABLE ring (id INTEGER PRIMARY KEY, next REFERENCES ring DEFERRABLE INITIALLY DEFERRED);
+    CREATE TABLE harsh (a UNIQUE ON CONFLICT ROLLBACK);
+    CREATE TABLE typed (a INTEGER) STRICT";
+const TABLES: [&str; 7] = ["item", "part", "counted", "total", "ring", "harsh", "typed"];
+
+/// Each takes two numbers.
+const WRITES: [&str; 19] = [
+    "INSERT INTO item VALUES (?1, 'a' || ?2, 0)",
+    "INSERT INTO item (name, n) VALUES ('b' || ?1, ?2)",
+    "INSERT INTO item (name) VALUES ('c' || ?1), ('c' || ?2)",
+    "INSERT OR FAIL INTO item (name) VALUES ('c' || ?1), ('c' || ?2)",
+    "INSERT OR ROLLBACK INTO item (id, n) VALUES (?1, ?2)",
+    "INSERT OR IGNORE INTO item (id) VALUES (?1), (CASE WHEN ?2 < 4 THEN 'text' ELSE ?2 END)",
+    "INSERT INTO item (id, n) VALUES (?1, ?2) ON CONFLICT (id) DO UPDATE SET n = excluded.n",
+    "UPDATE item SET n = n + 1 WHERE id BETWEEN ?1 AND ?2",
+    "UPDATE item SET id = CASE WHEN id > ?1 THEN 'text' ELSE id + 20 * ?2 END",
+    "DELETE FROM item WHERE id >= ?1 AND id <> ?2",
+    "INSERT INTO part VALUES (?1, ?2)",
+    "INSERT INTO counted VALUES (?1), (?2)",
+    "DELETE FROM counted WHERE a IN (?1, ?2)",
+    "INSERT INTO ring VALUES (?1, ?2)",
+    "DELETE FROM ring WHERE id IN (?1, ?2)",
+    "INSERT INTO harsh VALUES (?1), (?2)",
+    "DELETE FROM harsh WHERE a > ?1 + ?2",
+    "INSERT INTO typed VALUES (?1), (CASE WHEN ?2 < 3 THEN 'text' END)",
+    "INSERT INTO missing VALUES (?1, ?2)",
+];
+
+type Write = (&'static str, [i64; 2]);
+/// The number of changed rows, or SQLite's code.
+type Answer = Result<u64, i32>;
+
+fn in_sqlite(sqlite: &rusqlite::Connection, (sql, params): Write) -> Answer {
+    let answer = sqlite.execute(sql, params).map(|rows| rows as u64);
+    answer.map_err(|error| error.sqlite_error().map_or(1, |error| error.extended_code))
+}
+
+fn content_query(table: &str) -> String {
+    let columns = match table {
+        "item" => "id || ',' || quote(name) || ',' || quote(n)",
+        "part" => "id || ',' || item",
+        "ring" => "id || ',' || next",
+        "total" => "n",
+        _ => "quote(a)",
+    };
+    format!(
+        "SELECT coalesce(group_concat(v, ' '), '') FROM (SELECT {columns} AS v FROM {table} ORDER BY 1)"
+    )
+}
+
+/// Returns SQLite's database after these writes.
+fn replayed(writes: &[Write]) -> rusqlite::Connection {
+    let sqlite = rusqlite::Connection::open_in_memory().unwrap();
+    sqlite.execute_batch("PRAGMA foreign_keys = on").unwrap();
+    sqlite.execute_batch(SCHEMA).unwrap();
+    for write in writes {
+        // Those that fail do so again.
+        let _ = in_sqlite(&sqlite, *write);
+    }
+    sqlite
+}
+
+/// Extends `order` by `left` in an order in which SQLite gives the same answers and ends with `content`.
+fn find_order(order: &mut Vec<Write>, left: &[(Write, Answer)], content: &[String]) -> bool {
+    if left.is_empty() {
+        let sqlite = replayed(order);
+        let read =
+            |table| sqlite.query_row(&content_query(table), [], |row| row.get::<_, String>(0));
+        return TABLES.map(|table| read(table).unwrap()) == content;
+    }
+    (0..left.len()).any(|index| {
+        let mut rest = left.to_vec();
+        let (write, answer) = rest.remove(index);
+        if in_sqlite(&replayed(order), write) != answer {
+            return false;
+        }
+        order.push(write);
+        find_order(order, &rest, content) || order.pop().is_none()
+    })
+}
+
+/// Makes each call on a thread of its own, all at once.
+fn at_once<T: Sync, R: Send>(inputs: &[T], call: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let start = Barrier::new(inputs.len());
+    thread::scope(|scope| {
+        let run = |input| {
+            start.wait();
+            call(input)
+        };
+        let threads: Vec<_> = inputs
+            .iter()
+            .map(|input| scope.spawn(move || run(input)))
+            .collect();
+        threads.into_iter().map(|one| one.join().unwrap()).collect()
+    })
+}
+
+/// `QUORATE_TEST_RUNS` is the number of databases, each with its own seed.
+#[test]
+fn random_groups_have_the_results_of_some_order_in_sqlite() {
+    let runs = std::env::var("QUORATE_TEST_RUNS").map_or(8, |runs| runs.parse().unwrap());
+    let db = TestDatabase::new("");
+    let (mut writes, mut failed, mut grouped) = (0, 0, 0);
+    for seed in 0..runs {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let options = format!("{PATIENT}&exactly_once={}", seed % 2);
+        let pool = Pool::open(&format!(
+            "dqlite://{}/groups-{seed}?{options}",
+            db.address()
+        ))
+        .unwrap();
+        pool.exec(SCHEMA, ()).unwrap();
+        let mut order = Vec::new();
+        for _ in 0..10 {
+            let mut draw = || {
+                (
+                    WRITES[random.usize(..WRITES.len())],
+                    [random.i64(1..8), random.i64(1..8)],
+                )
+            };
+            let group = [(); 5].map(|()| draw());
+            let answers = at_once(&group, |(sql, params)| {
+                let done = pool.exec(sql, *params).map(|done| done.rows_affected);
+                done.map_err(|error| error.code().unwrap_or_else(|| panic!("{sql}: {error}")))
+            });
+            writes += group.len();
+            failed += answers.iter().filter(|answer| answer.is_err()).count();
+            let content = TABLES.map(|table| pool.query_row(content_query(table), ()).unwrap());
+            let left: Vec<_> = group.into_iter().zip(answers).collect();
+            assert!(
+                find_order(&mut order, &left, &content),
+                "seed {seed}: {left:#?} {content:?}"
+            );
+        }
+        grouped += pool.stats().grouped_writes;
+    }
+    println!("{writes} writes, {failed} of them with an error, {grouped} committed by a group");
+    assert!(failed > 0 && grouped > 0);
+}
+
+/// Has eight threads write until a group had at least three writes, and checks what each caller was told.
+fn check_own_results(options: &str, write: impl Fn(&Pool, i64) -> Result<ExecResult> + Sync) {
+    let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+    db.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, n UNIQUE)", ())
+        .unwrap();
+    let mut round = 0;
+    wait_for("a group of three", LONG, || {
+        round += 1;
+        let numbers = [1, 2, 3, 4, 5, 6, 7, 7].map(|n| round * 10 + n);
+        let results = at_once(&numbers, |n| write(&db, *n));
+        assert_eq!(results.iter().filter(|one| one.is_err()).count(), 1);
+        for (n, result) in numbers.into_iter().zip(results) {
+            let id: i64 = db.query_row("SELECT id FROM t WHERE n = ?", [n]).unwrap();
+            match result {
+                Ok(done) => assert_eq!((done.last_insert_id, done.rows_affected), (id, 1)),
+                Err(error) => assert_eq!(
+                    (error.code(), error.outcome()),
+                    (Some(2067), Outcome::Rejected)
+                ),
+            }
+        }
+        (db.stats().largest_group >= 3).then_some(())
+    });
+}
+
+const INSERT: &str = "INSERT INTO t (n) VALUES (?)";
+
+#[test]
+fn each_caller_of_a_pool_gets_its_own_result() {
+    for options in ["pool_max_conns=1", "exactly_once=on"] {
+        check_own_results(options, |pool, n| pool.exec(INSERT, [n]));
+    }
+}
+
+#[test]
+fn held_connections_share_on_request_even_if_they_are_all_that_the_pool_has() {
+    check_own_results("group_commit=on&pool_max_conns=8", |pool, n| {
+        let mut connection = pool.acquire()?;
+        if n % 2 == 0 {
+            return connection.exec(INSERT, [n]);
+        }
+        let mut rows = connection.query(INSERT, [n])?;
+        assert!(rows.next()?.is_none());
+        Ok(rows.result())
+    });
+}
+
+#[test]
+fn nothing_else_shares() {
+    for (options, held) in [
+        ("group_commit=off", None),
+        ("", Some("")),
+        ("group_commit=on", Some("PRAGMA recursive_triggers = on")),
+    ] {
+        let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+        db.exec("CREATE TABLE t (n)", ()).unwrap();
+        at_once(&[(); 6], |()| match held {
+            None => drop(db.exec(INSERT, [1]).unwrap()),
+            Some(setting) => {
+                let mut connection = db.acquire().unwrap();
+                connection.exec(setting, ()).unwrap();
+                connection.exec(INSERT, [1]).unwrap();
+            }
+        });
+        assert_eq!(db.stats().groups, 0, "{options}");
+    }
+}
+
+#[test]
+fn a_lone_writer_sends_what_it_sends_without_groups() {
+    let db = TestDatabase::new("");
+    db.exec("CREATE TABLE t (n)", ()).unwrap();
+    let sent = ["group_commit=off", ""].map(|options| {
+        let (pool, tap): (Pool, Tap) = db.tapped(options);
+        for n in 0..3 {
+            pool.exec(INSERT, [n]).unwrap();
+        }
+        tap.take()
+    });
+    assert_eq!(sent[0], sent[1]);
+}
+
+/// Some callers cancel their writes at random moments. What each is told agrees with the table.
+#[test]
+fn a_caller_that_leaves_does_no_harm_to_the_others() {
+    let cluster = Cluster::start(1);
+    for exactly_once in [false, true] {
+        let url = format!(
+            "dqlite://{}/{exactly_once}?{PATIENT}&exactly_once={exactly_once}",
+            cluster.address(0)
+        );
+        let pool = Pool::open(&url).unwrap();
+        pool.exec("CREATE TABLE t (n)", ()).unwrap();
+        let told = Mutex::new(Vec::new());
+        at_once(&[0, 1, 2, 3, 4, 5], |writer| {
+            for n in (0..15).map(|round| writer * 100 + round) {
+                let cancel = CancelHandle::new();
+                let result = thread::scope(|scope| {
+                    if *writer < 2 {
+                        scope.spawn(|| {
+                            thread::sleep(Duration::from_micros(fastrand::u64(..4000)));
+                            cancel.cancel();
+                        });
+                    }
+                    pool.cancel_with(&cancel).exec(INSERT, [n])
+                });
+                told.lock().unwrap().push((n, result));
+            }
+        });
+        for (n, result) in told.into_inner().unwrap() {
+            let is_applied = match result {
+                Ok(_) => Some(true),
+                Err(error) => {
+                    assert!(
+                        n < 200 && matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::Busy),
+                        "{n}: {error}"
+                    );
+                    match error.outcome() {
+                        Outcome::Unknown if exactly_once => {
+                            Some(pool.settle(error.token().unwrap()).unwrap())
+                        }
+                        Outcome::Unknown => None,
+                        _ => Some(false),
+                    }
+                }
+            };
+            let count: u8 = pool
+                .query_row("SELECT count(*) FROM t WHERE n = ?", [n])
+                .unwrap();
+            assert!(
+                count <= 1 && is_applied.is_none_or(|is| count == u8::from(is)),
+                "{n}: {count}"
+            );
+        }
+    }
+}
