@@ -91,6 +91,8 @@ class Trial:
 
     def check(self, step: Step, replies: list[Reply]) -> None:
         self.step = step
+        if found := re.search(r", token ([\w-]+)", replies[0].message):
+            self.variables["token"] = found[1]
         if not self.meets(step, replies):
             raise Failure(f"got {' / '.join(map(str, replies))[:600]}")
 

@@ -63,6 +63,9 @@ type Error struct {
 	// Retryable reports whether the same call may be repeated: the statement cannot be applied twice, and the next
 	// attempt may succeed.
 	Retryable bool
+	// Token is set with the option exactly_once if the outcome of a write is Unknown. It can be stored, and Settle tells
+	// by it whether the write was applied.
+	Token string `json:",omitempty"`
 
 	text  string
 	ended error
@@ -103,6 +106,7 @@ func newError(f *capi.Failure) *Error {
 		Line:             f.Fields.Line,
 		Routine:          f.Fields.Routine,
 		Retryable:        f.Retryable,
+		Token:            f.Token,
 		text:             f.Text,
 		ended:            f.Ended,
 	}

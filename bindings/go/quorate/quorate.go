@@ -143,6 +143,22 @@ func (c *Connector) EndpointStats() []EndpointStats {
 	return c.pool.Endpoints()
 }
 
+// GroupStats tells how writes to dqlite have shared their commits; see the option group_commit.
+type GroupStats struct {
+	// Groups is the number of commits of a group, Writes that of the writes in them, and Largest the most in one.
+	Groups, Writes, Largest uint64
+}
+
+// GroupStats returns the figures since the first connection, or zeros after the pool was closed.
+func (c *Connector) GroupStats() GroupStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pool == nil {
+		return GroupStats{}
+	}
+	return GroupStats{c.pool.Stat(capi.StatGroups), c.pool.Stat(capi.StatGroupedWrites), c.pool.Stat(capi.StatLargestGroup)}
+}
+
 // Driver returns the connector's driver.
 func (c *Connector) Driver() driver.Driver { return Driver{} }
 

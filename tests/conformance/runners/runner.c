@@ -45,6 +45,8 @@ static quorate_pool *pool;
 static quorate_batch *batch;
 static quorate_connection *occupied[16];
 static size_t occupied_count;
+/* The token of the last error. */
+static char token[64];
 
 static bool serve(scope on, quorate_error **last);
 
@@ -133,6 +135,8 @@ static void print_error(FILE *reply, const quorate_error *error)
     size_t length;
     int32_t code;
     const char *sqlstate = quorate_error_sqlstate(error, NULL), *text = quorate_error_text(error, &length);
+    const char *own = quorate_error_token(error, NULL);
+    snprintf(token, sizeof token, "%s", own ? own : "");
     fprintf(reply, "error %d %d %d ", quorate_error_status(error), quorate_error_outcome(error), quorate_error_is_retryable(error));
     if (sqlstate && *sqlstate) fputs(sqlstate, reply);
     else if (quorate_error_code(error, &code)) fprintf(reply, "%d", code);
@@ -295,6 +299,11 @@ static void run(scope on, call *c, quorate_error **error)
         if (IN(on, exec, STATEMENT(c), &result, error) == OK) fprintf(c->reply, "changed %" PRIu64, result.rows_affected);
     } else if (IS(c->verb, "query")) {
         if (IN(on, query, STATEMENT(c), &rows, error) == OK) print_rows(c->reply, rows, error);
+    } else if (IS(c->verb, "settle")) {
+        bool applied;
+        const char *text = c->text_len ? c->text : token;
+        if (quorate_pool_settle(pool, text, c->text_len ? c->text_len : strlen(token), c->timeout, NULL, &applied, error) == OK)
+            fprintf(c->reply, "rows bool:%d ;", applied);
     } else if (IS(c->verb, "integer")) {
         if (IN(on, query, STATEMENT(c), &rows, error) == OK) integer(c, rows, error);
     } else if (IS(c->verb, "unread")) {

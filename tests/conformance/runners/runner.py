@@ -89,6 +89,7 @@ class Runner:
     pool: quorate.Pool
 
     def __init__(self) -> None:
+        self.token = ""
         self.occupied: list[quorate.Connection] = []
         self.batch: list[tuple[str, Any]] = []
         self.last: quorate.Error | None = None
@@ -106,7 +107,7 @@ class Runner:
                 reply = self.call(connection, verb, int(limit) / 1000 or None, bytes.fromhex(text).decode(), words)
                 self.last = None
             except quorate.Error as error:
-                reply, self.last = failure(error), error
+                reply, self.last, self.token = failure(error), error, error.token or ""
             if cancellable == "1":
                 canceller.join()
             say(reply)
@@ -130,6 +131,8 @@ class Runner:
             self.pool.close()
         elif verb == "ping":
             self.pool.ping(timeout=timeout)
+        elif verb == "settle":
+            return rows([(self.pool.settle(text or self.token, timeout=timeout),)])
         elif verb == "occupy":
             self.occupied.append(self.pool.connection())
         elif verb == "queue":

@@ -192,6 +192,8 @@ struct Runner {
     pool: Option<Pool>,
     occupied: Vec<Connection>,
     batch: Batch,
+    /// That of the last error.
+    token: String,
 }
 
 impl Runner {
@@ -213,6 +215,9 @@ impl Runner {
                 Some(connection) => on_connection(connection, &call),
             };
             println!("{}", reply(&result));
+            if let Err(error) = &result {
+                self.token = error.token().unwrap_or_default().to_owned();
+            }
             last = result.err();
         }
     }
@@ -233,6 +238,10 @@ impl Runner {
                 pool.close().map(ok)
             }
             "ping" => pool.ping().map(ok),
+            "settle" => {
+                let token = [&call.text, &self.token][usize::from(call.text.is_empty())];
+                Ok(format!("rows bool:{} ;", u8::from(pool.settle(token)?)))
+            }
             "occupy" => {
                 self.occupied.push(pool.acquire()?);
                 Ok(ok(()))

@@ -76,6 +76,7 @@ type Failure struct {
 	Node      string
 	Message   string
 	Retryable bool
+	Token     string
 	// Fields are the other fields of an error from PostgreSQL.
 	Fields Fields
 	Causes []FailureOf
@@ -202,6 +203,7 @@ func newFailure(native *C.quorate_error) *Failure {
 		// The message of an error with a code comes from the server and stays as it is.
 		err.Text, err.Message = goTerms.Replace(err.Text), goTerms.Replace(err.Message)
 	}
+	err.Token = text(C.quorate_error_token(native, &length))
 	err.Node = text(C.quorate_error_node(native, &length))
 	err.Fields.Detail = text(C.quorate_error_detail(native, &length))
 	if err.SQLState != "" {

@@ -34,6 +34,10 @@ QG_WITHIN(pool_acquire_for,
 QG_WITHIN(pool_wait_balanced,
           (const quorate_pool *pool, int64_t timeout_ms, const quorate_cancel *cancel, quorate_error **error),
           (pool, timeout_ms, cancel, error))
+QG_WITHIN(pool_settle,
+          (const quorate_pool *pool, const char *token, size_t token_len, int64_t timeout_ms, const quorate_cancel *cancel,
+           bool *out, quorate_error **error),
+          (pool, token, token_len, timeout_ms, cancel, out, error))
 QG_WITHIN(pool_ping,
           (const quorate_pool *pool, int64_t timeout_ms, const quorate_cancel *cancel, quorate_error **error),
           (pool, timeout_ms, cancel, error))

@@ -26,6 +26,9 @@ const (
 	StatRefreshFailures Stat = C.QUORATE_STAT_REFRESH_FAILURES
 	StatInstances       Stat = C.QUORATE_STAT_INSTANCES
 	StatUsableInstances Stat = C.QUORATE_STAT_USABLE_INSTANCES
+	StatGroups          Stat = C.QUORATE_STAT_GROUPS
+	StatGroupedWrites   Stat = C.QUORATE_STAT_GROUPED_WRITES
+	StatLargestGroup    Stat = C.QUORATE_STAT_LARGEST_GROUP
 )
 
 // Stat returns a statistic of the pool, or 0 after the pool was closed.

@@ -179,6 +179,11 @@ func (c *Conn) Ping(ctx context.Context) error {
 	return c.fail(c.conn.Ping(ctx))
 }
 
+// Settle reports whether the write was applied whose error had this token.
+func (c *Conn) Settle(ctx context.Context, token string) (bool, error) {
+	return c.conn.Settle(ctx, token)
+}
+
 // ResetSession returns driver.ErrBadConn if the connection must not be used again; see IsValid.
 func (c *Conn) ResetSession(context.Context) error {
 	if !c.IsValid() {

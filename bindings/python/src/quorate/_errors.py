@@ -101,6 +101,9 @@ class Error(Exception):
     …"""
     outcome: Outcome = Outcome.NOT_SENT
     """What became of the statement."""
+    token: str | None = None
+    """With the option `exactly_once`, for a write whose outcome is unknown: a text that can be stored, and with which
+    `Pool.settle` tells in any process whether it was applied."""
     is_retryable: bool = False
     """Whether the same call may be repeated: nothing was applied, and the cause is transient."""
     code: int | None = None
@@ -238,6 +241,7 @@ def _read(error: int) -> Error:
     number_of_outcome = library.quorate_error_outcome(error)
     made.outcome = Outcome(number_of_outcome) if number_of_outcome in (0, 1) else Outcome.UNKNOWN
     made.is_retryable = library.quorate_error_is_retryable(error)
+    made.token = read(library.quorate_error_token(error, byref(length)))
     made.code = code
     made.sqlstate = sqlstate
     fields: dict[str, str | None] = {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from ctypes import byref, c_void_p
+from ctypes import byref, c_bool, c_void_p
 from types import TracebackType
 from typing import Any, TypeVar
 
@@ -297,6 +297,16 @@ class Pool(Owner, Closing):
     def ping(self, *, timeout: float | None = None) -> None:
         """Check that a server replies."""
         invoke_interruptible(library.quorate_pool_ping, self._handle, milliseconds(timeout), cancel_handle())
+
+    def settle(self, token: str, *, timeout: float | None = None) -> bool:
+        """Return whether the write was applied whose error had this `token`. If it was not, it never will be, and can be
+        made again. Any pool of the same database can ask, as often as it likes.
+
+        DataError of kind `no_rows`: the receipt has expired, after a week, or is in another database.
+        """
+        text, applied, ask = token.encode(), c_bool(), library.quorate_pool_settle
+        invoke_interruptible(ask, self._handle, text, len(text), milliseconds(timeout), cancel_handle(), byref(applied))
+        return applied.value
 
     def wait_balanced(self, *, timeout: float | None = None) -> None:
         """Wait until a Picodata cluster has stopped moving rows: its instances have agreed for 15 s on where each one

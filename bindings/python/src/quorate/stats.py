@@ -54,6 +54,12 @@ class Stats(TypedDict):
     """With Picodata: the number of instances in the cluster, including those that are offline."""
     usable_instances: int
     """With Picodata: the number of instances that calls may currently use."""
+    groups: int
+    """With dqlite: the commits of a group, in which the writes that waited share a transaction."""
+    grouped_writes: int
+    """The writes that groups have committed."""
+    largest_group: int
+    """The most writes that one group has committed."""
 
 
 @dataclass(frozen=True)

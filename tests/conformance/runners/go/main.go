@@ -28,6 +28,8 @@ var (
 	input    = bufio.NewReader(os.Stdin)
 	db       *sql.DB
 	occupied []*sql.Conn
+	// token is that of the last error.
+	token string
 )
 
 func must[T any](value T, err error) T {
@@ -135,6 +137,7 @@ func failure(err error) string {
 	if !errors.As(err, &own) {
 		return fmt.Sprintf("error foreign - 0 - %x", err.Error())
 	}
+	token = own.Token
 	code := "-"
 	if own.SQLState != "" {
 		code = own.SQLState
@@ -222,6 +225,12 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		return "ok", db.Close()
 	case "ping":
 		return "ok", db.PingContext(ctx)
+	case "settle":
+		if text == "" {
+			text = token
+		}
+		applied, err := quorate.Settle(ctx, db, text)
+		return "rows bool:" + bit(applied) + " ;", err
 	case "many":
 		return many(ctx, text, words)
 	case "occupy", "acquire":
