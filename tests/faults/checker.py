@@ -55,7 +55,8 @@ class Checker:
         self.limit = limit
         self.counts = Counter(dict.fromkeys(["lost", "doubled", "ghost", "torn", "stale", "late", "grown", "stuck"], 0))
         self.examples: list[str] = []
-        self.calls = self.unknown = 0
+        # `unknown` counts writes. A query that gets no answer has that outcome too.
+        self.calls = self.unknown = self.unanswered_reads = 0
         self.longest = 0.0
         for held in found.totals:
             if held != total:
@@ -79,7 +80,9 @@ class Checker:
         failing = 0.0
         for call in journal:
             self.calls += 1
-            self.unknown += "unknown" in call.outcomes
+            is_read = call.kind in ("read", "sum")
+            self.unknown += "unknown" in call.outcomes and not is_read
+            self.unanswered_reads += "unknown" in call.outcomes and is_read
             self.longest = max(self.longest, call.seconds)
             if call.seconds > self.limit:
                 self.fault("late", f"{name}: {call.kind} took {call.seconds:.2f} s")

@@ -8,7 +8,7 @@
 #include <time.h>
 
 #define TEXT QUORATE_TEXT
-#define TIMEOUT_MS 2000
+#define TIMEOUT_MS (1000 * atoll(getenv("QUORATE_FAULTS_TIMEOUT")))
 #define DEFAULTS QUORATE_TIMEOUT_DEFAULT, NULL
 
 static const char *const INSERT = "INSERT INTO written (client, n) VALUES (?, ?)";
@@ -29,7 +29,10 @@ static double now(void)
 static const char *outcome(quorate_status status, quorate_error *error)
 {
     if (status == QUORATE_STATUS_OK) return "ok";
-    const char *word = quorate_error_outcome(error) == QUORATE_OUTCOME_UNKNOWN ? "unknown" : "refused";
+    static char word[80];
+    const char *token = quorate_error_token(error, NULL);
+    if (token) snprintf(word, sizeof word, "unknown=%s", token);
+    else strcpy(word, quorate_error_outcome(error) == QUORATE_OUTCOME_UNKNOWN ? "unknown" : "refused");
     quorate_error_free(error);
     return word;
 }
@@ -113,7 +116,7 @@ static void batch(void)
     quorate_error *error = NULL;
     quorate_batch *batch;
     quorate_results *results;
-    char outcomes[64] = "";
+    char outcomes[10 * 80] = "";
     int64_t first = next;
     next += 4;
     if (quorate_batch_new(&batch, NULL) != QUORATE_STATUS_OK) abort();
@@ -145,7 +148,7 @@ static void number(const char *kind, const char *sql, const quorate_value *param
     quorate_rows *rows = NULL;
     bool more = false;
     int64_t value = 0;
-    char outcomes[64];
+    char outcomes[10 * 80];
     double start = begin(kind, 0, 0);
     quorate_status status = quorate_pool_query(pool, TEXT(sql), parameters, length, DEFAULTS, &rows, &error);
     if (status == QUORATE_STATUS_OK) status = quorate_rows_next(rows, &more, &error);

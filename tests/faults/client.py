@@ -9,7 +9,7 @@ from pathlib import Path
 import quorate
 
 INSERT = "INSERT INTO written (client, n) VALUES (?, ?)"
-TIMEOUT = 2
+TIMEOUT = float(os.environ["QUORATE_FAULTS_TIMEOUT"])
 # Makes the client repeat writes that may have been applied, which the checker must find.
 REPEATS_UNKNOWN = "QUORATE_FAULTS_REPEAT" in os.environ
 
@@ -45,6 +45,8 @@ class Client:
 
     @staticmethod
     def outcome(error):
+        if error.token:
+            return f"unknown={error.token}"
         return "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused"
 
     def insert(self):

@@ -6,10 +6,12 @@ use std::io::Write;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate::{Batch, Error, Outcome, Pool, Result, TransactionMode};
+use quorate::{Batch, Outcome, Pool, Result, TransactionMode};
 
 const INSERT: &str = "INSERT INTO written (client, n) VALUES (?, ?)";
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Further threads only insert, so that writes meet and share commits.
+const WRITERS: usize = 3;
+const WRITER_PAUSE: Duration = Duration::from_millis(20);
 
 struct Client {
     pool: Pool,
@@ -18,12 +20,21 @@ struct Client {
     next: i64,
 }
 
-fn outcome<T>(result: &Result<T>) -> &'static str {
-    match result.as_ref().map_err(Error::outcome) {
-        Ok(_) => "ok",
-        Err(Outcome::Unknown) => "unknown",
-        Err(_) => "refused",
+fn outcome<T>(result: &Result<T>) -> String {
+    match result
+        .as_ref()
+        .map_err(|error| (error.outcome(), error.token()))
+    {
+        Ok(_) => "ok".to_owned(),
+        Err((_, Some(token))) => format!("unknown={token}"),
+        Err((Outcome::Unknown, None)) => "unknown".to_owned(),
+        Err(_) => "refused".to_owned(),
     }
+}
+
+fn timeout() -> Duration {
+    let seconds = std::env::var("QUORATE_FAULTS_TIMEOUT").expect("a timeout");
+    Duration::from_secs(seconds.parse().expect("seconds"))
 }
 
 impl Client {
@@ -53,7 +64,7 @@ impl Client {
                 Some(value) => pool.exec(sql, (name, *value)),
                 None => pool.exec(sql, (name,)),
             };
-            vec![outcome(&result).to_owned()]
+            vec![outcome(&result)]
         });
     }
 
@@ -79,7 +90,7 @@ impl Client {
                 }
                 Ok(())
             });
-            vec![outcome(&result).to_owned()]
+            vec![outcome(&result)]
         });
     }
 
@@ -90,7 +101,7 @@ impl Client {
         let values = self.values(10);
         self.call("many", &values, |_, name| {
             let rows = values.iter().map(|value| (name, *value));
-            vec![outcome(&connection.exec_many(INSERT, rows)).to_owned()]
+            vec![outcome(&connection.exec_many(INSERT, rows))]
         });
     }
 
@@ -107,7 +118,7 @@ impl Client {
                     (taker,),
                 )
             });
-            vec![outcome(&result).to_owned()]
+            vec![outcome(&result)]
         });
     }
 
@@ -121,12 +132,9 @@ impl Client {
                     .expect("no more than the limit");
             }
             // The configured timeout would begin anew for each result.
-            match pool.within(TIMEOUT).send_batch(&batch) {
-                Ok(mut results) => values
-                    .iter()
-                    .map(|_| outcome(&results.exec()).to_owned())
-                    .collect(),
-                error => vec![outcome(&error).to_owned()],
+            match pool.within(timeout()).send_batch(&batch) {
+                Ok(mut results) => values.iter().map(|_| outcome(&results.exec())).collect(),
+                error => vec![outcome(&error)],
             }
         });
     }
@@ -136,7 +144,7 @@ impl Client {
             let result = run(pool, name);
             vec![match &result {
                 Ok(number) => format!("ok={number}"),
-                error => outcome(error).to_owned(),
+                error => outcome(error),
             }]
         });
     }
@@ -161,12 +169,7 @@ fn main() -> Result<()> {
     let [url, name, seconds, journal] = &arguments[..] else {
         panic!("URL NAME SECONDS JOURNAL");
     };
-    let mut client = Client {
-        pool: Pool::open(url)?,
-        name: name.clone(),
-        journal: File::create(journal).expect("the journal"),
-        next: 0,
-    };
+    let pool = Pool::open(url)?;
     let work = [
         Client::insert,
         Client::count,
@@ -180,12 +183,23 @@ fn main() -> Result<()> {
         Client::sum,
     ];
     let end = Instant::now() + Duration::from_secs_f64(seconds.parse().expect("seconds"));
-    for step in work.iter().cycle() {
-        if Instant::now() > end {
-            break;
+    let run = |suffix: String, work: &[fn(&mut Client)], pause| {
+        let mut client = Client {
+            pool: pool.clone(),
+            name: format!("{name}{suffix}"),
+            journal: File::create(format!("{journal}{suffix}")).expect("the journal"),
+            next: 0,
+        };
+        for step in work.iter().cycle().take_while(|_| Instant::now() < end) {
+            step(&mut client);
+            thread::sleep(pause);
         }
-        step(&mut client);
-        thread::sleep(Duration::from_millis(2));
-    }
-    client.pool.close()
+    };
+    thread::scope(|scope| {
+        for number in 0..WRITERS {
+            scope.spawn(move || run(format!("-{number}"), &[Client::insert], WRITER_PAUSE));
+        }
+        run(String::new(), &work, Duration::from_millis(2));
+    });
+    pool.close()
 }

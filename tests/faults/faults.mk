@@ -1,6 +1,6 @@
 # The fault campaign: tests/faults/run.py says what it does. Included by the Makefile.
 #
-#     make faults SECONDS=600 SEED=7 DATABASE=postgres
+#     make faults SECONDS=600 SEED=7 DATABASE=postgres OPTIONS='--exactly-once --timeout 30'
 
 SECONDS ?= 60
 SEED ?= 1
@@ -13,7 +13,7 @@ FAULTS_LIBRARY := $(CURDIR)/target/faults
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
-		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) || exit 1; \
+		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) $(OPTIONS) || exit 1; \
 	done
 
 # For make test: a short run, where this user may make a network.

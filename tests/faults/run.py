@@ -1,6 +1,7 @@
 """The fault campaign: clients in four languages write while servers and network fail, and every call is accounted for.
 
     python3 tests/faults/run.py DATABASE [--seconds 60] [--seed 1] [--clients python,rust,go,c] [--repeat-unknown]
+        [--timeout 2] [--exactly-once]
 
 DATABASE is `dqlite`, `postgres`, or `picodata-tables`: three PostgreSQL servers with the tables of a Picodata cluster.
 The campaign needs root, for a network of its own. The seed determines every choice, but not the exact times.
@@ -13,7 +14,7 @@ into `written`, one by one, in transactions and in batches, counts in `counter`,
     end     OUTCOMES   MICROSECONDS
 
 An outcome is `ok`, `ok=NUMBER` for a number that was read, `refused` if the driver
-reports not sent or rejected, or `unknown`.
+reports not sent or rejected, `unknown`, or `unknown=TOKEN`.
 
 At the end go-dqlite's shell and psql read the tables, not the driver, and these counts must be 0:
 
@@ -27,6 +28,11 @@ At the end go-dqlite's shell and psql read the tables, not the driver, and these
     stuck     a client whose calls all fail for six seconds, although the faults are over
 
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
+
+With `--exactly-once` the clients have that option and `group_commit=on`. Another process settles their tokens at the end,
+and its answers are compared with the tables like all others. No write may stay unknown:
+
+    unsettled   a write whose outcome is unknown, and that has no token
 """
 
 from __future__ import annotations
@@ -48,8 +54,8 @@ from schedule import carry_out
 from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Servers, fillings
 
 DEBUG = ROOT / "target/debug"
-# The time limit of each call, and how long it may run past it on a machine that is so busy, in seconds.
-TIMEOUT, GRACE = 2.0, 0.5
+# How long a call may run past its time limit on a machine that is so busy, in seconds.
+GRACE = 0.5
 # How long the clients continue after the last fault has begun, in seconds: for its end, and for the recovery.
 CALM = 2 * RECOVERY
 COMMANDS = {
@@ -60,13 +66,24 @@ COMMANDS = {
 }
 
 
-def start(language: str, url: str, seconds: float, directory: Path, repeat: bool) -> subprocess.Popen[bytes]:
-    environment = dict(os.environ, QUORATE_LIBRARY=str(DEBUG / "libquorate.so"), LD_LIBRARY_PATH=str(ROOT / "target/faults"))
-    environment["PYTHONPATH"] = str(ROOT / "bindings/python/src")
-    if repeat:
-        environment["QUORATE_FAULTS_REPEAT"] = "1"
+def environment(arguments: argparse.Namespace) -> dict[str, str]:
+    found = dict(os.environ, QUORATE_LIBRARY=str(DEBUG / "libquorate.so"), LD_LIBRARY_PATH=str(ROOT / "target/faults"))
+    found["PYTHONPATH"] = str(ROOT / "bindings/python/src")
+    found["QUORATE_FAULTS_TIMEOUT"] = str(arguments.timeout)
+    if arguments.repeat_unknown:
+        found["QUORATE_FAULTS_REPEAT"] = "1"
+    return found
+
+
+def start(language: str, url: str, seconds: float, directory: Path, arguments: argparse.Namespace) -> subprocess.Popen[bytes]:
     command = [*COMMANDS[language], url, language, str(seconds), directory / f"journal-{language}"]
-    return subprocess.Popen(command, env=environment)
+    return subprocess.Popen(command, env=environment(arguments))
+
+
+def settle(url: str, directory: Path, arguments: argparse.Namespace) -> list[int]:
+    """Replace the tokens in the journals by their outcomes. Return how many were applied, and how many were not."""
+    command = [COMMANDS["python"][0], ROOT / "tests/faults/settle.py", url, *directory.glob("journal-*")]
+    return [int(word) for word in subprocess.check_output(command, env=environment(arguments)).split()]
 
 
 def read(servers: Servers) -> Found:
@@ -90,18 +107,21 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         for sql in fillings(languages):
             servers.rows(sql)
         url = servers.url()
-        url += f"{'&' if '?' in url else '?'}timeout={TIMEOUT:g}s"
+        url += f"{'&' if '?' in url else '?'}timeout={arguments.timeout}s&acquire_timeout=0"
+        if arguments.exactly_once:
+            url += "&exactly_once=on" + "&group_commit=on" * url.startswith("dqlite")
         seconds = arguments.seconds + CALM
         clients_end = time.monotonic() + seconds
         for one in languages:
-            clients[one] = start(one, url, seconds, directory, arguments.repeat_unknown)
+            clients[one] = start(one, url, seconds, directory, arguments)
         resources = Resources(clients)
         resources.start()
         faults = carry_out(servers, network, arguments.seed, arguments.seconds)
         # The last fault takes longer if it has to wait for an election.
         ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
-        checker = Checker(read(servers), ACCOUNTS * AMOUNT, TIMEOUT + GRACE)
+        applied, not_applied = settle(url, directory, arguments)
+        checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE)
     finally:
         for client in clients.values():
             client.kill()
@@ -113,10 +133,13 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     for journal in sorted(directory.glob("journal-*")):
         name = journal.name.removeprefix("journal-")
         checker.client(name, calls(journal), outlives_faults=ends_calmly and name in languages)
+    if arguments.exactly_once and checker.unknown:
+        checker.fault("unsettled", f"{checker.unknown} writes have no outcome and no token")
 
     print(f"{arguments.database}, seed {arguments.seed}, {arguments.seconds:g} s: {checker.calls} calls,", end=" ")
-    print(f"{faults.total()} faults, {checker.unknown} unknown, longest {checker.longest:.2f} s", end="; ")
+    print(f"{faults.total()} faults, {checker.unknown + applied + not_applied} unknown, longest {checker.longest:.2f} s", end="; ")
     print(", ".join(f"{kind} {count}" for kind, count in checker.counts.items()))
+    print(f"  tokens: {applied} applied, {not_applied} not applied; reads without an answer: {checker.unanswered_reads}")
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))
     for language, (_, after) in used.items():
         print(f"  {language}: {after.descriptors:.0f} descriptors, {after.threads:.0f} threads, {after.memory:.0f} MiB")
@@ -134,6 +157,8 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--clients", default="python,rust,go,c")
     parser.add_argument("--repeat-unknown", action="store_true")
+    parser.add_argument("--timeout", type=int, default=2, help="the time limit of each call, in seconds")
+    parser.add_argument("--exactly-once", action="store_true")
     arguments = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="quorate-faults-"))
     # PostgreSQL runs as another user.
