@@ -73,8 +73,7 @@ fn the_demonstration_accounts_for_every_write_and_cleans_up() {
         unreachable!()
     };
     assert!(acknowledged > 0, "{out}");
-    assert!((acknowledged..=acknowledged + unknown).contains(&found));
-    assert_eq!((lost, duplicates), (0, 0));
+    assert_eq!((found, unknown, lost, duplicates), (acknowledged, 0, 0, 0));
     for part in [
         "node 1 leads",
         "SIGKILL",

@@ -18,7 +18,8 @@ use writes::{Acknowledgement, Report, Table, Writers};
 const DESCRIPTION: &str = "\
 Starts a dqlite cluster of three nodes, each in its own process, with their data
 in a temporary directory. Kills the leader while four threads write, then
-accounts for every write. This takes some seconds and leaves nothing behind.
+accounts for every write. The threads use the option exactly_once, so that no
+outcome stays unknown. This takes some seconds and leaves nothing behind.
 
 The last line of the output is:
   acknowledged=A unknown=U found=F lost=L duplicates=D
@@ -77,7 +78,7 @@ impl<'n> Demo<'n> {
             limit,
             nodes,
             cluster: ClusterClient::open(&url)?.within(limit),
-            pool: Pool::open(&url)?,
+            pool: Pool::builder(&url).exactly_once(true).open()?,
         })
     }
 
@@ -111,7 +112,8 @@ impl<'n> Demo<'n> {
 
     fn try_pool(&self) -> Result<(), Stop> {
         let pool = self.pool.within(self.limit);
-        self.note(&format!("opened a pool: {}", self.nodes.url(DATABASE)))?;
+        let url = self.nodes.url(DATABASE);
+        self.note(&format!("opened a pool: {url}?exactly_once=on"))?;
         pool.exec("CREATE TABLE greetings (text TEXT NOT NULL)", ())?;
         pool.exec("INSERT INTO greetings VALUES (?)", ["hello"])?;
         let (text,): (String,) = pool.query_row("SELECT text FROM greetings", ())?;
@@ -139,14 +141,14 @@ impl<'n> Demo<'n> {
             &format!("{before} writes acknowledged; killed the leader, node {number} (SIGKILL)"),
         )?;
 
-        let next = self.next_acknowledgement(&writers, &leader)?;
+        let next = self.next_acknowledgement(&writers, death)?;
         let pause = next.at.saturating_duration_since(death);
         self.note_at(
             next.at,
             &format!(
                 "next write acknowledged {:.3} s later; {} leads now",
                 pause.as_secs_f64(),
-                self.name(&next.node)
+                self.name(&self.cluster.leader()?)
             ),
         )?;
 
@@ -175,8 +177,12 @@ impl<'n> Demo<'n> {
         count
     }
 
-    /// Returns the first acknowledgement from a node other than `dead`.
-    fn next_acknowledgement(&self, writers: &Writers, dead: &str) -> Result<Acknowledgement, Stop> {
+    /// Returns the first acknowledgement of a write that began after `death`.
+    fn next_acknowledgement(
+        &self,
+        writers: &Writers,
+        death: Instant,
+    ) -> Result<Acknowledgement, Stop> {
         loop {
             let left = self.limit.remaining().unwrap_or_default();
             let acknowledgement = writers.acknowledgements.recv_timeout(left).map_err(|_| {
@@ -185,7 +191,7 @@ impl<'n> Demo<'n> {
                     "no write was acknowledged after the leader was killed",
                 ))
             })?;
-            if acknowledgement.node != dead {
+            if acknowledgement.begun > death {
                 return Ok(acknowledgement);
             }
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use std::{fmt, fs};
 
 use quorate::dqlite::ClusterClient;
@@ -37,20 +37,10 @@ pub(super) struct Write {
     error: Option<(Outcome, ErrorKind)>,
 }
 
-/// A node's acknowledgement of a write.
+/// The acknowledgement of a write.
 pub(super) struct Acknowledgement {
-    pub(super) node: String,
+    pub(super) begun: Instant,
     pub(super) at: Instant,
-}
-
-/// Writes one row, and returns the node that acknowledged it.
-fn write(pool: &Pool, id: i64, writer: i64) -> Result<String> {
-    let mut connection = pool.acquire()?;
-    connection.exec(
-        "INSERT INTO writes (id, writer) VALUES (?, ?)",
-        (id, writer),
-    )?;
-    Ok(connection.node().to_owned())
 }
 
 /// The running writer threads.
@@ -102,19 +92,17 @@ fn work(
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let error = match write(pool, id, writer) {
-            Ok(node) => {
+        let begun = Instant::now();
+        let insert = "INSERT INTO writes (id, writer) VALUES (?, ?)";
+        let error = match pool.exec(insert, (id, writer)) {
+            Ok(_) => {
                 let at = Instant::now();
-                let _ = acknowledgements.send(Acknowledgement { node, at });
+                let _ = acknowledgements.send(Acknowledgement { begun, at });
                 None
             }
             Err(error) => Some((error.outcome(), error.kind())),
         };
         writes.push(Write { id, error });
-        // SQLite allows one write at a time, and returns an error for a second one at once.
-        if let Some((_, ErrorKind::Busy)) = error {
-            thread::sleep(Duration::from_micros(fastrand::u64(500..5000)));
-        }
     }
     writes
 }
