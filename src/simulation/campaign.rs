@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Instant;
 
-use crate::simulation::run::{Database, Plan, Report};
+use crate::simulation::run::{Database, GROUPED, Plan, Report, SETTLED};
 use crate::simulation::timeline::SECOND;
 
 /// Returns a value that `make simulation` sets, if it is set.
@@ -36,7 +36,9 @@ pub(super) fn run(database: Database, few: u64) {
         digest = digest.rotate_left(1) ^ report.digest;
     }
     println!(
-        "{database:?}: {runs} runs from seed {first} on, {calls} calls, {time} s simulated in {:.1} s, digest {digest:016x}",
+        "{database:?}: {runs} runs from seed {first} on, {calls} calls, {} in groups, {} tokens, {time} s simulated in {:.1} s, digest {digest:016x}",
+        GROUPED.get(),
+        SETTLED.get(),
         start.elapsed().as_secs_f64()
     );
 }

@@ -33,10 +33,14 @@ pub(super) fn check(journal: &[Call], data: &Data, is_calm: bool) -> Vec<String>
     clients.sort_unstable();
     clients.dedup();
     for client in clients {
-        let (mut counted, mut perhaps) = (0, 0);
+        let (mut counted, mut perhaps, mut settled) = (0, 0, 0);
         for call in journal.iter().filter(|call| call.client == client) {
             one(call, data, &mut faults);
             match (call.kind, call.told.as_slice()) {
+                // One that was settled later may have been applied after the next read.
+                (Kind::Count, [CallResult::Done]) if call.was_settled => {
+                    (perhaps, settled) = (perhaps + 1, settled + 1);
+                }
                 (Kind::Count, [CallResult::Done]) => counted += 1,
                 (Kind::Count, [CallResult::Unknown]) => perhaps += 1,
                 (Kind::Read, [CallResult::Number(seen)]) => {
@@ -56,8 +60,8 @@ pub(super) fn check(journal: &[Call], data: &Data, is_calm: bool) -> Vec<String>
             client,
             "is there at the end",
             seen,
-            counted,
-            perhaps,
+            counted + settled,
+            perhaps - settled,
             &mut faults,
         );
     }

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::connection::group::{DEFINITIONS, SCHEMA_VERSION};
+use crate::simulation::receipts;
+use crate::value::Value;
+
 /// The number of accounts, and the initial amount in each.
 pub(super) const ACCOUNTS: usize = 4;
 pub(super) const AMOUNT: i64 = 100;
@@ -35,10 +39,11 @@ pub(super) enum Statement {
     Read,
     Sum,
     List,
-    /// `SELECT 1`.
+    /// `SELECT 1`, or the version of the schema.
     One,
-    /// Asks whether the server is Picodata, which it is not.
-    HasTopology,
+    /// Asks whether the server is Picodata, which it is not, or for definitions, of which none matters.
+    Nothing,
+    Receipts(receipts::Statement),
 }
 
 impl Statement {
@@ -56,11 +61,14 @@ impl Statement {
             READ => Statement::Read,
             SUM => Statement::Sum,
             LIST => Statement::List,
-            "SELECT 1" => Statement::One,
-            "SELECT 1 WHERE pg_catalog.to_regclass('_pico_instance') IS NOT NULL" => {
-                Statement::HasTopology
+            "SELECT 1" | SCHEMA_VERSION => Statement::One,
+            "SELECT 1 WHERE pg_catalog.to_regclass('_pico_instance') IS NOT NULL" | DEFINITIONS => {
+                Statement::Nothing
             }
             _ => {
+                if let Some(own) = receipts::Statement::parse(sql) {
+                    return Some(Statement::Receipts(own));
+                }
                 let (verb, number) = sql.split_once(" quorate_")?;
                 let number = match number {
                     "prepare" => u32::MAX,
@@ -85,25 +93,60 @@ impl Statement {
         }
     }
 
-    /// Returns the change that the statement makes, if it writes.
-    pub(super) fn change(self, params: &[i64]) -> Option<Change> {
+    pub(super) fn writes(self) -> bool {
+        match self {
+            Statement::Receipts(own) => own.columns().is_empty(),
+            other => matches!(
+                other,
+                Statement::Insert | Statement::Count | Statement::Add(_)
+            ),
+        }
+    }
+
+    /// Returns the changes of a statement that writes, after those of its transaction. `None` is a violated constraint.
+    pub(super) fn changes(
+        self,
+        params: &[i64],
+        data: &Data,
+        made: &[Change],
+    ) -> Option<Vec<Change>> {
         Some(match (self, params) {
-            (Statement::Insert, [client, n]) => Change::Insert(*client, *n),
-            (Statement::Count, [client]) => Change::Count(*client),
-            (Statement::Add(amount), [account]) => Change::Add(*account, amount),
-            _ => return None,
+            (Statement::Insert, [client, n]) => vec![Change::Insert(*client, *n)],
+            (Statement::Count, [client]) => vec![Change::Count(*client)],
+            (Statement::Add(amount), [account]) => vec![Change::Add(*account, amount)],
+            (Statement::Receipts(own), _) => {
+                let mut seen = data.clone();
+                seen.apply(made);
+                let rows = own.changes(&seen.receipts)?.into_iter();
+                rows.map(|(id, row)| Change::Receipt(id, row)).collect()
+            }
+            _ => panic!("{self:?} with {params:?}"),
         })
     }
 
-    /// Returns the rows of the statement's result, which have one column.
-    pub(super) fn rows(self, params: &[i64], data: &Data) -> Vec<i64> {
-        match (self, params) {
+    /// Returns for each column of the statement's result whether it is a text.
+    pub(super) fn columns(self) -> &'static [bool] {
+        match self {
+            Statement::Read
+            | Statement::Sum
+            | Statement::List
+            | Statement::One
+            | Statement::Nothing => &[false],
+            Statement::Receipts(own) => own.columns(),
+            _ => &[],
+        }
+    }
+
+    pub(super) fn rows(self, params: &[i64], data: &Data) -> Vec<Vec<Value>> {
+        let numbers = match (self, params) {
             (Statement::Read, [client]) => vec![data.counted(*client)],
             (Statement::Sum, _) => vec![data.accounts.iter().sum()],
             (Statement::List, [client]) => data.of(*client).map(|(n, _)| n).collect(),
             (Statement::One, _) => vec![1],
+            (Statement::Receipts(own), _) => return own.rows(&data.receipts),
             _ => Vec::new(),
-        }
+        };
+        numbers.into_iter().map(|n| vec![Value::Int(n)]).collect()
     }
 }
 
@@ -112,6 +155,7 @@ pub(super) enum Change {
     Insert(i64, i64),
     Count(i64),
     Add(i64, i64),
+    Receipt(i64, Option<receipts::Row>),
 }
 
 /// The changes of a transaction, and its savepoints: the number of each, and how many changes precede it.
@@ -156,6 +200,7 @@ pub(super) struct Data {
     written: BTreeMap<(i64, i64), u32>,
     counters: BTreeMap<i64, i64>,
     accounts: [i64; ACCOUNTS],
+    receipts: receipts::Rows,
     /// The number of transactions that were applied.
     pub(super) version: u64,
 }
@@ -166,6 +211,7 @@ impl Default for Data {
             written: BTreeMap::new(),
             counters: BTreeMap::new(),
             accounts: [AMOUNT; ACCOUNTS],
+            receipts: receipts::Rows::new(),
             version: 0,
         }
     }
@@ -178,6 +224,8 @@ impl Data {
             match change {
                 Change::Insert(client, n) => *self.written.entry((*client, *n)).or_default() += 1,
                 Change::Count(client) => *self.counters.entry(*client).or_default() += 1,
+                Change::Receipt(id, Some(row)) => drop(self.receipts.insert(*id, *row)),
+                Change::Receipt(id, None) => drop(self.receipts.remove(id)),
                 Change::Add(account, amount) => {
                     self.accounts[account.unsigned_abs() as usize % ACCOUNTS] += amount;
                 }

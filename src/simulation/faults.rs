@@ -59,6 +59,8 @@ pub(super) enum What {
     Transfer,
     /// A firewall forgets all existing connections.
     Forget,
+    /// What the existing connections send arrives late, after the requests of newer ones.
+    Delay,
 }
 
 impl What {
@@ -133,6 +135,7 @@ pub(super) fn happen(happening: FaultChange, network: &mut Network, servers: &mu
         What::Pause(FaultTarget::Host(host)) => count(&mut network.hosts[host].paused),
         What::Deafen(FaultTarget::Host(host)) => count(&mut network.hosts[host].deaf),
         What::Mute(FaultTarget::Host(host)) => count(&mut network.hosts[host].mute),
+        What::Delay => network.delay(begins),
         What::Forget if begins => network.forget_all(),
         _ => {}
     }
@@ -175,7 +178,7 @@ impl Fault {
             ..7 => FaultTarget::Leader,
             _ => FaultTarget::Host(random.usize(..hosts)),
         };
-        let what = match random.u32(..16) {
+        let what = match random.u32(..18) {
             0..3 => What::Kill(whom),
             3 => What::PowerOff(whom),
             4..6 => What::Pause(whom),
@@ -183,6 +186,7 @@ impl Fault {
             8..10 => What::Mute(whom),
             10..12 => What::Isolate(whom),
             12..15 => What::Transfer,
+            15..17 => What::Delay,
             _ => What::Forget,
         };
         let when = match random.bool() {

@@ -11,7 +11,7 @@
 //! | `checker` | compares the results that the programs received with what was applied |
 //! | `world`, `coroutine` | the threads, of which one runs at a time |
 //! | `timeline`, `network` | the time, and the connections |
-//! | `dqlite`, `postgres`, `data` | the servers, and their database |
+//! | `dqlite`, `postgres`, `data`, `receipts` | the servers, and their database |
 //! | `trace` | the log of a run, and a digest that equal runs share |
 
 mod campaign;
@@ -23,6 +23,7 @@ mod faults;
 mod network;
 mod postgres;
 mod program;
+mod receipts;
 mod run;
 mod servers;
 mod timeline;
@@ -73,7 +74,7 @@ fn a_write_that_is_sent_again_is_found() {
     for database in DATABASES {
         let is_found = |seed: &u64| {
             let mut plan = Plan::new(*seed, database);
-            plan.repeats = true;
+            (plan.repeats, plan.exactly_once) = (true, false);
             let faults = plan.run(false).faults;
             faults.iter().any(|fault| fault.starts_with("doubled"))
         };
@@ -81,4 +82,18 @@ fn a_write_that_is_sent_again_is_found() {
         println!("{database:?}: found in run {seed:?}");
         assert!(seed.is_some());
     }
+}
+
+/// An old request may arrive after its receipt has shown that it was not applied, and after its retry.
+#[test]
+fn without_the_barrier_a_late_request_is_written_twice() {
+    let doubles = |seed: u64, has_barrier| {
+        receipts::HAS_BARRIER.set(has_barrier);
+        let faults = Plan::of_late_requests(seed).run(false).faults;
+        assert!(!has_barrier || faults.is_empty(), "{seed}: {faults:?}");
+        faults.iter().any(|fault| fault.starts_with("doubled"))
+    };
+    let seed = (1..200).find(|seed| !doubles(*seed, true) && doubles(*seed, false));
+    println!("found in run {seed:?}");
+    assert!(seed.is_some());
 }

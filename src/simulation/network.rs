@@ -113,6 +113,8 @@ pub(super) struct Network {
     connections: Vec<Connection>,
     /// Packets that wait until their host is reachable, with their numbers in the timeline.
     held: Vec<(u64, Packet)>,
+    /// What the connections with a lower number send is held up.
+    delayed: usize,
 }
 
 impl Network {
@@ -149,6 +151,7 @@ impl Network {
             has_faults: !faults.is_empty(),
             connections: Vec::new(),
             held: Vec::new(),
+            delayed: 0,
         }
     }
 
@@ -277,6 +280,11 @@ impl Network {
         }
     }
 
+    /// Begins or ends to hold up what the existing connections send, while new ones work.
+    pub(super) fn delay(&mut self, begins: bool) {
+        self.delayed = if begins { self.connections.len() } else { 0 };
+    }
+
     /// Sends the waiting packets on, as far as their hosts are reachable.
     pub(super) fn release(&mut self) {
         for (number, packet) in std::mem::take(&mut self.held) {
@@ -291,7 +299,8 @@ impl Network {
         let is_held = match packet.way {
             Direction::Up => {
                 let waits = !matches!(packet.what, What::Open);
-                host.deaf > 0 || connection.hangs || (host.paused > 0 && waits)
+                let is_delayed = packet.connection < self.delayed;
+                host.deaf > 0 || is_delayed || connection.hangs || (host.paused > 0 && waits)
             }
             Direction::Down => host.mute > 0,
         };

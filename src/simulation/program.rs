@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::receipts::token::Receipt;
 use crate::simulation::data::{ACCOUNTS, COUNT, GIVE, INSERT, LIST, READ, SUM, TAKE, UNDONE};
 use crate::simulation::timeline::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::World;
@@ -98,6 +99,8 @@ pub(super) enum CallResult {
     /// The value was not written, and never will be.
     Refused,
     Unknown,
+    /// Unknown, until it is settled after the faults.
+    Token(Receipt),
 }
 
 /// A call, as its program saw it.
@@ -114,6 +117,8 @@ pub(super) struct Call {
     pub(super) late: Time,
     /// An error that no call should return.
     pub(super) strange: Option<String>,
+    /// Whether a result was a token at first.
+    pub(super) was_settled: bool,
 }
 
 pub(super) type Journal = Rc<RefCell<Vec<Call>>>;
@@ -186,6 +191,7 @@ impl Program {
             is_bounded: limit.is_some() || step.cancel.is_some(),
             late,
             strange,
+            was_settled: false,
         });
     }
 }
@@ -229,8 +235,9 @@ impl Watch<'_> {
             if is_strange(&error) {
                 self.strange = Some(format!("{error:?}"));
             }
-            match error.outcome() {
-                Outcome::Unknown => CallResult::Unknown,
+            match (error.outcome(), error.token()) {
+                (_, Some(token)) => CallResult::Token(Receipt::of_token(token).expect("a token")),
+                (Outcome::Unknown, None) => CallResult::Unknown,
                 _ => CallResult::Refused,
             }
         })

@@ -1,6 +1,6 @@
 //! One run: a plan made from its seed, its execution, and the check.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::Pool;
 use crate::simulation::checker::check;
 use crate::simulation::data::INSERT;
 use crate::simulation::dqlite::{self, Dqlite};
-use crate::simulation::faults::Fault;
+use crate::simulation::faults::{Fault, What, When};
 use crate::simulation::network::{Network, Weather};
 use crate::simulation::postgres::{self, Postgres};
-use crate::simulation::program::{Journal, Kind, Program, Step};
+use crate::simulation::program::{Call, CallResult, Journal, Kind, Program, Step};
 use crate::simulation::servers::Servers;
 use crate::simulation::timeline::{MICROSECOND, MILLISECOND, SECOND, Time};
 use crate::simulation::trace::Trace;
@@ -29,6 +29,11 @@ const ENOUGH_WHERE_CALM: Time = 6 * SECOND;
 const ENOUGH: Duration = Duration::from_secs(10);
 
 thread_local! {
+    /// The writes that groups have committed in the runs of this thread.
+    pub(super) static GROUPED: Cell<u64> = const { Cell::new(0) };
+    /// The tokens that they have settled.
+    pub(super) static SETTLED: Cell<u64> = const { Cell::new(0) };
+
     /// The number of this thread, for its user name. The driver remembers for the whole process whether a user could
     /// log in, and other simulations must not see that.
     static USER: u32 = {
@@ -77,6 +82,9 @@ pub(super) struct Plan {
     /// The number of pools that the programs share.
     pools: usize,
     is_new: bool,
+    pub(super) exactly_once: bool,
+    /// Whether held connections join groups too.
+    all_share: bool,
     by_name: bool,
     /// See [`Program::repeats`].
     pub(super) repeats: bool,
@@ -124,6 +132,8 @@ impl Plan {
             pools: random.usize(1..3),
             is_new: random.bool(),
             by_name: random.u32(..4) == 0,
+            exactly_once: random.u32(..5) < 2,
+            all_share: random.bool(),
             repeats: false,
         }
     }
@@ -152,6 +162,31 @@ impl Plan {
         }
     }
 
+    /// Returns a plan with `exactly_once` in which many threads write, and what they send is held up for
+    /// longer than they wait for its answer.
+    pub(super) fn of_late_requests(seed: u64) -> Plan {
+        let mut random = Rng::with_seed(seed);
+        let late = Fault::Happens {
+            what: What::Delay,
+            when: When::Statement(random.u32(1..120), random.u64(..MILLISECOND)),
+            lasts: random.u64(3 * SECOND..4 * SECOND),
+        };
+        let step = Step {
+            pause: 0,
+            kind: Kind::Insert,
+            limit: None,
+            cancel: None,
+        };
+        let programs = 0..random.usize(1..7);
+        Plan {
+            faults: vec![(0, late)],
+            programs: programs.map(|part| vec![(part + 1, step); 8]).collect(),
+            timeout: 5 * SECOND,
+            exactly_once: true,
+            ..Plan::new(seed, Database::Dqlite)
+        }
+    }
+
     /// Returns the part numbers of the faults and the steps.
     pub(super) fn parts(&self) -> Vec<usize> {
         let faults = self.faults.iter().map(|(part, _)| *part);
@@ -171,11 +206,12 @@ impl Plan {
         let hosts = names.join(",");
         let timeout = self.timeout / MILLISECOND;
         let options = format!(
-            "timeout={timeout}ms&pool_max_conns={}{}",
-            self.max_conns, self.options
+            "timeout={timeout}ms&pool_max_conns={}&exactly_once={}{}",
+            self.max_conns, self.exactly_once, self.options
         );
+        let groups = if self.all_share { "on" } else { "pool" };
         match self.database {
-            Database::Dqlite => format!("dqlite://{hosts}/app?{options}"),
+            Database::Dqlite => format!("dqlite://{hosts}/app?{options}&group_commit={groups}"),
             Database::Postgres => format!(
                 "postgres://app{:04}:secret@{hosts}/app?{options}&placeholders=question&target_session_attrs=read-write",
                 USER.with(|user| *user)
@@ -258,7 +294,13 @@ impl Plan {
         world.tell(|| "the faults are over".to_owned());
         world.end_faults();
         world.pause(REST);
+        if self.exactly_once {
+            let mut calls = journal.take();
+            settle(&pools[0], &mut calls, &mut faults);
+            journal.replace(calls);
+        }
         for pool in pools {
+            GROUPED.set(GROUPED.get() + pool.stats().grouped_writes);
             self.check_pool(&pool, &mut faults);
         }
         faults
@@ -277,6 +319,28 @@ impl Plan {
         let stats = pool.stats();
         if stats.in_use > 0 || stats.idle > 0 {
             faults.push(format!("connections are left: {stats:?}"));
+        }
+    }
+}
+
+/// Replaces each token by the outcome that it tells. No write may be unknown without one.
+fn settle(pool: &Pool, calls: &mut [Call], faults: &mut Vec<String>) {
+    for call in calls {
+        let writes = !matches!(call.kind, Kind::Read | Kind::Sum | Kind::List(_));
+        if writes && call.told.contains(&CallResult::Unknown) {
+            faults.push(format!("unsettled: no token for {call:?}"));
+        }
+        for told in &mut call.told {
+            let CallResult::Token(receipt) = *told else {
+                continue;
+            };
+            SETTLED.set(SETTLED.get() + 1);
+            call.was_settled = true;
+            match pool.within(3 * ENOUGH).settle(&receipt.to_string()) {
+                Ok(true) => *told = CallResult::Done,
+                Ok(false) => *told = CallResult::Refused,
+                Err(error) => faults.push(format!("unsettled: {error}")),
+            }
         }
     }
 }

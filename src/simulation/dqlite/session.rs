@@ -11,7 +11,8 @@ use crate::dqlite::wire::{
 use crate::simulation::data::{Change, Changes, Data, Statement};
 use crate::simulation::dqlite::Dqlite;
 use crate::simulation::network::Network;
-use crate::value::{Value, ValueRef};
+use crate::sql::Dialect;
+use crate::value::Value;
 
 /// SQLITE_INTERRUPT.
 const ERROR_INTERRUPT: u64 = 9;
@@ -48,12 +49,13 @@ type Failure = (u64, &'static str);
 
 const NOT_LEADER: Failure = (ERROR_NOT_LEADER, "not leader");
 const NO_DATABASE: Failure = (ERROR_NOT_FOUND, "no database opened");
+const CLOSED_RECEIPT: Failure = (1299, "NOT NULL constraint failed: quorate_receipts.number");
 const BUSY: Failure = (ERROR_BUSY, "database is locked");
 
 /// The result of a request.
 enum Done {
     Answered(Response<'static>),
-    Rows(Vec<i64>),
+    Rows(usize, Vec<Vec<Value>>),
     /// The reply is sent after the commit.
     Writes(Vec<Change>),
 }
@@ -148,13 +150,19 @@ impl Dqlite {
                 }
             }
             Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => {
-                self.run(connection, Some(known(sql)), &params, network)
+                // The values are those of the first statement, and only the last one may commit.
+                let mut statements = crate::sql::statements(sql, Dialect::Sqlite).enumerate();
+                statements.try_fold(Done::Answered(RESULT), |before, (index, one)| {
+                    assert!(matches!(before, Done::Answered(_)), "{sql}");
+                    let params = if index == 0 { &params[..] } else { &[] };
+                    self.run(connection, Some(known(one)), params, network)
+                })
             }
             other => panic!("the request {other:?}"),
         };
         match done {
             Ok(Done::Answered(response)) => self.answer(connection, &response, network),
-            Ok(Done::Rows(rows)) => send_rows(connection, &rows, network),
+            Ok(Done::Rows(columns, rows)) => send_rows(connection, columns, &rows, network),
             Ok(Done::Writes(changes)) => {
                 if let Some(session) = self.sessions.get_mut(&connection) {
                     session.is_writing = true;
@@ -292,31 +300,43 @@ impl Dqlite {
                     false => Err((ERROR_GENERIC, "no such savepoint")),
                 }
             }
-            _ => match (statement.change(params), &mut session.transaction) {
-                (Some(change), None) => {
-                    take_lock()?;
-                    Ok(Done::Writes(vec![change]))
-                }
-                (Some(change), Some(transaction)) => {
-                    take_lock()?;
-                    let snapshot = transaction.snapshot.as_ref();
-                    if snapshot.is_some_and(|snapshot| snapshot.version != self.data.version) {
-                        if transaction.changes.made.is_empty() {
-                            *lock = None;
-                        }
-                        return Err((ERROR_BUSY_SNAPSHOT, "database is locked"));
+            _ if statement.writes() => {
+                take_lock()?;
+                let transaction = session.transaction.as_mut();
+                let made = transaction
+                    .as_ref()
+                    .map_or(&[][..], |open| &open.changes.made);
+                let snapshot = transaction.as_ref().and_then(|open| open.snapshot.as_ref());
+                if snapshot.is_some_and(|snapshot| snapshot.version != self.data.version) {
+                    if made.is_empty() {
+                        *lock = None;
                     }
-                    transaction.changes.made.push(change);
-                    Ok(Done::Answered(RESULT))
+                    return Err((ERROR_BUSY_SNAPSHOT, "database is locked"));
                 }
-                (None, None) => Ok(Done::Rows(statement.rows(params, &self.data))),
-                (None, Some(transaction)) => {
-                    let snapshot = &mut transaction.snapshot;
-                    let mut seen = snapshot.get_or_insert_with(|| self.data.clone()).clone();
-                    seen.apply(&transaction.changes.made);
-                    Ok(Done::Rows(statement.rows(params, &seen)))
+                match (statement.changes(params, &self.data, made), transaction) {
+                    (None, transaction) => {
+                        lock.take_if(|_| transaction.is_none());
+                        Err(CLOSED_RECEIPT)
+                    }
+                    (Some(changes), None) => Ok(Done::Writes(changes)),
+                    (Some(changes), Some(transaction)) => {
+                        transaction.changes.made.extend(changes);
+                        Ok(Done::Answered(RESULT))
+                    }
                 }
-            },
+            }
+            _ => {
+                let rows = match &mut session.transaction {
+                    None => statement.rows(params, &self.data),
+                    Some(transaction) => {
+                        let snapshot = &mut transaction.snapshot;
+                        let mut seen = snapshot.get_or_insert_with(|| self.data.clone()).clone();
+                        seen.apply(&transaction.changes.made);
+                        statement.rows(params, &seen)
+                    }
+                };
+                Ok(Done::Rows(statement.columns().len(), rows))
+            }
         }
     }
 
@@ -378,18 +398,18 @@ fn known(sql: &str) -> Statement {
     Statement::parse(sql).unwrap_or_else(|| panic!("the statement {sql:?}"))
 }
 
-fn send_rows(connection: usize, rows: &[i64], network: &mut Network) {
+fn send_rows(connection: usize, columns: usize, rows: &[Vec<Value>], network: &mut Network) {
     let mut parts = rows.chunks(PART).peekable();
     loop {
         let part = parts.next().unwrap_or_default();
         let is_last = parts.peek().is_none();
         let cells: Vec<_> = part
             .iter()
-            .map(|number| [RowValue::Plain(ValueRef::Int(*number))])
+            .map(|row| Vec::from_iter(row.iter().map(|one| RowValue::Plain(one.as_ref()))))
             .collect();
         let cells: Vec<&[RowValue<'_>]> = cells.iter().map(|cell| &cell[..]).collect();
         let mut bytes = Vec::new();
-        encode_part(&["n"], &cells, is_last, &mut bytes).expect("rows of ours");
+        encode_part(&["n", "m"][..columns], &cells, is_last, &mut bytes).expect("rows of ours");
         network.answer(connection, bytes);
         if is_last {
             return;

@@ -1,7 +1,10 @@
 //! The messages of PostgreSQL's protocol, from the server's side (see "Message Formats" in its manual).
 
-/// The OID of int8, the only type in use.
+use crate::value::Value;
+
+/// The OIDs of the two types in use.
 pub(super) const INT8: i32 = 20;
+const TEXT: i32 = 25;
 
 /// Reads the fields of a message. The driver has sent the message, so a truncated one is a fault of the simulation or
 /// the driver, and ends the run.
@@ -37,7 +40,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Returns the format of a value, given the formats in a message.
-pub(super) fn format(formats: &[i16], index: usize) -> i16 {
+fn format(formats: &[i16], index: usize) -> i16 {
     match formats {
         [] => 0,
         [one] => *one,
@@ -71,27 +74,34 @@ pub(super) fn put(tag: u8, parts: &[&[u8]], out: &mut Vec<u8>) {
     parts.iter().for_each(|part| out.extend_from_slice(part));
 }
 
-/// Appends a RowDescription with one column.
-pub(super) fn put_column(out: &mut Vec<u8>) {
-    let parts: [&[u8]; 5] = [
-        // One column, which belongs to no table.
-        b"\0\x01n\0\0\0\0\0\0\0",
-        &INT8.to_be_bytes(),
-        &8_i16.to_be_bytes(),
-        &(-1_i32).to_be_bytes(),
-        &[0, 0],
-    ];
-    put(b'T', &parts, out);
+/// Appends a RowDescription. Each column is a text or an int8, and belongs to no table.
+pub(super) fn put_columns(are_texts: &[bool], out: &mut Vec<u8>) {
+    let mut body = (are_texts.len() as i16).to_be_bytes().to_vec();
+    for is_text in are_texts {
+        let (oid, size): (i32, i16) = if *is_text { (TEXT, -1) } else { (INT8, 8) };
+        body.extend(b"n\0\0\0\0\0\0\0");
+        body.extend(oid.to_be_bytes());
+        body.extend(size.to_be_bytes());
+        body.extend((-1_i32).to_be_bytes());
+        body.extend([0, 0]);
+    }
+    put(b'T', &[&body], out);
 }
 
-/// Appends a DataRow with one value.
-pub(super) fn put_row(value: i64, format: i16, out: &mut Vec<u8>) {
-    let value = match format {
-        0 => value.to_string().into_bytes(),
-        _ => value.to_be_bytes().to_vec(),
-    };
-    let len = (value.len() as i32).to_be_bytes();
-    put(b'D', &[&[0, 1], &len, &value], out);
+/// Appends a DataRow.
+pub(super) fn put_row(row: &[Value], formats: &[i16], out: &mut Vec<u8>) {
+    let mut body = (row.len() as i16).to_be_bytes().to_vec();
+    for (index, value) in row.iter().enumerate() {
+        let bytes = match (value, format(formats, index)) {
+            (Value::Int(number), 0) => number.to_string().into_bytes(),
+            (Value::Int(number), _) => number.to_be_bytes().to_vec(),
+            (Value::Text(text), _) => text.as_bytes().to_vec(),
+            (other, _) => panic!("the value {other:?}"),
+        };
+        body.extend((bytes.len() as i32).to_be_bytes());
+        body.extend(bytes);
+    }
+    put(b'D', &[&body], out);
 }
 
 /// Appends an ErrorResponse.

@@ -6,7 +6,7 @@ use crate::simulation::data::{Change, Changes, Data, Statement};
 use crate::simulation::network::Network;
 use crate::simulation::postgres::Postgres;
 use crate::simulation::postgres::message::{
-    Fields, INT8, format, params, put, put_column, put_error, put_row,
+    Fields, INT8, params, put, put_columns, put_error, put_row,
 };
 
 // Values of the field for the protocol version.
@@ -80,18 +80,6 @@ impl Session {
 fn known(sql: &str) -> Statement {
     let sql = sql.replace("$1", "?").replace("$2", "?");
     Statement::parse(&sql).unwrap_or_else(|| panic!("the statement {sql:?}"))
-}
-
-/// Reports whether a statement returns rows, which have one column.
-fn answers(statement: Statement) -> bool {
-    matches!(
-        statement,
-        Statement::Read
-            | Statement::Sum
-            | Statement::List
-            | Statement::One
-            | Statement::HasTopology
-    )
 }
 
 impl Postgres {
@@ -234,9 +222,9 @@ impl Postgres {
                     let count = (count as i16).to_be_bytes();
                     put(b't', &[&count, &types], &mut session.output);
                 }
-                match answers(statement) {
-                    true => put_column(&mut session.output),
-                    false => put(b'n', &[], &mut session.output),
+                match statement.columns() {
+                    [] => put(b'n', &[], &mut session.output),
+                    columns => put_columns(columns, &mut session.output),
                 }
             }
             b'B' => {
@@ -278,8 +266,8 @@ impl Postgres {
         {
             assert_eq!(session.wait, None, "{statement:?}");
             session.portal = Some((statement, Vec::new(), Vec::new()));
-            if answers(statement) {
-                put_column(&mut session.output);
+            if !statement.columns().is_empty() {
+                put_columns(statement.columns(), &mut session.output);
             }
             self.run(connection, network);
         }
@@ -331,7 +319,7 @@ impl Postgres {
                 "current transaction is aborted, commands ignored until end of transaction block";
             return self.fail(connection, "25P02", text, network);
         }
-        if let Some(change) = statement.change(&values) {
+        if statement.writes() {
             if !is_primary {
                 let text = "cannot execute INSERT in a read-only transaction";
                 return self.fail(connection, "25006", text, network);
@@ -341,7 +329,12 @@ impl Postgres {
                 self.queue.push_back(connection);
                 return;
             }
-            session.changes.made.push(change);
+            let Some(changes) = statement.changes(&values, &self.data, &session.changes.made)
+            else {
+                let text = "null value in column \"number\" of relation \"quorate_receipts\"";
+                return self.fail(connection, "23502", text, network);
+            };
+            session.changes.made.extend(changes);
             let tag: &[u8] = match statement {
                 Statement::Insert => b"INSERT 0 1\0",
                 _ => b"UPDATE 1\0",
@@ -389,8 +382,8 @@ impl Postgres {
                     }
                 };
                 let rows = statement.rows(&values, seen);
-                for value in &rows {
-                    put_row(*value, format(&formats, 0), &mut session.output);
+                for row in &rows {
+                    put_row(row, &formats, &mut session.output);
                 }
                 counted = format!("SELECT {}\0", rows.len());
                 counted.as_bytes()
