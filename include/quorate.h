@@ -621,6 +621,18 @@ enum quorate_stat
      * With Picodata: the number of instances that calls may go to now.
      */
     QUORATE_STAT_USABLE_INSTANCES = 17,
+    /**
+     * With dqlite: the number of commits of a group, in which the writes that waited share a transaction.
+     */
+    QUORATE_STAT_GROUPS = 18,
+    /**
+     * The number of writes that groups have committed.
+     */
+    QUORATE_STAT_GROUPED_WRITES = 19,
+    /**
+     * The most writes that one group has committed.
+     */
+    QUORATE_STAT_LARGEST_GROUP = 20,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -1648,6 +1660,15 @@ const char *quorate_error_hint(const struct quorate_error *error,
                                size_t *out_len);
 
 /**
+ * Returns the token of a write whose outcome is unknown, with the option `exactly_once`, or NULL if there is none. It
+ * can be stored, and given to `quorate_pool_settle` in any process. `out_len` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+const char *quorate_error_token(const struct quorate_error *error,
+                                size_t *out_len);
+
+/**
  * Returns the five characters of the SQLSTATE, or NULL if the server sent none. `out_len` may be NULL.
  */
 const char *quorate_error_sqlstate(const struct quorate_error *error,
@@ -1761,11 +1782,13 @@ quorate_status quorate_config_new(const char *url,
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
+ * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled; not for Picodata. See docs/exactly-once.md
  *
  * Options of dqlite:
  *
  * - `busy_timeout` (default 5s): how long a statement outside of a transaction and of a batch is retried while another connection holds the lock; 0 is no retry
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail; `exclusive`. `_txlock` is go-sqlite3's name for this option
+ * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
@@ -2039,6 +2062,23 @@ quorate_status quorate_pool_acquire(const struct quorate_pool *pool,
                                     const struct quorate_cancel *cancel,
                                     struct quorate_connection **out_connection,
                                     struct quorate_error **out_error);
+
+/**
+ * Asks whether the write was applied whose error had this token; see `quorate_error_token`. If it was not, it never
+ * will be, and can be made again. Any pool of the same database can ask, in any process. `cancel` may be NULL.
+ *
+ * Returns `QUORATE_STATUS_NO_ROWS` if the receipt has expired, after a week, or is in another database. The outcome
+ * is still unknown then, as after any other error.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_pool_settle(const struct quorate_pool *pool,
+                                   const char *token,
+                                   size_t token_len,
+                                   int64_t timeout_ms,
+                                   const struct quorate_cancel *cancel,
+                                   bool *out_applied,
+                                   struct quorate_error **out_error);
 
 /**
  * Checks over a connection of the pool that the server responds: with dqlite the leader, with Picodata every

@@ -156,6 +156,9 @@ static void look_at(const quorate_error *error, int depth)
     begun("quorate_error_hint");
     text = quorate_error_hint(error, &length);
     look_at_text(text, length, false);
+    begun("quorate_error_token");
+    text = quorate_error_token(error, &length);
+    look_at_text(text, length, false);
     begun("quorate_error_node");
     text = quorate_error_node(error, &length);
     look_at_text(text, length, false);

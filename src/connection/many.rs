@@ -101,12 +101,15 @@ impl Many {
                 first.get_or_insert(error);
             }
         }
-        // A token tells of one statement, not of all.
-        let first = first.map(Error::without_token);
         self.applied |= progress.has_applied();
         self.pending |= progress.has_pending();
         if let Some(error) = first {
-            return Err(error);
+            // A token tells of one statement, not of all.
+            return Err(if batch.len() > 1 {
+                error.without_token()
+            } else {
+                error
+            });
         }
         self.statements = before.saturating_add(batch.len() as u64);
         Ok(())
@@ -141,8 +144,13 @@ impl Many {
 
     /// Returns an error that ends the rows, with the outcome of all of them.
     fn with_outcome(&self, connection: &Connection, error: Error) -> Error {
+        let error = if self.statements > 0 {
+            error.without_token()
+        } else {
+            error
+        };
         match self.applied || self.stays() && connection.can_commit_after(&error) {
-            true => error.with_outcome(Outcome::Unknown).without_token(),
+            true => error.with_outcome(Outcome::Unknown),
             false => error,
         }
     }

@@ -184,6 +184,8 @@ impl ReceiptSession {
             }
             _ => Way::Unchanged,
         };
+        // A standby may have been promoted.
+        self.is_read_only &= !matches!(work, Work::Rows { .. });
         match way == Way::Unchanged || self.get_receipt(call)? {
             true => Ok((way, work)),
             false => Ok((Way::Unchanged, work)),

@@ -26,6 +26,9 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(3600);
 /// The longest that closing a pool waits for its rows to be removed. They expire otherwise.
 const REMOVAL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// SQLite's code for a write after `PRAGMA query_only`.
+const SQLITE_READONLY: i32 = 8;
+
 pub(super) struct Store {
     pub(super) backend: Box<dyn Backend>,
     pub(super) config: Config,
@@ -94,6 +97,7 @@ impl Store {
         match inserted {
             Ok(owned) => Ok(owned),
             Err(error) if error.sqlstate() == Some(READ_ONLY) => Ok(None),
+            Err(error) if error.code() == Some(SQLITE_READONLY) => Ok(None),
             Err(error) => Err(unusable(error.into_rolled_back())),
         }
     }

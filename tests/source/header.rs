@@ -485,6 +485,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     ),
     ("quorate_retry_", "has no state: steps.c"),
     ("quorate_status_is_transient", "has no state: steps.c"),
+    (
+        "quorate_pool_settle",
+        "needs a lost answer: the conformance suite",
+    ),
     ("quorate_rows_outcome", "depends on the statement: steps.c"),
     (
         "quorate_connection_rows_outcome",

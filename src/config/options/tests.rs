@@ -240,6 +240,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("tcp_user_timeout", "1500ms"),
     ("busy_timeout", "0s"),
     ("transaction_mode", "exclusive"),
+    ("group_commit", "on"),
+    ("exactly_once", "on"),
     ("max_message", "8192"),
     ("refresh_interval", "1s"),
     ("store", "/var/lib/é?.yaml"),

@@ -180,6 +180,8 @@ impl DqliteSession {
         }
         // If it were refused behind the driver's back, a write would be committed without its receipt. It takes no lock.
         self.exec(BEGIN, NO_PARAMS, call).map_err(as_not_sent)?;
+        let first = writes.first().map_or("", |(sql, _)| sql);
+        self.channel.note_statement(first, writes.len());
         let start = self.channel.stream.queued();
         let end = match self.queue_recorded(&texts, writes, recording) {
             Ok(end) => end,
@@ -218,6 +220,7 @@ impl DqliteSession {
 
     /// Does what precedes the run of any write, and returns its text without a `;`.
     fn check_write(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<String> {
+        self.channel.note_statement(sql, 1);
         let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         statement.bind(params, |_| Ok(()))?;

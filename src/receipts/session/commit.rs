@@ -36,6 +36,7 @@ impl ReceiptSession {
             Err(error) => return Err(error.into_rolled_back()),
         };
         let Some(mut owned) = owned else {
+            self.is_read_only &= self.writes != Writes::Yes;
             let has_only_read = self.dialect == Dialect::Sqlite && self.writes == Writes::No;
             let committed = self.inner()?.exec(COMMIT, NO_PARAMS, call);
             return committed.map_err(|error| match has_only_read {

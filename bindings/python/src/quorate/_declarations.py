@@ -79,6 +79,9 @@ STAT_TOPOLOGY_AGE_MILLISECONDS = 14
 STAT_TOPOLOGY_FAILING = 15
 STAT_INSTANCES = 16
 STAT_USABLE_INSTANCES = 17
+STAT_GROUPS = 18
+STAT_GROUPED_WRITES = 19
+STAT_LARGEST_GROUP = 20
 
 STATUS_OK = 0
 STATUS_CONFIG = 1
@@ -330,6 +333,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_error_message": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_detail": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_hint": (c_void_p, [c_void_p, POINTER(c_size_t)]),
+    "quorate_error_token": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_sqlstate": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_field": (c_void_p, [c_void_p, c_int32, POINTER(c_size_t)]),
     "quorate_error_node": (c_void_p, [c_void_p, POINTER(c_size_t)]),
@@ -356,6 +360,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_pool_send_batch": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_begin": (c_int32, [c_void_p, c_int32, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_acquire": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_pool_settle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_pool_ping": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_pool_wait_balanced": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_pool_reset": (c_int32, [c_void_p, POINTER(c_void_p)]),

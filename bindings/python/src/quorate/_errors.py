@@ -298,8 +298,8 @@ def mark_not_applied(error: Error) -> None:
 
 
 def mark_unknown(error: Error) -> None:
-    """Turn an error into that of a call of which something was applied."""
-    error.outcome, error.is_retryable = Outcome.UNKNOWN, False
+    """Turn an error into that of a call of which something was applied. A token would tell of only a part of it."""
+    error.outcome, error.is_retryable, error.token = Outcome.UNKNOWN, False, None
 
 
 def after_run(error: Error, outcome: Outcome) -> Error:
