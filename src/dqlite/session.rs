@@ -605,7 +605,7 @@ impl SingleWriter for DqliteSession {
         kind.is_some_and(|kind| kind.counts || kind.locks || kind.changes_schema)
     }
 
-    fn busy_timeout(&self) -> Duration {
+    fn busy_timeout(&mut self) -> Duration {
         self.busy_timeout
     }
 

@@ -68,7 +68,7 @@ pub(crate) trait SingleWriter {
     fn needs_write_lock(&mut self, sql: &str) -> bool;
 
     /// Returns for how long a statement that meets the lock is retried.
-    fn busy_timeout(&self) -> std::time::Duration;
+    fn busy_timeout(&mut self) -> std::time::Duration;
 
     /// Reports whether a savepoint opened the transaction, so that releasing it commits.
     fn was_begun_by_savepoint(&mut self) -> bool;

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "postgres")]
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -33,6 +34,11 @@ impl SingleWriter for ReceiptSession {
     fn needs_write_lock(&mut self, sql: &str) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))
+    }
+
+    fn busy_timeout(&mut self) -> Duration {
+        let own = self.writer().map(|writer| writer.busy_timeout());
+        own.unwrap_or_else(|_| self.store.config.busy_timeout())
     }
 
     fn was_begun_by_savepoint(&mut self) -> bool {
