@@ -22,6 +22,7 @@ help:
 	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
 	@echo "make rust-test     the tests of the crate and the program, with real servers"
 	@echo "make test-debian-13  all tests of tests/dqlite with Debian 13's libdqlite, which it fetches"
+	@echo "make test-damage   damage to each file of a closed directory, at many places"
 	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on two engines"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"

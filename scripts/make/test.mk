@@ -12,7 +12,7 @@ RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 3
 
-.PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines
+.PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines test-damage
 
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
@@ -67,6 +67,11 @@ debian-13-quick:
 test-debian-13: test-programs
 	@scripts/install-deps.sh engines
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh
+
+test-damage: export QUORATE_DAMAGE_ROUNDS ?= 15
+test-damage:
+	@scripts/install-deps.sh rust
+	cargo test --all-features --test nodes -- --nocapture damage::each_file
 
 # The figures of docs/dqlite.md, with the system's libdqlite or QUORATE_LIBDQLITE, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader

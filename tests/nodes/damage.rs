@@ -131,6 +131,12 @@ fn damage_each_file(snapshot_threshold: u32) {
             }
         }
     }
+    // Nothing depends on the older snapshot, but a node takes it for a file of the user.
+    if let Some(name) = whole.keys().find(|name| name.starts_with("snapshot-")) {
+        let mut files = whole.clone();
+        files.insert(name.clone(), b"overwritten".to_vec());
+        assert_eq!(open_or_salvage(&files, name, name), Some(ROWS));
+    }
     let count = |result| results.iter().filter(|other| **other == result).count();
     let (cases, opened, saved) = (results.len(), count(None), count(Some(ROWS)));
     println!(

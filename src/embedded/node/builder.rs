@@ -406,6 +406,7 @@ impl NodeBuilder {
                 election::mark(directory.path())?;
             }
             raw.start()?;
+            startup.keep_log();
             if let Some(params) = params {
                 raw.keep(log_size::follow(directory.path().to_owned(), params)?);
             }
@@ -413,7 +414,6 @@ impl NodeBuilder {
             Ok::<_, Error>((raw, bound, bind_address))
         })
         .map_err(|error| error.with_node(&self.address))?;
-        startup.keep_log();
         let outer = transport.outer();
         let running = Arc::new(Running::new(raw, transport.start(bound)?));
         let node = Node {

@@ -23,7 +23,7 @@ use crate::net::dial::Dialer;
 use crate::net::tls::TlsConfig;
 
 /// The file that marks a directory whose node does this by default, and its content.
-const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: true\n");
+pub(super) const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: true\n");
 
 /// The pause between two questions to the leader.
 const PAUSE: Duration = Duration::from_millis(100);

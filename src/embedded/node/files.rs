@@ -69,6 +69,13 @@ pub(super) fn check(directory: &Path) -> Result<()> {
     })
 }
 
+/// Returns the files that have the name of a segment, a snapshot or metadata, but do not begin as one.
+pub(super) fn unrecognised(directory: &Path) -> Result<Vec<String>> {
+    let owners = owners(directory)?.into_iter();
+    let foreign = owners.filter(|(name, owner)| *owner == Owner::Other && is_written_by_node(name));
+    Ok(foreign.map(|(name, _)| name).collect())
+}
+
 /// Reports whether a name is that of a segment, a snapshot or metadata, spelled as libdqlite does.
 pub(super) fn is_written_by_node(name: &str) -> bool {
     spelling(name) == Some(Spelling::Exact)
@@ -290,10 +297,12 @@ fn head(path: &Path) -> Result<Option<Vec<u8>>> {
         return Ok(None);
     }
     let mut head = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(HEAD).read_to_end(&mut head))
-        .map_err(|error| unreadable(path, error))?;
-    Ok(Some(head))
+    match File::open(path).and_then(|file| file.take(HEAD).read_to_end(&mut head)) {
+        Ok(_) => Ok(Some(head)),
+        // A node that runs has just renamed it.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(unreadable(path, error)),
+    }
 }
 
 fn is_blank(head: &[u8]) -> bool {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Damage, Survey};
-use crate::embedded::node::{history, identity};
+use crate::embedded::node::{election, history, identity};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
 
@@ -122,7 +122,11 @@ pub(super) fn apply(directory: &Path, survey: &Survey, records: &[Damage]) -> Re
 pub(super) fn keep_copy(directory: &Path) -> Result<PathBuf> {
     repair::keep_copy(
         directory,
-        &[&identity::RECORDS[..], &[history::FOUNDED]].concat(),
+        &[
+            &identity::RECORDS[..],
+            &[history::FOUNDED, election::MARK.0],
+        ]
+        .concat(),
     )
 }
 

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::path::Path;
 
+use crate::embedded::node::files::unrecognised;
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
@@ -112,6 +113,15 @@ impl Survey {
             survey.report_gap(incomplete, has_all_closed);
         }
         survey.read_metadata(directory)?;
+        // Such a file keeps a node from starting even if nothing depends on it.
+        for name in unrecognised(directory)? {
+            if survey.damage.iter().all(|damage| damage.file != name) {
+                survey.has_lost_term |= METADATA.contains(&&*name);
+                survey
+                    .damage
+                    .push(Damage::new(name, "does not begin as a file of a log"));
+            }
+        }
         Ok(survey)
     }
 
