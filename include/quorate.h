@@ -1812,7 +1812,7 @@ quorate_status quorate_config_new(const char *url,
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
  * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions
- * - `auto_recovery`: whether libdqlite may remove damaged files at the start (1.16)
+ * - `auto_recovery`: whether the node starts with what is left of a damaged log; by default only if its cluster has other voters (1.16)
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it (1.16.5)
  * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
  * - `stop_timeout`: how long the node may take to stop; 10s without it

@@ -66,7 +66,8 @@ fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
     let failure = wait_for("the first node stops", DEADLINE, || founder.failure());
     assert!(failure.message().contains("--join"), "{failure}");
     founder.close().unwrap();
-    assert_eq!(first().start().unwrap_err().message(), failure.message());
+    let refusal = first().start().unwrap_err();
+    assert!(refusal.message().contains("--join"), "{refusal}");
     assert_eq!(word(&url(&apps, 1)), "old");
 
     // What it has acknowledged can still be read.

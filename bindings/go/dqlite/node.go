@@ -75,7 +75,8 @@ func WithDiskMode(disk bool) Option {
 }
 
 // WithAutoRecovery sets whether damaged files of the data directory may be removed at startup. This allows a node to
-// start, and may lose data. It is allowed by default. Forbidding it needs libdqlite 1.16.0.
+// start, and may lose data. It is allowed by default, but only to a node whose cluster has other voters: one with the
+// only copy refuses, and names the file for `quorate salvage`. Forbidding it needs libdqlite 1.16.0.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *driverOptions) { o.node.SetAutoRecovery(recovery) }
 }

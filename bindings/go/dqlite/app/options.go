@@ -162,7 +162,8 @@ func WithBusyTimeout(timeout time.Duration) Option {
 func WithDiskMode(disk bool) Option { return set("disk_mode", disk) }
 
 // WithAutoRecovery sets whether damaged files of the data directory may be removed at startup. This allows a node to
-// start, and may lose data. It is allowed by default. Forbidding it needs libdqlite 1.16.0.
+// start, and may lose data. It is allowed by default, but only to a node whose cluster has other voters: one with the
+// only copy refuses, and names the file for `quorate salvage`. Forbidding it needs libdqlite 1.16.0.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *options) { o.node.SetAutoRecovery(recovery) }
 }
