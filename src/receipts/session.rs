@@ -325,6 +325,7 @@ impl ReceiptSession {
         }
         let BatchItem { sql, params } = self.unsent.pop_front()?;
         let ran = params.with_values(|params| {
+            call.check()?;
             self.query_by(&sql, params, call, |inner| inner.query(&sql, params, call))
         });
         Some(ran.and_then(|()| match self.columns().is_empty() {
