@@ -16,11 +16,13 @@ faults: faults-clients
 		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) $(OPTIONS) || exit 1; \
 	done
 
-# For make test: a short run, where this user may make a network.
+# For make test: short runs, where this user may make a network. They mostly wait, so two run at a time.
+QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables
 faults-quick:
 	python3 -m unittest discover --start-directory tests/faults
 	@if unshare --net --mount ip link add one type veth peer name other 2>/dev/null; then \
-		$(MAKE) --no-print-directory faults SECONDS=10; \
+		$(MAKE) --no-print-directory faults-clients && \
+		printf '%s\n' $(QUICK_FAULTS) | LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10; \
 	else \
 		echo "NOT RUN: the fault campaign, which needs root for a network of its own" >&2; \
 	fi
