@@ -137,7 +137,8 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         checker.fault("unsettled", f"{checker.unknown} writes have no outcome and no token")
 
     print(f"{arguments.database}, seed {arguments.seed}, {arguments.seconds:g} s: {checker.calls} calls,", end=" ")
-    print(f"{faults.total()} faults, {checker.unknown + applied + not_applied} unknown, longest {checker.longest:.2f} s", end="; ")
+    unknown = checker.unknown + applied + not_applied
+    print(f"{faults.total()} faults, {unknown} unknown, longest {checker.longest:.2f} s", end="; ")
     print(", ".join(f"{kind} {count}" for kind, count in checker.counts.items()))
     print(f"  tokens: {applied} applied, {not_applied} not applied; reads without an answer: {checker.unanswered_reads}")
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))

@@ -109,7 +109,9 @@ func mayRepeat(err error) bool {
 func (p *Pool) Ping(ctx context.Context) error { return p.native.Ping(ctx) }
 
 // Settle reports whether the write to PostgreSQL was applied whose error had this token; see quorate.Settle.
-func (p *Pool) Settle(ctx context.Context, token string) (bool, error) { return p.native.Settle(ctx, token) }
+func (p *Pool) Settle(ctx context.Context, token string) (bool, error) {
+	return p.native.Settle(ctx, token)
+}
 
 // WaitBalanced waits until the cluster has stopped moving rows: its instances have agreed for 15 seconds on where
 // each bucket is, and the buckets are distributed evenly. With PostgreSQL it returns immediately.
