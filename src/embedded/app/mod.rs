@@ -34,6 +34,7 @@ mod roles;
 use std::fmt;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 pub use crate::embedded::app::builder::AppBuilder;
 
@@ -49,6 +50,9 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::process::Own;
+
+/// The pause after the leader has refused a change because of another one.
+const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A node with everything that it needs to be a member of a cluster. It closes when it is dropped.
 ///
@@ -199,7 +203,15 @@ impl App {
         // This comes first. A node that joins finds out if it still is a member, but one that does not join would stay
         // outside if the process ended after the removal.
         record_joining(&self.keeper.task.directory, true)?;
-        client.remove(self.keeper.task.id)
+        loop {
+            match client.remove(self.keeper.task.id) {
+                // The leader makes one change at a time, and an app may just be changing a role.
+                Err(error) if error.kind() == ErrorKind::Busy => {
+                    client.pause(BUSY_PAUSE).map_err(|_| error)?;
+                }
+                removed => return removed,
+            }
+        }
     }
 
     /// Stops the app's thread and the node. The node's data is on disk when this returns. A second call does nothing,
