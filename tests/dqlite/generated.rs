@@ -280,7 +280,12 @@ fn run(seed: u64, statements: usize, counts: &mut Counts) {
             (Ok(got), Ok(expected)) => {
                 let widths = got.iter().map(Vec::len).eq(expected.iter().map(Vec::len));
                 let mut pairs = got.iter().flatten().zip(expected.iter().flatten());
-                widths && pairs.all(|(value, stored)| is_equal(&sqlite, value, stored))
+                // With RETURNING, SQLite 3.40 itself returns a whole number in a REAL column as an integer.
+                let is_whole = |value: &Value, stored: &Stored| {
+                    sql.contains("RETURNING")
+                        && matches!((value, stored), (Value::Int(a), Stored::Real(b)) if *a as f64 == *b)
+                };
+                widths && pairs.all(|(a, b)| is_equal(&sqlite, a, b) || is_whole(a, b))
             }
             (Err(error), Err(expected)) => error.message().contains(&message_of(expected)),
             _ => false,

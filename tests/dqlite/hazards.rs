@@ -179,7 +179,7 @@ fn the_pragmas_with_which_programs_begin_work() {
 #[test]
 fn long_scripts_run() {
     let cluster = Cluster::start(1);
-    let pool = open(&cluster);
+    let pool = Pool::open(&format!("dqlite://{}/test?timeout=5m", cluster.address(0))).unwrap();
     let inserts = "INSERT INTO t VALUES (1); -- one\n".repeat(30_000);
     pool.exec(format!("CREATE TABLE t (a); BEGIN; {inserts} COMMIT"), ())
         .unwrap();

@@ -128,12 +128,13 @@ impl Object {
             let is_protected =
                 (page_of(self.protected.start)..page_of(self.protected.end)).contains(&page);
             let protect = |access| {
+                if !is_protected {
+                    return Ok(());
+                }
                 // SAFETY: the page belongs to the object, has no code, and stays readable.
-                match is_protected
-                    && unsafe { libc::mprotect(page as *mut c_void, page_size, access) } != 0
-                {
-                    true => Err(io::Error::last_os_error()),
-                    false => Ok(()),
+                match unsafe { libc::mprotect(page as *mut c_void, page_size, access) } {
+                    0 => Ok(()),
+                    _ => Err(io::Error::last_os_error()),
                 }
             };
             protect(libc::PROT_READ | libc::PROT_WRITE)?;
