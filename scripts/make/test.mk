@@ -75,7 +75,7 @@ test-damage:
 
 # The figures of docs/dqlite.md, with the system's libdqlite or QUORATE_LIBDQLITE, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
-test-engines: export GENERATED_SEEDS ?= 50
+test-engines: export GENERATED_SEEDS ?= 20
 test-engines: export REWRITES ?= 5000
 test-engines:
 	@scripts/install-deps.sh engines

@@ -280,10 +280,13 @@ fn run(seed: u64, statements: usize, counts: &mut Counts) {
             (Ok(got), Ok(expected)) => {
                 let widths = got.iter().map(Vec::len).eq(expected.iter().map(Vec::len));
                 let mut pairs = got.iter().flatten().zip(expected.iter().flatten());
-                // With RETURNING, SQLite 3.40 itself returns a whole number in a REAL column as an integer.
-                let is_whole = |value: &Value, stored: &Stored| {
-                    sql.contains("RETURNING")
-                        && matches!((value, stored), (Value::Int(a), Stored::Real(b)) if *a as f64 == *b)
+                // With RETURNING, SQLite 3.40 itself returns integers and whole floats as each other.
+                let is_whole = |value: &Value, stored: &Stored| match (value, stored) {
+                    (Value::Int(whole), Stored::Real(float))
+                    | (Value::Float(float), Stored::Integer(whole)) => {
+                        sql.contains("RETURNING") && *whole as f64 == *float
+                    }
+                    _ => false,
                 };
                 widths && pairs.all(|(a, b)| is_equal(&sqlite, a, b) || is_whole(a, b))
             }
