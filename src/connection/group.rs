@@ -26,6 +26,9 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// How long the server has to answer the runner's own queries.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most round trips before a group, during which its writes arrive.
+const MAX_TRIPS: u32 = 4;
+
 /// The size of a text and its values from which on a write runs alone, in bytes. Copying it would cost more than sharing
 /// saves.
 const MAX_SIZE: usize = 32 * 1024;
@@ -172,50 +175,67 @@ fn start(pool: &Arc<PoolInner>, runner: Runner) {
 fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
     // The callers of a group are likely to write again at once, so the next one is begun before they are back. A caller
     // that was alone in its group writes faster without one.
-    let mut size = 0;
-    while size > 1 || pool.groups.goes_on(runner) {
+    let mut last = Ran::default();
+    while last.size > 1 || pool.groups.goes_on(runner) {
         let deadline = Some(Deadline::after(MAX_WAIT));
         let mut connection = Connection::check_out(pool, RoutingHint::Any, deadline, None)?;
-        let mut is_expected = size > 1;
         // By this text the runner takes its turn among the calls that wait for the write lock.
-        size = connection.run("BEGIN IMMEDIATE", |session, _| {
-            match std::mem::take(&mut is_expected) || pool.groups.has_waiting() {
-                true => run_group(pool, session),
-                false => Ok(0),
+        last = connection.run("BEGIN IMMEDIATE", |session, _| {
+            let Ran { size, waiting } = std::mem::take(&mut last);
+            match size > 1 || pool.groups.waiting() > 0 {
+                true => run_group(pool, session, size + waiting),
+                false => Ok(Ran::default()),
             }
         })?;
     }
     Ok(())
 }
 
-/// Runs the writes that wait, and returns their number.
+/// The number of writes in a group, and of those that waited when it ended.
+#[derive(Default)]
+struct Ran {
+    size: usize,
+    waiting: usize,
+}
+
+/// Runs the writes that wait. `expected` is the number of callers that were there at the end of the last group.
 ///
 /// # Errors
 ///
 /// None of them was applied, and they wait again.
-fn run_group(pool: &PoolInner, session: &mut dyn Session) -> Result<usize> {
+fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Result<Ran> {
     let call = Call::until(Deadline::after(QUERY_TIMEOUT));
     let token = single_writer(session)?.next_token(&call)?;
-    // More writes arrive during this round trip.
-    let tables = read_tables(pool, session, &call).map_err(Error::into_rolled_back)?;
+    // The callers of the last group come back during this round trip. It is repeated while they do, since it takes much
+    // less than the commit that they would wait for.
+    let mut trips = 1..=MAX_TRIPS;
+    let tables = loop {
+        let before = pool.groups.waiting();
+        let tables = read_tables(pool, session, &call).map_err(Error::into_rolled_back)?;
+        let are_arriving = (before + 1..expected).contains(&pool.groups.waiting());
+        if trips.next() == Some(MAX_TRIPS) || !are_arriving {
+            break tables;
+        }
+    };
     let group = pool.groups.take(token, |sql| tables.let_share(sql));
     let writes = group.writes();
     let size = writes.len();
     if size == 0 {
-        return Ok(0);
+        return Ok(Ran::default());
     }
     let writer = single_writer(session)?;
     let (results, ended) = match writer.exec_together(&writes, &group.call()) {
-        Ok(results) => (results, Ok(size)),
+        Ok(results) => (results, Ok(())),
         Err(error) => ((0..size).map(|_| Shared::Again).collect(), Err(error)),
     };
     let is_applied = |result: &&Shared| matches!(result, Shared::Done(Ok(_)));
     let applied = results.iter().filter(is_applied).count();
     pool.counters.count_group(applied as u64);
+    let waiting = pool.groups.waiting();
     if !pool.groups.finish(group, results) {
         writer.retire_receipt();
     }
-    ended
+    ended.map(|()| Ran { size, waiting })
 }
 
 fn single_writer(session: &mut dyn Session) -> Result<&mut dyn SingleWriter> {

@@ -236,8 +236,9 @@ impl Groups {
         has_all
     }
 
-    pub(crate) fn has_waiting(&self) -> bool {
-        !self.state.lock().waiting.is_empty()
+    /// Returns the number of writes that the next group would have.
+    pub(crate) fn waiting(&self) -> usize {
+        self.state.lock().waiting.len().min(MAX_WRITES)
     }
 
     /// Reports whether a runner has more to do. If not, it ends.
