@@ -251,13 +251,15 @@ mod tests {
         "to_socket_addrs",
         "event::poll",
     ];
-    const OUTSIDE: [&str; 10] = [
+    const OUTSIDE: [&str; 12] = [
         "bin",
         "ffi",
         "fuzzing.rs",
         "node",
         "app",
+        "host",
         "home.rs",
+        "runner.rs",
         // The origin of its moments.
         "deadline.rs",
         "system.rs",

@@ -71,6 +71,7 @@ macro_rules! targets {
 targets!(
     connection_string,
     dqlite_session,
+    node_log,
     node_store,
     parameter_sets,
     postgres,

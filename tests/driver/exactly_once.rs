@@ -223,6 +223,7 @@ fn postgres_runs_what_cannot_have_a_receipt() {
     server.sql(
         "CREATE TABLE t (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON t TO PUBLIC",
     );
+    server.sql("ALTER TABLE t OWNER TO app");
     server.sql(
         "CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'; ALTER USER app CREATEDB",
     );

@@ -316,7 +316,6 @@ fn shown_options_are_read_back_unchanged() {
             .all(|(name, _)| all().any(|entry| entry.name == *name))
     );
     for mut start in [config(), picodata(), postgres()] {
-        // Only PostgreSQL has standbys and channel binding.
         let is_picodata = start.postgres.scheme == Scheme::Picodata;
         if start.database == Database::Dqlite {
             start.hosts = vec!["10.0.0.1:9001".into(), "@n1".into(), "/run/n.sock".into()];
@@ -326,7 +325,8 @@ fn shown_options_are_read_back_unchanged() {
             let Some(entry) = options(start.database).find(|entry| entry.name == name) else {
                 continue;
             };
-            if is_picodata && matches!(name, "target_session_attrs" | "channel_binding") {
+            let not_on_picodata = ["target_session_attrs", "channel_binding", "exactly_once"];
+            if is_picodata && not_on_picodata.contains(&name) {
                 continue;
             }
             // dqlite's is an option of a node.
