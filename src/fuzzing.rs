@@ -175,6 +175,11 @@ pub fn statements(data: &[u8]) {
     }
 }
 
+/// Reads bytes as a message between a host and its users.
+pub fn host_message(data: &[u8]) {
+    crate::embedded::host::read_and_write(data);
+}
+
 /// Reads bytes as a segment, a snapshot and the metadata of a node.
 pub fn node_log(data: &[u8]) {
     crate::embedded::node::read_as_any_file(data);

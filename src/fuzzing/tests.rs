@@ -71,6 +71,7 @@ macro_rules! targets {
 targets!(
     connection_string,
     dqlite_session,
+    host_message,
     node_log,
     node_store,
     parameter_sets,

@@ -301,6 +301,15 @@ fn unreadable() -> Error {
     )
 }
 
+/// Checks that a body which is read as a message is the same message after it was written again.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn read_and_write(body: &[u8]) {
+    if let Some(message) = Message::decode(body) {
+        let written = message.encode();
+        assert_eq!(Message::decode(&written[MAGIC.len() + 4..]), Some(message));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

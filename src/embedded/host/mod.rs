@@ -25,3 +25,5 @@ pub use crate::embedded::host::start::run;
 
 pub(crate) use crate::embedded::host::launch::{Launched, launch};
 pub(crate) use crate::embedded::host::link::{Link, Welcome, join};
+#[cfg(any(test, fuzzing))]
+pub(crate) use crate::embedded::host::message::read_and_write;
