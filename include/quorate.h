@@ -633,6 +633,30 @@ enum quorate_stat
      * The most writes that one group has committed.
      */
     QUORATE_STAT_LARGEST_GROUP = 20,
+    /**
+     * Connections that are being opened. They also count as in use.
+     */
+    QUORATE_STAT_OPENING = 21,
+    /**
+     * The number of checkouts that found no idle connection, and got one after they had waited for it or opened it.
+     */
+    QUORATE_STAT_EMPTY_ACQUIRES = 22,
+    /**
+     * The total time that those checkouts took, in nanoseconds.
+     */
+    QUORATE_STAT_EMPTY_ACQUIRE_NANOSECONDS = 23,
+    /**
+     * The number of checkouts that were cancelled or ran out of time.
+     */
+    QUORATE_STAT_CANCELLED_ACQUIRES = 24,
+    /**
+     * The number of connections that were closed for their age.
+     */
+    QUORATE_STAT_LIFETIME_CLOSES = 25,
+    /**
+     * The number of connections that were closed for being idle.
+     */
+    QUORATE_STAT_IDLE_CLOSES = 26,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L

@@ -91,7 +91,8 @@ impl Connection {
         let (begun, now) = pool.begin(deadline, None);
         let lease = {
             let (_running, call) = cancel.enter(begun);
-            call.check_at(now)?;
+            let checked = call.check_at(now);
+            checked.inspect_err(|_| pool.counters.count_cancelled_acquire())?;
             pool.lease(hint, &call, now)?
         };
         Ok(Connection {

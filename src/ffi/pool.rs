@@ -344,6 +344,18 @@ pub enum quorate_stat {
     GroupedWrites = 19,
     /// The most writes that one group has committed.
     LargestGroup = 20,
+    /// Connections that are being opened. They also count as in use.
+    Opening = 21,
+    /// The number of checkouts that found no idle connection, and got one after they had waited for it or opened it.
+    EmptyAcquires = 22,
+    /// The total time that those checkouts took, in nanoseconds.
+    EmptyAcquireNanoseconds = 23,
+    /// The number of checkouts that were cancelled or ran out of time.
+    CancelledAcquires = 24,
+    /// The number of connections that were closed for their age.
+    LifetimeCloses = 25,
+    /// The number of connections that were closed for being idle.
+    IdleCloses = 26,
 }
 
 /// Gets a statistic of the pool; `stat` is a `quorate_stat`. Never blocks on the network.
@@ -388,6 +400,12 @@ fn statistic(pool: &Pool, stat: i32) -> FfiResult<u64> {
         18 => stats.groups,
         19 => stats.grouped_writes,
         20 => stats.largest_group,
+        21 => stats.opening.into(),
+        22 => stats.empty_acquires,
+        23 => u64::try_from(stats.empty_acquire_time.as_nanos()).unwrap_or(u64::MAX),
+        24 => stats.cancelled_acquires,
+        25 => stats.lifetime_closes,
+        26 => stats.idle_closes,
         _ => return Err(Failure::misuse(format!("{stat} is not a quorate_stat"))),
     })
 }

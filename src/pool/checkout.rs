@@ -12,9 +12,10 @@ use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::driver::{Route, RoutingHint, Session, Target};
+use crate::pool::driver::{Route, RoutingHint, Session, Target, UNUSED};
 use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff};
 use crate::pool::node_pool::{Lease, NodePool, Permit, Unavailable};
+use crate::system;
 
 /// The longest that a call waits for a new connection to one of several endpoints before it tries the next. It also
 /// waits no longer than a third of its remaining time.
@@ -126,10 +127,20 @@ impl PoolInner {
         first: Result<Option<Route>>,
     ) -> Result<Lease> {
         let mut first = Some(first);
-        self.retry(call, || match first.take() {
+        // The first route may have looked the leader up. `now` cannot tell a short time from none.
+        let routed = Some(Moment::recent().since(now)).filter(|time| *time > UNUSED);
+        let began = system::now();
+        let lease = self.retry(call, || match first.take() {
             Some(route) => self.search(hint, call, now, route?),
             None => self.search(hint, call, Moment::recent(), None),
-        })
+        });
+        if lease.is_ok() {
+            let time = routed.unwrap_or_default() + system::elapsed(began);
+            self.counters.count_empty_acquire(time);
+        } else if call.check().is_err() && !self.closing.is_cancelled() {
+            self.counters.count_cancelled_acquire();
+        }
+        lease
     }
 
     /// Checks out the idle connection that was used last at the endpoint of the first route, which nearly every call

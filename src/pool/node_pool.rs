@@ -212,6 +212,8 @@ impl OpeningPermit {
 
 impl Drop for OpeningPermit {
     fn drop(&mut self) {
+        let opening = &self.endpoint.counters.opening;
+        opening.fetch_sub(1, Ordering::Relaxed);
         if !self.is_filled {
             self.endpoint.queue.leave(None);
         }
@@ -287,6 +289,7 @@ impl NodePool {
     /// Turns a permit into the right to open a connection.
     pub(super) fn place(self: &Arc<Self>, permit: Permit<'_>) -> OpeningPermit {
         permit.keep();
+        self.counters.opening.fetch_add(1, Ordering::Relaxed);
         OpeningPermit {
             endpoint: Arc::clone(self),
             generation: self.generation(),
@@ -333,10 +336,13 @@ impl NodePool {
         true
     }
 
-    /// Reports whether an idle connection looks usable from here, without asking the server.
+    /// Reports whether an idle connection looks usable from here, without asking the server. If not, the caller closes it.
     fn is_sound(&self, slot: &mut PooledSession, now: Moment) -> bool {
-        let is_current = slot.generation == self.generation()
-            && slot.expires.is_none_or(|expires| now < expires);
+        if slot.expires.is_some_and(|expires| expires <= now) {
+            self.counters.lifetime_closes.add(1);
+            return false;
+        }
+        let is_current = slot.generation == self.generation();
         let Some(session) = &mut slot.session else {
             return false;
         };
@@ -421,8 +427,13 @@ impl NodePool {
         let now = system::now();
         let max_idle_time = self.config.max_conn_idle_time;
         let over = self.queue.clear_if(now, |slot, since| {
-            max_idle_time.is_some_and(|limit| now - since >= limit)
-                || slot.expires.is_some_and(|expires| expires <= now.into())
+            if slot.expires.is_some_and(|expires| expires <= now.into()) {
+                self.counters.lifetime_closes.add(1);
+                return true;
+            }
+            let is_over = max_idle_time.is_some_and(|limit| now - since >= limit);
+            self.counters.idle_closes.add(is_over.into());
+            is_over
         });
         over.into_iter().for_each(Permit::discard);
     }

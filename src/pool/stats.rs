@@ -1,7 +1,7 @@
 //! The statistics of a pool.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::lock::Mutex;
@@ -58,6 +58,18 @@ pub struct Stats {
     pub grouped_writes: u64,
     /// The most writes that one group has committed.
     pub largest_group: u64,
+    /// Connections that are being opened. They also count as in use.
+    pub opening: u32,
+    /// The total number of checkouts that found no idle connection, and got one after they had waited for it or opened it.
+    pub empty_acquires: u64,
+    /// The total time that those checkouts took.
+    pub empty_acquire_time: Duration,
+    /// The total number of checkouts that were cancelled or ran out of time.
+    pub cancelled_acquires: u64,
+    /// The total number of connections that were closed for their age; see the option `pool_max_conn_lifetime`.
+    pub lifetime_closes: u64,
+    /// The total number of connections that were closed for being idle; see the option `pool_max_conn_idle_time`.
+    pub idle_closes: u64,
 }
 
 /// The state of a pool's connections to one node or instance.
@@ -104,6 +116,12 @@ pub(crate) struct Counters {
     pub(super) connects: Counter,
     pub(super) connect_failures: Counter,
     pub(super) failures: Counter,
+    pub(super) opening: AtomicU32,
+    empty_acquires: Counter,
+    empty_acquire_nanos: Counter,
+    cancelled_acquires: Counter,
+    pub(super) lifetime_closes: Counter,
+    pub(super) idle_closes: Counter,
     refreshes: Counter,
     groups: Counter,
     grouped_writes: Counter,
@@ -119,6 +137,17 @@ struct TopologyState {
 }
 
 impl Counters {
+    /// Counts a checkout that found no idle connection, and got one after `time`.
+    pub(super) fn count_empty_acquire(&self, time: Duration) {
+        self.empty_acquires.add(1);
+        self.empty_acquire_nanos.add(time.as_nanos() as u64);
+    }
+
+    /// Counts a checkout that was cancelled or ran out of time.
+    pub(crate) fn count_cancelled_acquire(&self) {
+        self.cancelled_acquires.add(1);
+    }
+
     /// Counts a group that has committed this number of writes.
     pub(crate) fn count_group(&self, writes: u64) {
         self.groups.add(u64::from(writes > 0));
@@ -153,6 +182,12 @@ impl Counters {
             groups: self.groups.get(),
             grouped_writes: self.grouped_writes.get(),
             largest_group: self.largest_group.get(),
+            opening: self.opening.load(Ordering::Relaxed),
+            empty_acquires: self.empty_acquires.get(),
+            empty_acquire_time: Duration::from_nanos(self.empty_acquire_nanos.get()),
+            cancelled_acquires: self.cancelled_acquires.get(),
+            lifetime_closes: self.lifetime_closes.get(),
+            idle_closes: self.idle_closes.get(),
             topology_age: topology.read.map(system::elapsed),
             topology_failing: topology.is_failing,
             ..Stats::default()

@@ -6,36 +6,72 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
-// Stat provides the statistics of a pool.
-type Stat struct{ pool *capi.Pool }
+// Stat provides the statistics of a pool, with the methods of pgxpool's Stat.
+type Stat struct {
+	pool *capi.Pool
+	// fixed holds the figures of a snapshot.
+	fixed *capi.Figures
+}
 
-// Stat returns the statistics of the pool. They continue to change.
-func (p *Pool) Stat() *Stat { return &Stat{p.native} }
+// Stat returns the statistics of the pool. They continue to change; see Snapshot.
+func (p *Pool) Stat() *Stat { return &Stat{pool: p.native} }
 
-func (s *Stat) number(stat capi.Stat) int64 { return int64(s.pool.Stat(stat)) }
+// Snapshot returns the current statistics, which no longer change, as those of pgxpool do not.
+func (s *Stat) Snapshot() *Stat {
+	figures := s.figures()
+	return &Stat{fixed: &figures}
+}
+
+func (s *Stat) figures() capi.Figures {
+	if s.fixed != nil {
+		return *s.fixed
+	}
+	return s.pool.Figures()
+}
 
 // MaxConns returns the maximum number of connections to one instance.
-func (s *Stat) MaxConns() int32 { return int32(s.number(capi.StatMaxConns)) }
+func (s *Stat) MaxConns() int32 { return s.figures().Max }
 
-// TotalConns returns the number of open connections.
-func (s *Stat) TotalConns() int32 { return int32(s.number(capi.StatConnections)) }
+// TotalConns returns the number of connections: the sum of ConstructingConns, AcquiredConns and IdleConns.
+func (s *Stat) TotalConns() int32 {
+	figures := s.figures()
+	return figures.Constructing + figures.Acquired + figures.Idle
+}
 
 // IdleConns returns the number of idle connections.
-func (s *Stat) IdleConns() int32 { return int32(s.number(capi.StatIdle)) }
+func (s *Stat) IdleConns() int32 { return s.figures().Idle }
 
 // AcquiredConns returns the number of connections in use.
-func (s *Stat) AcquiredConns() int32 { return int32(s.number(capi.StatInUse)) }
+func (s *Stat) AcquiredConns() int32 { return s.figures().Acquired }
+
+// ConstructingConns returns the number of connections that are being opened.
+func (s *Stat) ConstructingConns() int32 { return s.figures().Constructing }
 
 // AcquireCount returns how often a connection was checked out.
-func (s *Stat) AcquireCount() int64 { return s.number(capi.StatAcquires) }
+func (s *Stat) AcquireCount() int64 { return s.figures().Acquires }
+
+// AcquireDuration returns the total time that these checkouts took. Taking an idle connection is not timed, so it equals
+// EmptyAcquireWaitTime.
+func (s *Stat) AcquireDuration() time.Duration { return s.figures().EmptyAcquireTime }
+
+// EmptyAcquireCount returns how many checkouts found no idle connection, and got one after they had waited for it or
+// opened it.
+func (s *Stat) EmptyAcquireCount() int64 { return s.figures().EmptyAcquires }
+
+// EmptyAcquireWaitTime returns the total time that these checkouts took.
+func (s *Stat) EmptyAcquireWaitTime() time.Duration { return s.figures().EmptyAcquireTime }
+
+// CanceledAcquireCount returns how many checkouts were cancelled or ran out of time.
+func (s *Stat) CanceledAcquireCount() int64 { return s.figures().CanceledAcquires }
 
 // NewConnsCount returns how many connections have been opened.
-func (s *Stat) NewConnsCount() int64 { return s.number(capi.StatConnects) }
+func (s *Stat) NewConnsCount() int64 { return s.figures().NewConns }
 
-// AcquireDuration returns the total time that callers have waited for a connection within the library.
-func (s *Stat) AcquireDuration() time.Duration {
-	return time.Duration(s.number(capi.StatWaitNanoseconds))
-}
+// MaxLifetimeDestroyCount returns how many connections were closed because of MaxConnLifetime.
+func (s *Stat) MaxLifetimeDestroyCount() int64 { return s.figures().LifetimeDestroyed }
+
+// MaxIdleDestroyCount returns how many connections were closed because of MaxConnIdleTime.
+func (s *Stat) MaxIdleDestroyCount() int64 { return s.figures().IdleTimeDestroyed }
 
 // EndpointStats holds a pool's statistics for one instance.
 type EndpointStats = capi.EndpointStats

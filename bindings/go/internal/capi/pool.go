@@ -120,6 +120,7 @@ func (p *Pool) beginReading(ctx context.Context) (b bounds, waited time.Duration
 	b, err = bound(ctx)
 	b.timeLimit = p.queue.timeout
 	if err != nil {
+		p.queue.counters.cancelled.Add(1)
 		p.queue.leave()
 	}
 	return b, waited, err

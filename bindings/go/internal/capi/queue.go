@@ -25,6 +25,7 @@ type queue struct {
 	// limit is how long a goroutine waits at most. timeout is that of a call whose context has no deadline. 0 means
 	// no limit.
 	limit, timeout time.Duration
+	counters       queueCounters
 }
 
 // capacityMaxAge is the maximum age of the known capacity.
@@ -54,7 +55,9 @@ func (q *queue) enter(ctx context.Context) (waited time.Duration, err error) {
 	q.mu.Unlock()
 	begun := time.Now()
 	err = q.wait(ctx, t)
-	return time.Since(begun), err
+	waited = time.Since(begun)
+	q.count(waited, err)
+	return waited, err
 }
 
 // timeLimit returns how long a goroutine waits at most, and the option that sets this; 0 means no limit.

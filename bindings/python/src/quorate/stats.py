@@ -60,6 +60,18 @@ class Stats(TypedDict):
     """The writes that groups have committed."""
     largest_group: int
     """The most writes that one group has committed."""
+    opening: int
+    """Connections that are being opened. They also count as in use."""
+    empty_acquires: int
+    """Checkouts that found no idle connection, and got one after they had waited for it or opened it."""
+    empty_acquire_nanoseconds: int
+    """The total time that those checkouts took."""
+    cancelled_acquires: int
+    """Checkouts that were cancelled or ran out of time."""
+    lifetime_closes: int
+    """Connections that were closed for their age."""
+    idle_closes: int
+    """Connections that were closed for being idle."""
 
 
 @dataclass(frozen=True)
