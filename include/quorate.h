@@ -1796,7 +1796,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
  * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
- * - `sslmode` (default disable): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; dqlite does not support `allow` and `prefer`. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is. `allow` and `prefer` protect only against attackers who listen
+ * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against attackers who listen
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
  * - `sslservername`: the name to look for in the server's certificate instead of the host

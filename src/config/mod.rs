@@ -191,7 +191,10 @@ impl Config {
                 Database::Dqlite => Duration::from_secs(30),
                 Database::Picodata => Duration::from_millis(500),
             },
-            tls: TlsConfig::new(TlsMode::Disable),
+            tls: match database {
+                Database::Dqlite => TlsConfig::new(TlsMode::Disable),
+                Database::Picodata => TlsConfig::without_mode(),
+            },
             dial_timeout: Duration::from_secs(5),
             dial: None,
             shortcut: None,
@@ -309,6 +312,12 @@ impl Config {
             return &self.postgres.user;
         }
         &self.name
+    }
+
+    /// Reports whether the mode of TLS is the program's choice. Without `sslmode`, that of Picodata and PostgreSQL follows the
+    /// certificates.
+    pub fn has_sslmode(&self) -> bool {
+        self.tls.is_mode_chosen()
     }
 
     /// Returns the hosts of the connection string.

@@ -174,22 +174,46 @@ pub(super) const FREE_TEXT_OPTIONS: [&str; 6] = [
     "service_url",
 ];
 
-/// Fails if a connection string for `database` has no word `name`. `place` is the position of the word.
+/// Reports whether a connection string for `database` has the word `name`.
+pub(super) fn is_known(database: Database, name: &str) -> bool {
+    places(database).contains(&name) || options(database).any(|entry| entry.name == name)
+}
+
+/// Fails if a connection string for `database` has no word `name`. `place` is the position of the word, and `previous` the
+/// name of the setting before it.
 ///
-/// An unknown name is not repeated: in a misread string, it may be a password.
-pub(super) fn check_known(database: Database, name: &str, place: &str) -> Result<()> {
-    let places = places(database);
-    if places.contains(&name) || options(database).any(|entry| entry.name == name) {
+/// An unknown name is repeated only if it cannot be a part of a password in a misread string.
+pub(super) fn check_known(
+    database: Database,
+    (name, value): (&str, &str),
+    previous: Option<&str>,
+    place: &str,
+) -> Result<()> {
+    if is_known(database, name) {
         return Ok(());
     }
     let fault = match all().any(|entry| entry.name == name) {
         true => format!("is {name}, which is not an option for {}", named(database)),
-        false => "is not known".to_owned(),
+        false if may_be_secret(name, value, previous) => "is not known".to_owned(),
+        false => format!("is not known: {name:?}"),
     };
     Err(bad(format!(
         "{place} {fault}{}",
         suggestion(database, name)
     )))
+}
+
+/// Reports whether what looks like `name=value` may be a password, or the rest of one.
+fn may_be_secret(name: &str, value: &str, previous: Option<&str>) -> bool {
+    let is_word = name.len() <= 48
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphabetic() || matches!(byte, b'_' | b'.'));
+    // `passwordhunter=2` has lost its `=`.
+    let is_run_on = name.len() > "password".len() && name.to_ascii_lowercase().contains("assw");
+    // Base64 ends with `=`, and an `@` ends the password of a URL.
+    let is_value = !value.is_empty() && !value.starts_with('=') && !value.contains('@');
+    !is_word || is_run_on || !is_value || previous.is_some_and(|name| SECRET.contains(&name))
 }
 
 /// Returns the option called `name`. Fails if the database does not have it.

@@ -17,10 +17,11 @@ use crate::net::address::Address;
 /// Splits `name=value&name=value` and decodes the parts. Fails if `database` does not have an option.
 pub(super) fn split_query(query: &str, database: Database) -> Result<Vec<(String, String)>> {
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let mut previous: Option<String> = None;
     pairs
         .enumerate()
         .map(|(index, pair)| {
-            // Errors repeat neither a name nor a value: in a misread string, either may be a password.
+            // Errors repeat no value: in a misread string, it may be a password.
             let place = format!("option {} of the connection string", index + 1);
             let Some((name, value)) = pair.split_once('=') else {
                 return Err(bad(format!(
@@ -32,11 +33,15 @@ pub(super) fn split_query(query: &str, database: Database) -> Result<Vec<(String
             let pair = match (database, name.as_str(), value) {
                 (Database::Picodata, "ssl", "true") => ("sslmode".to_owned(), "require".to_owned()),
                 _ => {
-                    options::check_known(database, &name, &place)?;
+                    // An `@` may be the end of a password that has a `?`.
+                    let before = query.contains('@').then_some("password");
+                    let before = before.or(previous.as_deref());
+                    options::check_known(database, (&name, value), before, &place)?;
                     check_separators(database, &name, value)?;
                     (name, decode(value, "value of an option")?)
                 }
             };
+            previous = Some(pair.0.clone());
             Ok(pair)
         })
         .collect()
@@ -53,9 +58,7 @@ pub(super) fn check_separators(database: Database, name: &str, value: &str) -> R
     let mut behind = value.split(is_separator).skip(1);
     let other = behind.find_map(|part| {
         let (other, _) = part.split_once('=')?;
-        options::check_known(database, other, "")
-            .is_ok()
-            .then_some(other)
+        options::is_known(database, other).then_some(other)
     });
     // Without a separator, a password would be shown with the rest of the value.
     let other = other.or_else(|| value.contains("password=").then_some("password"));

@@ -14,6 +14,8 @@ const TICK: Duration = Duration::from_millis(10);
 
 /// The code that a request to cancel has in place of the protocol's version.
 const CANCEL_REQUEST: u32 = 80_877_102;
+/// The same for a request for TLS, which this server does not have.
+const SSL_REQUEST: u32 = 80_877_103;
 
 /// The kinds of requests from a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,7 +136,12 @@ impl Conversation {
         self.stream.set_nodelay(true)?;
         self.stream.set_read_timeout(Some(TICK))?;
         self.stream.set_write_timeout(Some(TICK))?;
-        if self.body()?.starts_with(&CANCEL_REQUEST.to_be_bytes()) {
+        let mut first = self.body()?;
+        if first == SSL_REQUEST.to_be_bytes() {
+            self.write(b"N")?;
+            first = self.body()?;
+        }
+        if first.starts_with(&CANCEL_REQUEST.to_be_bytes()) {
             return self.answer(Ask::Cancel, Vec::new);
         }
         self.shared.sessions.fetch_add(1, Ordering::SeqCst);

@@ -10,6 +10,8 @@ import threading
 ACTIONS = ("lose-request", "lose-reply", "hold-request", "hold-reply", "garble-reply")
 # Small, so that a long request cannot be sent completely while the proxy does not read.
 RECEIVE_BUFFER = 64 * 1024
+# PostgreSQL's request for TLS. The proxy declines it, since it could find no text in encrypted requests.
+SSL_REQUEST = bytes.fromhex("0000000804d2162f")
 
 
 class Proxy:
@@ -67,6 +69,9 @@ class Proxy:
                 return
             if source is server:
                 client.sendall(data.replace(self.server.encode(), self.address.encode()) if self.rename else data)
+                continue
+            if data == SSL_REQUEST:
+                client.sendall(b"N")
                 continue
             with self.lock:
                 self.requests += data

@@ -545,7 +545,10 @@ fn a_malformed_response_is_a_protocol_error() {
                     first.splice(started.len()..started.len(), asked_who());
                 }
                 let server = ScriptedServer::start(vec![first, script]);
-                let url = format!("postgres://u@{}/d?topology=off", server.address());
+                let url = format!(
+                    "postgres://u@{}/d?topology=off&sslmode=disable",
+                    server.address()
+                );
                 let pool = Pool::open(&url).unwrap();
                 // Twice, each time on a new connection.
                 for _ in 0..2 {

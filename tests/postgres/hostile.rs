@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use quorate::{Batch, Error, ErrorKind, Outcome, Pool, Result};
+use quorate::{Batch, Config, Error, ErrorKind, LogLevel, Outcome, Pool, Result};
 use quorate_testing::fake_postgres::{
     Act, Ask, FakePostgres, authentication, columns, complete, failed, message, prepared, ran,
     ready, row, start,
@@ -1010,7 +1010,7 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
         (
             "prefer",
             vec![
-                answer(&asked, b"S\x15\x03\x03\0\x02\x02\x28"),
+                answer(&asked, b"S\x15\x03\x03\0\x02\x02\x46"),
                 open_for_plain.clone(),
             ],
             &[true, false],
@@ -1054,6 +1054,13 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
             &[true],
         ),
         ("prefer", answer(&asked, b""), "closed", &[true]),
+        // The server shares no algorithm with the driver.
+        (
+            "prefer",
+            answer(&asked, b"S\x15\x03\x03\0\x02\x02\x28"),
+            "plain text is not tried",
+            &[true],
+        ),
         // Plain text was the only way left.
         (
             "prefer",
@@ -1098,6 +1105,27 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
         assert_eq!(error.outcome(), Outcome::NotSent, "{error}");
         assert!(error.to_string().contains(text), "{error}");
         assert_eq!(asked_for_tls(&server), expected, "{mode}: {error}");
+    }
+}
+
+#[test]
+fn without_sslmode_a_server_that_works_only_in_plain_text_is_used_with_a_warning() {
+    for answer in [&b"S\x15\x03\x03\0\x02\x02\x28"[..], &start()] {
+        let server = ScriptedServer::start(vec![
+            vec![Step::Startup, Step::Send(answer.to_vec()), Step::Hang],
+            vec![Step::Startup, Step::Send(start()), Step::Hang],
+        ]);
+        let url = format!("postgres://u@{}/d?topology=off", server.address());
+        let mut config = Config::parse(&url).unwrap();
+        let (sender, messages) = std::sync::mpsc::channel();
+        config.set_log(move |level, text| drop(sender.send((level, text.to_owned()))));
+        let pool = Pool::with_config(config).unwrap();
+        drop(pool.within(SOON).acquire().unwrap());
+        assert_eq!(asked_for_tls(&server), [true, false]);
+        let mut warnings = messages
+            .try_iter()
+            .filter(|(level, _)| *level == LogLevel::Warn);
+        assert!(warnings.any(|(_, text)| text.contains("trying in plain text")));
     }
 }
 

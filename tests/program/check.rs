@@ -343,7 +343,8 @@ fn a_server_that_requires_tls_is_not_taken_for_a_wrong_password() {
     let postgres = PostgresCluster::start(&options);
     let postgres = format!("postgres://app:{PASSWORD}@{}/postgres", postgres.address());
     for (url, code) in [(picodata.url(0), "tls"), (postgres, "authentication")] {
-        let found = findings_within("10s", &url, &[]);
+        assert_found(&check(&url, &[]), &[]);
+        let found = findings_within("10s", &format!("{url}?sslmode=disable"), &[]);
         assert_eq!(found.len(), 1, "{found:?}");
         assert_eq!(found[0]["code"], code);
         let advice = found[0]["advice"].as_str().unwrap();

@@ -65,7 +65,8 @@ fn the_page_of_options_has_their_defaults() {
     };
     for start in [config(), picodata(), postgres()] {
         for (name, default) in documented_for(start.database) {
-            if described.contains(&name) {
+            if described.contains(&name) || name == "sslmode" && start.database == Database::Dqlite
+            {
                 continue;
             }
             if default.is_empty() {

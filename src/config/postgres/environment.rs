@@ -163,7 +163,8 @@ fn section<'t>(
             return Err(fault("names a service, which is not allowed in a service"));
         }
         let place = format!("line {} of the service file {}", index + 1, file.display());
-        check_known(Database::Picodata, name, &place)?;
+        let previous = settings.last().map(|(name, _)| *name);
+        check_known(Database::Picodata, (name, value), previous, &place)?;
         // The first setting of a name counts.
         if !settings.iter().any(|(known, _)| *known == name) {
             settings.push((name, value));

@@ -13,7 +13,6 @@ use crate::config::text::{bad_host, trim};
 use crate::config::{Config, Database, bad};
 use crate::error::{Error, Result};
 use crate::net::address::{Address, parse_port};
-use crate::net::tls::TlsMode;
 
 /// The origin of a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -143,15 +142,6 @@ pub(crate) fn resolve(
         })?;
     }
     let has_mode = settings.value("sslmode").is_some();
-    if !has_mode {
-        config.tls.set_mode(
-            match (config.tls.ca_path(), config.tls.client_cert_path()) {
-                (Some(_), _) => TlsMode::VerifyFull,
-                (None, Some(_)) => TlsMode::Require,
-                (None, None) => TlsMode::Disable,
-            },
-        );
-    }
     // The predecessor of sslmode. Any sslmode overrides it if it comes from a variable.
     if let Some(setting) = settings.get("requiressl")
         && !(has_mode && matches!(setting.origin, Origin::Variable(_)))

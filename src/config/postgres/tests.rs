@@ -212,7 +212,7 @@ fn the_fallback_name_is_used_where_there_is_no_other() {
 #[test]
 fn an_absent_sslmode_follows_the_certificates() {
     for (query, mode) in [
-        ("", TlsMode::Disable),
+        ("", TlsMode::Prefer),
         ("sslrootcert=ca.crt", TlsMode::VerifyFull),
         ("sslrootcert=system", TlsMode::VerifyFull),
         ("sslcert=a.crt&sslkey=a.key", TlsMode::Require),
@@ -224,6 +224,15 @@ fn an_absent_sslmode_follows_the_certificates() {
         ("ssl=true", TlsMode::Require),
     ] {
         let config = parse(&format!("picodata://u@a?{query}")).unwrap();
+        assert_eq!(config.tls.mode(), mode, "{query}");
+        // The same holds for options that are set one by one, as Python's keyword arguments are.
+        let mut config = parse("picodata://u@a").unwrap();
+        for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+            match name {
+                "ssl" => config.set("requiressl", value).unwrap(),
+                _ => config.set(name, value).unwrap(),
+            };
+        }
         assert_eq!(config.tls.mode(), mode, "{query}");
     }
     let config = parse_with("picodata://u@a", &[("PGSSLROOTCERT", "ca.crt")]).unwrap();
@@ -343,6 +352,27 @@ fn no_error_repeats_a_possible_password() {
 }
 
 #[test]
+fn an_unknown_option_is_named_unless_it_may_be_a_secret() {
+    for (text, is_named) in [
+        ("postgres://u:p@a/db?currentSchema=app", true),
+        ("postgres://a/db?password=p&user=u&currentSchema=app", true),
+        ("dqlite://a:1/db?currentSchema=app", true),
+        ("host=a currentSchema=app", true),
+        ("password='p' currentSchema=app", true),
+        ("postgres://a/db?password=p&currentSchema=app", false),
+        ("dqlite://u:1/db?currentSchema=app&x@a:1/db", false),
+        ("password=p currentSchema=app", false),
+        ("password='p'currentSchema=app'", false),
+        ("currentSchema==", false),
+        ("host=a passwordcurrentSchema=app", false),
+    ] {
+        let error = parse(text).unwrap_err();
+        let shown = error.message().contains("currentSchema");
+        assert_eq!(shown, is_named, "{text}: {error}");
+    }
+}
+
+#[test]
 fn a_known_keyword_after_the_password_is_named() {
     let error = parse("host=a password=x sslmode=on").unwrap_err();
     assert!(error.message().contains("sslmode"), "{error}");
@@ -357,8 +387,8 @@ fn nothing_that_is_shown_holds_a_secret() {
     config.tls.client_key_pem("s3cr3t");
     assert_eq!(
         config.to_string(),
-        "picodata://app:***@a:4327,b:4327/db?pool_max_conns=3&sslmode=disable\
-         &service_url=picodata%3A%2F%2Fu%3A%2A%2A%2A%40b%3A4327%2Fu%3Fsslmode%3Ddisable"
+        "picodata://app:***@a:4327,b:4327/db?pool_max_conns=3&sslmode=prefer\
+         &service_url=picodata%3A%2F%2Fu%3A%2A%2A%2A%40b%3A4327%2Fu%3Fsslmode%3Dprefer"
     );
     let copy = config.clone();
     for shown in [

@@ -124,6 +124,7 @@ pub(crate) fn from_keywords(text: &str, environment: &Environment<'_>) -> Result
     let mut rest = text.trim_start();
     let mut number = 0;
     let mut after_password = false;
+    let mut previous = None;
     while !rest.is_empty() {
         number += 1;
         // Errors do not repeat the text: a word after a password without quotes may be
@@ -138,7 +139,8 @@ pub(crate) fn from_keywords(text: &str, environment: &Environment<'_>) -> Result
                 "{place} has no `=` and no value; a value with spaces is put in quotes: keyword='a value'"
             )));
         };
-        check_known(Database::Picodata, name, &place).map_err(|error| match after_password {
+        let known = check_known(Database::Picodata, (name, behind), previous, &place);
+        known.map_err(|error| match after_password {
             true => bad(format!(
                 "{place}, after the password, is not known; a password with spaces is put in quotes: \
                  password='a password'"
@@ -157,6 +159,8 @@ pub(crate) fn from_keywords(text: &str, environment: &Environment<'_>) -> Result
         }
         after_password = !quoted && matches!(name, "password" | "service_url");
         settings.set(name, value, Origin::Text);
+        // A quote that ends a value is followed by a blank.
+        previous = (!quoted || !behind.starts_with(char::is_whitespace)).then_some(name);
         rest = behind.trim_start();
     }
     resolve(Scheme::Postgres, settings, environment)

@@ -57,6 +57,11 @@ impl TlsConnector {
         self.protocol
     }
 
+    /// Reports whether a name was set that is used instead of the host's.
+    pub(crate) fn has_server_name(&self) -> bool {
+        self.server_name.is_some()
+    }
+
     /// Starts a session with the peer at `host`: a DNS name, or an IP address without brackets.
     ///
     /// Does no I/O; the first message waits to be written. The host is sent as SNI if it is a DNS name, and
@@ -105,7 +110,7 @@ fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
     let provider = Arc::new(ring::default_provider());
     let verifier = Verifier {
         trust: trust(options)?,
-        check_name: options.mode == TlsMode::VerifyFull,
+        check_name: options.mode() == TlsMode::VerifyFull,
         algorithms: provider.signature_verification_algorithms,
     };
     let mut config = client_config(options, provider, verifier)?;
@@ -123,7 +128,7 @@ fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
 
 /// Returns the certificates in which the peer's chain must end, or `None` if the mode verifies nothing.
 fn trust(options: &TlsConfig) -> Result<Option<Trust>> {
-    let mode = options.mode;
+    let mode = options.mode();
     match (&options.roots, mode) {
         (_, TlsMode::Disable) => Err(config_error(
             "sslmode is `disable`, so no tls session can be started",
@@ -217,6 +222,8 @@ fn client_config(
     }
     let (cert, key) = match (&options.cert, &options.key) {
         (None, None) => return Ok(builder.with_no_client_auth()),
+        // PGSSLKEY alone does not ask for TLS.
+        (None, Some(_)) if !options.is_mode_chosen() => return Ok(builder.with_no_client_auth()),
         (Some(_), None) => {
             return Err(config_error(
                 "a client certificate needs its private key: set sslkey",

@@ -26,6 +26,7 @@ use std::str::FromStr;
 use crate::error::{Error, ErrorKind, Result};
 pub(crate) use crate::net::tls::acceptor::TlsAcceptor;
 pub(crate) use crate::net::tls::connector::TlsConnector;
+pub(crate) use crate::net::tls::failure::is_own_limit;
 use crate::net::tls::pem::Source;
 pub(crate) use crate::net::tls::session::{TlsRead, TlsSession};
 
@@ -43,7 +44,7 @@ pub enum TlsMode {
     Allow,
     /// Encrypts if the server offers it, without verifying the server's certificate, even if there is a CA. Uses
     /// plain text if the server does not offer TLS, if the handshake fails, or if the server refuses the encrypted
-    /// connection before it authenticates the user.
+    /// connection before it authenticates the user. A handshake that fails for lack of a common algorithm is an error.
     Prefer,
     /// Encrypts. Without a CA, the peer's certificate is not verified, so anyone on the network path can pose as the
     /// peer. With a CA, it is verified as with [`VerifyCa`](TlsMode::VerifyCa), as libpq does.
@@ -142,7 +143,8 @@ enum Roots {
 /// never the content of a key. Any thread may use it.
 #[derive(Debug, Clone)]
 pub struct TlsConfig {
-    mode: TlsMode,
+    /// `None` follows the certificates; see [`mode`](TlsConfig::mode).
+    mode: Option<TlsMode>,
     roots: Roots,
     cert: Option<Source>,
     key: Option<Source>,
@@ -162,7 +164,7 @@ impl TlsConfig {
     /// Returns options with only `mode` set.
     pub fn new(mode: TlsMode) -> Self {
         TlsConfig {
-            mode,
+            mode: Some(mode),
             roots: Roots::Unset,
             cert: None,
             key: None,
@@ -175,14 +177,31 @@ impl TlsConfig {
         }
     }
 
-    /// Returns the mode.
+    /// Returns options whose mode follows the certificates, until one is set.
+    pub(crate) fn without_mode() -> Self {
+        TlsConfig {
+            mode: None,
+            ..TlsConfig::new(TlsMode::Prefer)
+        }
+    }
+
+    /// Returns the mode. For PostgreSQL and Picodata without `sslmode`, this is [`TlsMode::VerifyFull`] if there is a CA,
+    /// [`TlsMode::Require`] if there is only a client certificate, and [`TlsMode::Prefer`] otherwise.
     pub fn mode(&self) -> TlsMode {
-        self.mode
+        self.mode.unwrap_or(match (&self.roots, &self.cert) {
+            (Roots::Pem(_) | Roots::System, _) => TlsMode::VerifyFull,
+            (Roots::Unset, Some(_)) => TlsMode::Require,
+            (Roots::Unset, None) => TlsMode::Prefer,
+        })
+    }
+
+    pub(crate) fn is_mode_chosen(&self) -> bool {
+        self.mode.is_some()
     }
 
     /// Sets the mode (`sslmode`).
     pub fn set_mode(&mut self, mode: TlsMode) -> &mut Self {
-        self.mode = mode;
+        self.mode = Some(mode);
         self
     }
 

@@ -3,6 +3,9 @@
 //! With `prefer` and `allow`, the other way is tried only if the server has not begun authentication: a 28000 before
 //! that comes from pg_hba.conf, while one after the password means that the role may not log in. Neither mode
 //! verifies a certificate, since a connection that is refused for it would fall back to plain text.
+//!
+//! Without `sslmode`, a server that works in plain text must keep working, whatever becomes of TLS. So there, a limit of
+//! this library is a warning, and with `sslmode=prefer` an error.
 
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -15,10 +18,11 @@ use crate::net::address::Address;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::{Socket, disconnected};
+use crate::net::tls::is_own_limit;
 use crate::postgres::channel::Channel;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::PasswordTurn;
-use crate::postgres::login::startup::{Key, StartUp};
+use crate::postgres::login::startup::{Key, StartUp, ended};
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::session::PostgresSession;
 
@@ -33,15 +37,39 @@ const NOT_ADMITTED: &str = "28000";
 #[derive(Debug)]
 pub(crate) struct Refused {
     pub(crate) error: Error,
-    /// Whether it may have been refused for being encrypted or not, before the server began authentication.
-    is_for_encryption: bool,
+    reason: Reason,
+}
+
+/// What a refusal has to do with encryption. All but `Other` come before the server has begun authentication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    /// The server may not admit the user in this way, encrypted or not.
+    NotAdmitted,
+    /// TLS has failed, as it would with libpq.
+    TlsFailed,
+    /// TLS has failed, and may work with a library that has more algorithms.
+    OwnLimit,
+    /// The server does not know the request for TLS.
+    NotUnderstood,
+    Other,
+}
+
+impl Reason {
+    fn of(error: &Error) -> Reason {
+        match error.kind() {
+            ErrorKind::Tls if is_own_limit(error) => Reason::OwnLimit,
+            ErrorKind::Tls => Reason::TlsFailed,
+            _ if error.sqlstate() == Some(NOT_ADMITTED) => Reason::NotAdmitted,
+            _ => Reason::Other,
+        }
+    }
 }
 
 impl From<Error> for Refused {
     fn from(error: Error) -> Self {
         Refused {
             error,
-            is_for_encryption: false,
+            reason: Reason::Other,
         }
     }
 }
@@ -79,7 +107,8 @@ pub(crate) fn connect(
 /// | --- | --- | --- |
 /// | accepts the first way | plain text | TLS |
 /// | has no TLS (`N`) | – | plain text, over the same connection |
-/// | fails in the handshake | – | plain text |
+/// | fails in the handshake | – | plain text, with a warning |
+/// | shares no algorithm with this library | – | an error; without `sslmode`, as in the line above |
 /// | refuses with 28000 before authentication | TLS | plain text |
 /// | refuses after that | its error | its error |
 fn open(
@@ -88,13 +117,20 @@ fn open(
     turn: &mut PasswordTurn<'_>,
     call: &Call<'_>,
 ) -> Result<PostgresSession> {
-    let (first, second) = options.encryption.ways(is_unix(address));
+    let (first, second) = options.encryption.ways(address)?;
     let refused = match open_as(first, address, options, turn, call) {
         Ok(session) => return Ok(session),
         Err(refused) => refused,
     };
-    let Some(second) = second.filter(|_| refused.is_for_encryption) else {
-        return Err(refused.error);
+    let second = match (second, refused.reason) {
+        (Some(second), Reason::NotAdmitted | Reason::TlsFailed) => second,
+        (Some(second), Reason::OwnLimit | Reason::NotUnderstood) if !options.has_sslmode => second,
+        (Some(_), Reason::OwnLimit) => {
+            return Err(refused.error.and(
+                "plain text is not tried, since the server offers tls: set sslmode to `disable` for that",
+            ));
+        }
+        _ => return Err(refused.error),
     };
     let (tried, next) = match second {
         Encryption::Never => ("over tls", "in plain text"),
@@ -103,16 +139,22 @@ fn open(
     let first = refused.error;
     let text = first.message();
     let logger = &options.logger;
-    match second {
-        Encryption::Never => logger.info(format_args!("{address}: {tried}: {text}; trying {next}")),
+    match (&second, refused.reason) {
+        (Encryption::Never, Reason::NotAdmitted) => {
+            logger.info(format_args!("{address}: {tried}: {text}; trying {next}"));
+        }
+        (Encryption::Never, _) => {
+            logger.warn(format_args!("{address}: {tried}: {text}; trying {next}"));
+        }
         // With `allow`, this is normal.
         _ => logger.debug(format_args!("{address}: {tried}: {text}; trying {next}")),
     }
     open_as(second, address, options, turn, call).map_err(|again| {
         // If the server refuses both ways, its first error says more.
-        let (error, how, other, how_other) = match again.is_for_encryption {
-            true => (first, tried, again.error, next),
-            false => (again.error, next, first, tried),
+        let (error, how, other, how_other) = match again.reason {
+            _ if refused.reason == Reason::NotUnderstood => return again.error,
+            Reason::Other => (again.error, next, first, tried),
+            _ => (first, tried, again.error, next),
         };
         error.context(format_args!("{how_other}: {}; {how}", other.message()))
     })
@@ -133,15 +175,11 @@ fn open_as(
         encryption: encryption.settled(is_encrypted),
         ..(**options).clone()
     });
-    start(socket, address, &options, turn, call).map_err(|refused| Refused {
+    start(socket, address, &options, turn, call).map_err(|refused| match wants_other {
+        true => refused,
         // If the server has no TLS, plain text is the only way.
-        is_for_encryption: refused.is_for_encryption && wants_other,
-        ..refused
+        false => refused.error.into(),
     })
-}
-
-fn is_unix(address: &str) -> bool {
-    Address::parse(address, None).is_ok_and(|address| address.host().is_none())
 }
 
 /// Logs in over a connected socket.
@@ -174,9 +212,11 @@ pub(crate) fn start(
         has_asked: false,
     };
     let greeting = login.run().map_err(|error| Refused {
-        is_for_encryption: !login.has_asked
-            // With TLS 1.3, the server checks the client's certificate only after the client has begun to send.
-            && (error.sqlstate() == Some(NOT_ADMITTED) || error.kind() == ErrorKind::Tls),
+        // With TLS 1.3, the server checks the client's certificate only after the client has begun to send.
+        reason: match login.has_asked {
+            true => Reason::Other,
+            false => Reason::of(&error),
+        },
         error,
     })?;
     let options = Arc::clone(options);
@@ -203,13 +243,16 @@ fn dial(
                 ErrorKind::Tls,
                 "the server does not support tls: enable it there, or set sslmode to `disable`",
             ),
-            is_for_encryption: true,
+            reason: Reason::NotAdmitted,
         });
     }
     let host = Address::parse(address, None).ok();
     let host = host.as_ref().and_then(Address::host).unwrap_or_default();
     socket.start_tls(tls, host, call).map_err(|error| Refused {
-        is_for_encryption: matches!(error.kind(), ErrorKind::Tls | ErrorKind::Disconnected),
+        reason: match error.kind() {
+            ErrorKind::Disconnected => Reason::TlsFailed,
+            _ => Reason::of(&error),
+        },
         error: match tls.protocol() {
             Some(_) if has_no_tls(&error) => error.and(
                 "sslnegotiation=direct needs PostgreSQL 17 or later; for others, set it to `postgres`",
@@ -228,25 +271,28 @@ fn has_no_tls(error: &Error) -> bool {
 
 /// Requests TLS from the server (manual, "SSL Session Encryption"). Returns false if it has none. The response is one
 /// byte; what follows it belongs to TLS.
-fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool> {
-    write(
-        socket,
-        &[8, SSL_REQUEST].map(u32::to_be_bytes).concat(),
-        call,
-    )?;
+fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
+    let request = [8, SSL_REQUEST].map(u32::to_be_bytes).concat();
     let mut answer = [0];
-    match read(socket, &mut answer, call)? {
-        0 => Err(Error::new(
-            ErrorKind::Connect,
-            "the server closed the connection when it was asked for tls",
-        )),
-        _ if answer == *b"S" => Ok(true),
-        _ if answer == *b"N" => Ok(false),
-        _ => Err(Error::new(
-            ErrorKind::Tls,
-            "the server does not understand a request for tls: set sslmode to `disable`",
-        )),
-    }
+    let count = write(socket, &request, call).and_then(|()| read(socket, &mut answer, call));
+    let text = match (count.map_err(ended)?, &answer) {
+        (0, _) => "the server closed the connection during the start-up, when it was asked for tls",
+        (_, b"S") => return Ok(true),
+        (_, b"N") => return Ok(false),
+        // PostgreSQL's response if it cannot fork. The text is not shown, since anyone may have sent it (CVE-2024-10977).
+        (_, b"E") => {
+            "the server cannot start a session now (see its log), or does not understand a request for tls (set sslmode \
+             to `disable`)"
+        }
+        _ => {
+            let text = "the server does not understand a request for tls: correct its address, or set sslmode to `disable`";
+            return Err(Refused {
+                error: Error::new(ErrorKind::Tls, text),
+                reason: Reason::NotUnderstood,
+            });
+        }
+    };
+    Err(Error::new(ErrorKind::Connect, text).into())
 }
 
 /// Asks the server to cancel the statement of the session with `key`, and waits until it has passed the request on.

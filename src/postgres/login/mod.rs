@@ -86,7 +86,8 @@ impl Login {
             options: ConnectOptions {
                 dialer: Dialer::new(None, config.dial.clone(), config.dial_timeout)
                     .with_keepalive(&config.keepalive),
-                encryption: Encryption::new(&config.tls)?,
+                encryption: Encryption::for_hosts(&config.tls, &config.hosts)?,
+                has_sslmode: config.has_sslmode(),
                 connect_timeout: config.dial_timeout,
                 database: Some(config.name().to_owned()),
                 application_name: own.application_name.clone(),

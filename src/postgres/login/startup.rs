@@ -278,7 +278,7 @@ impl StartUp<'_, '_> {
 }
 
 /// Returns the error for a connection that ended during the login.
-fn ended(error: Error) -> Error {
+pub(super) fn ended(error: Error) -> Error {
     if error.kind() != ErrorKind::Disconnected {
         return error;
     }
@@ -329,7 +329,7 @@ fn check_authentication(code: u32, has_password: bool, allow_cleartext: bool) ->
         AUTH_OK => return Ok(()),
         AUTH_CLEARTEXT if has_password && !allow_cleartext => {
             "the server asks for the password in clear text, and the connection is not encrypted: turn \
-             tls on, or allow clear text explicitly"
+             tls on, or allow clear text with allow_cleartext_password=on"
         }
         AUTH_CLEARTEXT | AUTH_MD5 | AUTH_SASL => {
             if has_password {

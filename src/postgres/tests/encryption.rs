@@ -145,19 +145,16 @@ fn a_password_in_clear_text_is_sent_only_over_tls() {
     }
 }
 
-/// A Unix socket cannot be eavesdropped on.
 #[test]
-fn a_unix_socket_is_encrypted_only_if_required() {
-    for (mode, is_plain) in [
-        (Disable, true),
-        (Allow, true),
-        (Prefer, true),
-        (Require, false),
-    ] {
-        let encryption = Encryption::new(&TlsConfig::new(mode)).unwrap();
-        let (first, second) = encryption.ways(true);
-        assert_eq!(matches!(first, Encryption::Never), is_plain, "{mode}");
-        assert!(second.is_none(), "{mode}");
+fn sslmode_is_ignored_on_a_unix_socket() {
+    let socket = "/run/postgresql/.s.PGSQL.5432";
+    for mode in [Disable, Allow, Prefer, Require, TlsMode::VerifyFull] {
+        let encryption = Encryption::for_hosts(&TlsConfig::new(mode), &[socket.into()]).unwrap();
+        let ways = encryption.ways(socket).unwrap();
+        assert!(matches!(ways, (Encryption::Never, None)), "{mode}");
+        // That mode lacks its CA, which matters for an instance that is learned later.
+        let is_usable = encryption.ways("10.0.0.1:5432").is_ok();
+        assert_eq!(is_usable, mode != TlsMode::VerifyFull);
     }
 }
 

@@ -29,7 +29,10 @@ pub(super) fn check(
 ) -> bool {
     let option = |name: &str| config.get(name).ok().flatten();
     let mode = option("sslmode").unwrap_or_default();
-    if matches!(mode.as_str(), "" | "disable" | "allow") {
+    // A program that has not asked for TLS does not depend on any certificate.
+    if matches!(mode.as_str(), "" | "disable" | "allow")
+        || mode == "prefer" && !config.has_sslmode()
+    {
         return false;
     }
     let mut found = false;

@@ -193,7 +193,7 @@ fn requiressl_applies_unless_sslmode_is_set() {
     let wish = ("PGREQUIRESSL", "1");
     for (text, variables, mode) in [
         ("postgres://u@a", &[wish][..], TlsMode::Require),
-        ("postgres://u@a", &[("PGREQUIRESSL", "0")], TlsMode::Disable),
+        ("postgres://u@a", &[("PGREQUIRESSL", "0")], TlsMode::Prefer),
         ("postgres://u@a?sslmode=disable", &[wish], TlsMode::Disable),
         (
             "postgres://u@a",
