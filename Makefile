@@ -24,6 +24,7 @@ help:
 	@echo "make test-debian-13  all tests of tests/dqlite with Debian 13's libdqlite, which it fetches"
 	@echo "make test-damage   damage to each file of a closed directory, at many places"
 	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on two engines"
+	@echo "make test-portable  the tests of Rust and the conformance suite, with the calls that the library makes on macOS"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
@@ -45,7 +46,7 @@ help:
 	@echo "make python-bench  a million rows into pandas, beside sqlite3"
 	@echo "make wheel         the Python package with the library, the program and an engine inside, into target/wheels"
 	@echo "make deb           a Debian package of what make install installs, into target/packages"
-	@echo "make packages      wheels and Go packages for both architectures and each libc of Linux, which need no Rust"
+	@echo "make packages      wheels and Go packages for Linux, with each libc, and for macOS, which need no Rust"
 	@echo "make go-test       the Go packages, with the race detector, against real servers"
 	@echo "make libraries     programs over GORM, SQLAlchemy, Celery and others, on each database"
 	@echo "make install-deps  what the targets above need"
@@ -60,6 +61,7 @@ check:
 	cargo clippy --all-targets --all-features -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --lib --all-features
 	scripts/check-oldest.sh
+	scripts/check-macos.sh
 	scripts/check-links.sh
 	scripts/check-dependencies.sh
 

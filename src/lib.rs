@@ -71,6 +71,7 @@
 //!   parameters and columns have any type that implements its `ToSql` and `FromSql`. It adds tokio to the
 //!   dependencies, but never starts it.
 //! - `r2d2`: `r2d2::ConnectionManager` provides the connections of this driver to an `r2d2::Pool`.
+//! - `portable-switch`: for this crate's own tests, which run on Linux what the library does on macOS.
 //!
 //! Any thread may use a pool, a cancel handle or a statement at any time. A connection, and whatever borrows it, is
 //! used by one thread at a time, which the borrow checker enforces. Each pool has one permanent thread, which ends
@@ -101,6 +102,7 @@ mod logging;
 mod net;
 pub mod node_store;
 mod picodata;
+mod platform;
 mod pool;
 mod postgres;
 mod process;

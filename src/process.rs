@@ -21,6 +21,7 @@ static ID_PAGE: AtomicPtr<AtomicU32> = AtomicPtr::new(ptr::null_mut());
 static NO_PAGE: AtomicU32 = AtomicU32::new(0);
 
 /// No advice for madvise(2) has this number.
+#[cfg(target_os = "linux")]
 const NO_ADVICE: libc::c_int = -1;
 
 /// Returns the id of the calling process, also in a child that was created by the bare system call.
@@ -64,7 +65,11 @@ fn place() -> &'static AtomicU32 {
 }
 
 /// Maps a page of zeros, which is a page of zeros again in a child of this process.
+#[cfg(target_os = "linux")]
 fn map_cleared_in_child() -> Option<&'static AtomicU32> {
+    if !crate::platform::uses_linux_calls() {
+        return None;
+    }
     // The kernel rounds this up to whole pages, in each of the three calls.
     let size = size_of::<AtomicU32>();
     let access = libc::PROT_READ | libc::PROT_WRITE;
@@ -88,6 +93,11 @@ fn map_cleared_in_child() -> Option<&'static AtomicU32> {
     // SAFETY: the page is never unmapped, is aligned, and is zero, which is a value of the type. It is changed only
     // by atomic stores, and by the kernel in a child before the child runs.
     unsafe { page.cast::<AtomicU32>().as_ref() }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn map_cleared_in_child() -> Option<&'static AtomicU32> {
+    None
 }
 
 /// A value that belongs to the process that created it: a socket, a thread, a node.
@@ -188,7 +198,8 @@ pub(crate) mod tests {
         assert_eq!(id(), std::process::id());
         // SAFETY: see `id`.
         let known = unsafe { ID_PAGE.load(Ordering::Acquire).as_ref() }.unwrap();
-        assert_eq!(known.load(Ordering::Relaxed), std::process::id());
+        let is_kept = known.load(Ordering::Relaxed) == std::process::id();
+        assert_eq!(is_kept, crate::platform::uses_linux_calls());
     }
 
     /// Returns the result of `question` in a forked child. `question` only makes system calls and frees memory:

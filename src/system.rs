@@ -5,15 +5,20 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd};
+use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, Shutdown, sockopt};
 
+use crate::platform::{self, Event};
+
 #[cfg(test)]
 pub(crate) use simulated::{Simulated, enter, simulated};
+
+/// Outside of Linux, poll(2) takes its milliseconds in 31 bits.
+const LONGEST_POLL: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the current time of the monotonic clock.
 #[inline]
@@ -41,19 +46,18 @@ pub(crate) fn sleep(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// Waits until `target` is ready for one of its flags, `event` is set, or `time` has passed. Returns the flags that
-/// `target` is ready for, and whether `event` was set.
+/// Waits until `target` is ready for one of its flags, `event` is set, or `time` or a day has passed. Returns the
+/// flags that `target` is ready for, and whether `event` was set.
 pub(crate) fn poll(
     target: Option<(BorrowedFd<'_>, PollFlags)>,
-    event: Option<&OwnedFd>,
+    event: Option<&Event>,
     time: Option<Duration>,
 ) -> Result<(PollFlags, bool), Errno> {
     #[cfg(test)]
     if let Some(system) = simulated() {
         return system.poll(target, event.map(AsFd::as_fd), time);
     }
-    // The conversion fails if the seconds do not fit an i64. Then there is no time limit.
-    let time = time.and_then(|time| Timespec::try_from(time).ok());
+    let time = time.and_then(|time| Timespec::try_from(time.min(LONGEST_POLL)).ok());
     let poll = |fds: &mut [PollFd<'_>]| rustix::event::poll(fds, time.as_ref());
     let event = event.map(|event| PollFd::new(event, PollFlags::IN));
     let target = target.map(|(fd, interest)| PollFd::from_borrowed_fd(fd, interest));
@@ -80,10 +84,10 @@ pub(crate) fn poll(
     })
 }
 
-/// Creates an eventfd, which one thread waits for and others set.
-pub(crate) fn new_event() -> Result<OwnedFd, Errno> {
-    let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-    // An earlier eventfd with this number may have been closed while it was set.
+/// Creates an event, which one thread waits for and others set.
+pub(crate) fn new_event() -> io::Result<Event> {
+    let event = Event::new()?;
+    // An earlier event with this number may have been closed while it was set.
     #[cfg(test)]
     if simulated().is_some() {
         clear_event(&event);
@@ -91,23 +95,22 @@ pub(crate) fn new_event() -> Result<OwnedFd, Errno> {
     Ok(event)
 }
 
-/// Sets an eventfd, which ends the wait for it.
-pub(crate) fn set_event(event: &OwnedFd) {
+/// Sets an event, which ends the wait for it.
+pub(crate) fn set_event(event: &Event) {
     #[cfg(test)]
     if let Some(system) = simulated() {
         return system.set_event(event.as_fd());
     }
-    // This fails only if the counter is at its maximum, and then the eventfd is already set.
-    let _ = rustix::io::write(event, &1u64.to_ne_bytes());
+    event.set();
 }
 
-/// Resets an eventfd, so that the next wait sleeps again.
-pub(crate) fn clear_event(event: &OwnedFd) {
+/// Resets an event, so that the next wait sleeps again.
+pub(crate) fn clear_event(event: &Event) {
     #[cfg(test)]
     if let Some(system) = simulated() {
         return system.clear_event(event.as_fd());
     }
-    let _ = rustix::io::read(event, &mut [0u8; 8]);
+    event.clear();
 }
 
 /// Starts to connect a socket to an IP address.
@@ -164,8 +167,7 @@ pub(crate) fn abort(socket: impl AsFd) {
     if let Some(system) = simulated() {
         return system.shutdown(socket.as_fd());
     }
-    // connect(2) with AF_UNSPEC. Other sockets than TCP's refuse it.
-    if rustix::net::connect_unspec(&socket).is_err() {
+    if platform::socket::reset(&socket).is_err() {
         shutdown(socket);
     }
 }

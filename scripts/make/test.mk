@@ -3,8 +3,8 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - rust-test - debian-13-quick - conformance - faults-quick -+- ffi-test ----+- go-test
-#                   |                                                           +- python-test -+
+#     test-programs - rust-test - debian-13-quick - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
+#                   |                                                                            +- python-test -+
 #                   +- test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
@@ -13,6 +13,7 @@ RUST_TEST_THREADS ?= $(shell nproc)
 STAGES ?= 3
 
 .PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines test-damage
+.PHONY: test-portable portable-quick
 
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
@@ -25,14 +26,15 @@ test: install-deps
 stage/rust-test stage/test-libraries: stage/test-programs
 stage/debian-13-quick: stage/rust-test
 stage/conformance: stage/debian-13-quick
-stage/faults-quick: stage/conformance
+stage/portable-quick: stage/conformance
+stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
 stage/go-test: stage/ffi-test stage/python-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
-stage/debian-13-quick: HOW = shown
+stage/debian-13-quick stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test: HOW = logged
 stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
@@ -54,6 +56,7 @@ test-libraries: build
 rust-test:
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
+	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- platform:: process:: net::
 
 # The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
 # talk to servers that play a script.
@@ -67,6 +70,14 @@ debian-13-quick:
 test-debian-13: test-programs
 	@scripts/install-deps.sh engines
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh
+
+# On Linux, what the library does on other systems (src/platform).
+test-portable portable-quick: export QUORATE_PORTABLE = calls
+test-portable: rust-test conformance
+
+# After conformance, which has built its runners.
+portable-quick:
+	python3 tests/conformance/run.py --language c --database postgres
 
 test-damage: export QUORATE_DAMAGE_ROUNDS ?= 15
 test-damage:

@@ -8,10 +8,12 @@
 //! | `runner` | finds or starts the process that runs that app |
 //! | `host` | the process of its own in which that app runs, `quorate host` |
 //! | `private` | what both do with that app |
+//! | `linux` | the calls that only Linux has, and the refusal on other systems |
 
 pub mod app;
 pub(crate) mod home;
 pub mod host;
+mod linux;
 pub mod node;
 mod private;
 mod runner;

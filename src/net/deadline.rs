@@ -153,6 +153,10 @@ impl Moment {
         if let Some(system) = system::simulated() {
             return system.recent().into();
         }
+        // On macOS, the clock of the ticks runs on while the machine sleeps, and the exact one does not.
+        if !crate::platform::uses_linux_calls() {
+            return Moment::now();
+        }
         let (_, coarse) = *ORIGIN;
         Moment(BASE.saturating_add(last_tick().duration_since(coarse).as_nanos()))
     }

@@ -9,10 +9,7 @@ use std::time::Duration;
 
 use rustix::event::PollFlags;
 use rustix::io::Errno;
-use rustix::net::{
-    AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, getpeername, getsockname,
-    socket_with,
-};
+use rustix::net::{AddressFamily, SocketAddrUnix, connect, getpeername, getsockname};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::address::Address;
@@ -21,7 +18,7 @@ use crate::net::deadline::Deadline;
 use crate::net::resolve::{Resolver, SocketAddress};
 use crate::net::socket::{Keepalive, Raw, Socket};
 use crate::net::tls::TlsConnector;
-use crate::system;
+use crate::{platform, system};
 
 /// A user-supplied dial function. It receives the address of a node and the deadline of the dial, and returns a
 /// connected stream socket, which the library then owns.
@@ -186,10 +183,7 @@ impl Dialer {
 }
 
 fn connect_to(target: &SocketAddress, call: &Call<'_>) -> Result<Socket> {
-    let open = |family| {
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        socket_with(family, SocketType::STREAM, flags, None).map(Raw::from)
-    };
+    let open = |family| platform::socket::open(family).map(Raw::from);
     let begun = match target {
         SocketAddress::Ip(address) => {
             let family = if address.is_ipv4() {
@@ -201,7 +195,13 @@ fn connect_to(target: &SocketAddress, call: &Call<'_>) -> Result<Socket> {
         }
         SocketAddress::Unix(path) => SocketAddrUnix::new(path.as_path())
             .and_then(|address| open(AddressFamily::UNIX).map(|fd| (connect(&fd, &address), fd))),
-        SocketAddress::Abstract(name) => SocketAddrUnix::new_abstract_name(name.as_bytes())
+        SocketAddress::Abstract(_) if !platform::is_linux() => {
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "only Linux has abstract sockets, whose names begin with @; give a host and a port",
+            ));
+        }
+        SocketAddress::Abstract(name) => platform::socket::abstract_address(name)
             .and_then(|address| open(AddressFamily::UNIX).map(|fd| (connect(&fd, &address), fd))),
     };
     let (connected, fd) = begun.map_err(refused)?;

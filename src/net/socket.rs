@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::event::PollFlags;
-use rustix::net::{RecvFlags, SendFlags, sockopt};
+use rustix::net::{RecvFlags, sockopt};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::tls::{TlsConnector, TlsRead, TlsSession};
 use crate::process::Own;
-use crate::system;
+use crate::{platform, system};
 
 /// The state of an idle connection, as seen without asking the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,8 +111,7 @@ impl Read for Raw {
 
 impl Write for Raw {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-        Ok(system::send(&*self, buf, flags)?)
+        Ok(system::send(&*self, buf, platform::socket::SEND)?)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -130,20 +129,18 @@ impl Socket {
 
     /// Same as [`new`](Socket::new), for a descriptor that ends its connection when it is dropped.
     pub(crate) fn of(fd: Raw) -> Result<Self> {
-        // The flags of each operation say whether it blocks.
-        rustix::io::ioctl_fionbio(&fd, false).map_err(|errno| {
+        let timed = platform::socket::prepare(&fd, READ_TIMEOUT).map_err(|errno| {
             Error::new(
                 ErrorKind::Connect,
                 "the dialled file descriptor cannot be used as a socket",
             )
             .with_source(io::Error::from(errno))
         })?;
-        let timed = sockopt::set_socket_timeout(&fd, sockopt::Timeout::Recv, Some(READ_TIMEOUT));
         // A Unix socket has no such option and needs none.
         let _ = sockopt::set_tcp_nodelay(&fd, true);
         Ok(Socket {
             raw: fd,
-            timed: timed.is_ok(),
+            timed,
             tls: None,
             attachment: None,
             watch: None,
@@ -326,14 +323,14 @@ impl Socket {
     /// each read would make every response arrive in its own packet.
     pub(crate) fn acknowledge_at_once(&self) {
         // A Unix socket has no such option and no such delay.
-        let _ = sockopt::set_tcp_quickack(&self.raw, true);
+        platform::socket::set_quickack(&self.raw, true);
     }
 
     /// Tells the kernel to acknowledge the received data at once, and to delay the acknowledgement of later data.
     /// Returns false if the socket has no acknowledgements, like a Unix socket.
     pub(crate) fn acknowledge_once(&self) -> bool {
         self.acknowledge_at_once();
-        sockopt::set_tcp_quickack(&self.raw, false).is_ok()
+        platform::socket::set_quickack(&self.raw, false)
     }
 
     /// Checks an idle connection without waiting and without asking the server.
@@ -429,8 +426,7 @@ impl Keepalive {
             }
         }
         if !self.user_timeout.is_zero() {
-            let timeout = u32::try_from(self.user_timeout.as_millis()).unwrap_or(u32::MAX);
-            let _ = sockopt::set_tcp_user_timeout(socket, timeout);
+            let _ = platform::socket::set_user_timeout(socket, self.user_timeout);
         }
     }
 }
@@ -480,6 +476,7 @@ mod tests {
         assert_eq!(sockopt::tcp_keepidle(&socket).unwrap(), idle);
         assert_eq!(sockopt::tcp_keepintvl(&socket).unwrap().as_secs(), 2);
         assert_eq!(sockopt::tcp_keepcnt(&socket).unwrap(), count);
+        #[cfg(target_os = "linux")]
         assert_eq!(sockopt::tcp_user_timeout(&socket).unwrap(), 2500);
     }
 }

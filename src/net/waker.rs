@@ -1,12 +1,12 @@
 //! Waking a thread that waits in [`Call`](super::call::Call), from any other thread.
 
 use std::cell::RefCell;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::platform::Event;
 use crate::process::Own;
 use crate::system;
 
@@ -29,7 +29,7 @@ pub(crate) struct Waker {
 /// The means by which a thread learns that it was woken.
 #[derive(Debug)]
 enum WakeSignal {
-    Event(OwnedFd),
+    Event(Event),
     /// Used when no descriptor is left. The thread checks it every [`FLAG_CHECK_INTERVAL`].
     Flag(AtomicBool),
 }
@@ -43,12 +43,12 @@ impl Waker {
 
     /// Creates a waker for a thread that is about to be started, which must then [adopt](Waker::adopt) it.
     pub(crate) fn for_thread() -> Result<Arc<Self>> {
-        let event = system::new_event().map_err(|errno| {
+        let event = system::new_event().map_err(|error| {
             Error::new(
                 ErrorKind::Internal,
                 "no file descriptor is left to wait with; raise the limit of open files",
             )
-            .with_source(std::io::Error::from(errno))
+            .with_source(error)
         })?;
         Ok(Waker::new(WakeSignal::Event(event)))
     }
@@ -59,7 +59,7 @@ impl Waker {
     }
 
     /// Returns the descriptor that becomes readable when the thread is woken, if there is one.
-    pub(super) fn event(&self) -> Option<&OwnedFd> {
+    pub(super) fn event(&self) -> Option<&Event> {
         match &*self.signal {
             WakeSignal::Event(event) => Some(event),
             WakeSignal::Flag(_) => None,
@@ -88,7 +88,7 @@ impl Waker {
         CURRENT
             .try_with(|current| {
                 let mut current = current.borrow_mut();
-                // After a fork, both processes would wait for one eventfd and consume each other's wake-ups. A waker
+                // After a fork, both processes would wait for one event and consume each other's wake-ups. A waker
                 // without a descriptor is kept only while a call holds it.
                 if let Some(waker) = &*current
                     && waker.signal.is_ours()

@@ -11,6 +11,8 @@ mod identity;
 mod interop_apps;
 mod interop_go_dqlite;
 mod node;
+#[cfg(feature = "portable-switch")]
+mod other_systems;
 mod stores;
 mod tls;
 

@@ -6,8 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 23] = [
+const ROOMS: [&str; 24] = [
     "error",
+    "platform",
     "process",
     "system",
     "thread",

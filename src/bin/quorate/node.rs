@@ -1,7 +1,6 @@
 //! `quorate node`: runs one dqlite node as a process: an app, which manages itself, or with `--id` a plain node.
 
 use std::ffi::OsString;
-use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -13,7 +12,7 @@ use quorate::dqlite::app::{App, AppBuilder};
 use quorate::dqlite::node::{Node, NodeBuilder, library_version};
 use quorate::dqlite::store::NodeRole;
 use quorate::{Config, Deadline, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
-use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use rustix::process::getppid;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -138,8 +137,10 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let work = options.work()?;
     let parent = getppid();
     if options.die_with_parent {
-        set_parent_process_death_signal(Some(Signal::KILL))
-            .map_err(io::Error::from)
+        // No node starts on another system.
+        #[cfg(target_os = "linux")]
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
+            .map_err(std::io::Error::from)
             .map_err(Stop::cannot(ErrorKind::Node, "tie the node to its parent"))?;
         // The signal is sent only if the parent ends after the call above.
         if getppid() != parent {

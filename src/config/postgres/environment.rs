@@ -73,7 +73,8 @@ impl<'a> Environment<'a> {
 
 /// Returns the name of the user that the process runs as, from the system's user database.
 pub(crate) fn system_user() -> Option<String> {
-    whoami::username().ok().filter(|user| !user.is_empty())
+    let user = crate::platform::user::by_id(rustix::process::geteuid().as_raw())?;
+    user.name.filter(|name| !name.is_empty())
 }
 
 /// Adds the settings in the section of the service that are not set yet. `file` is the

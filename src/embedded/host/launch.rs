@@ -14,14 +14,13 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{env, io};
 
-use rustix::event::PollFlags;
-use rustix::fs::{MemfdFlags, OFlags, fcntl_setfl, memfd_create};
-use rustix::process::{child_subreaper, geteuid};
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::process::geteuid;
 
 use crate::config::Config;
 use crate::embedded::host::link::{Link, Report, Welcome};
 use crate::embedded::host::message::{Message, NO_SOCKET, receive};
-use crate::embedded::node::daemon;
+use crate::embedded::linux;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
@@ -56,7 +55,7 @@ pub(crate) enum Launched {
 
 /// Starts a host for the directory, and waits until its node runs or `call` ends.
 pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Result<Launched> {
-    if daemon::has_gained_privileges() {
+    if linux::has_gained_privileges() {
         let reason = "a program that is setuid, setgid or has file capabilities starts no other";
         return Ok(Launched::NoProgram(reason.into()));
     }
@@ -73,7 +72,10 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
         // A host that has failed holds the directory until it has ended, which closes the socket.
         let await_end = |exit: mpsc::Receiver<()>| {
             let soon = Call::until(Deadline::after(END_TIMEOUT));
-            if soon.wait_fd(host.socket.as_fd(), PollFlags::RDHUP).is_ok() {
+            if soon
+                .wait_fd(host.socket.as_fd(), linux::PEER_HAS_CLOSED)
+                .is_ok()
+            {
                 let _ = exit.recv_timeout(END_TIMEOUT);
             }
         };
@@ -184,7 +186,7 @@ impl Child {
 
 /// Creates the file in memory that takes a host's standard error.
 fn new_report() -> io::Result<File> {
-    let file = memfd_create("quorate-host", MemfdFlags::CLOEXEC)?;
+    let file = linux::file_in_memory("quorate-host")?;
     fcntl_setfl(&file, OFlags::APPEND)?;
     Ok(file.into())
 }
@@ -193,7 +195,7 @@ fn new_report() -> io::Result<File> {
 /// process that adopts orphans would get it back, and the program `quorate` leaves no zombie to a container without an
 /// init process if it waits for its host itself.
 fn detaches() -> bool {
-    let adopts = std::process::id() == 1 || child_subreaper().is_ok_and(|own| own.is_some());
+    let adopts = std::process::id() == 1 || linux::is_subreaper();
     !adopts && !IS_THE_PROGRAM.load(Ordering::Relaxed)
 }
 

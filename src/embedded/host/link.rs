@@ -7,11 +7,9 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use rustix::event::PollFlags;
-use rustix::process::{PidfdFlags, getpid, pidfd_open};
-
 use crate::config::Config;
 use crate::embedded::host::message::{Message, Settings, receive, send};
+use crate::embedded::linux;
 use crate::embedded::node::daemon::CRASH;
 use crate::embedded::node::dial_shared;
 use crate::embedded::thread::start_thread;
@@ -83,7 +81,7 @@ impl Link {
         call: &Call<'_>,
     ) -> Result<Option<(Link, Welcome)>> {
         // A forked child has a copy of the socket, which would hide the end of this process. Before Linux 5.3, it does.
-        let process = pidfd_open(getpid(), PidfdFlags::empty()).ok();
+        let process = linux::own_process();
         let join = Message::Join(Settings::of(config));
         let late = |error: Error| match error.kind() {
             ErrorKind::Timeout => Error::new(ErrorKind::Timeout, NO_ANSWER),
@@ -185,11 +183,15 @@ impl Link {
     /// Reports whether the host has ended, or ends within `time`.
     fn ends_within(&self, time: Duration, call: &Call<'_>) -> bool {
         let call = call.at_most(Deadline::after(time));
-        call.wait_fd(self.socket.as_fd(), PollFlags::RDHUP).is_ok()
+        call.wait_fd(self.socket.as_fd(), linux::PEER_HAS_CLOSED)
+            .is_ok()
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        let mut socket = [rustix::event::PollFd::new(&self.socket, PollFlags::RDHUP)];
+        let mut socket = [rustix::event::PollFd::new(
+            &self.socket,
+            linux::PEER_HAS_CLOSED,
+        )];
         rustix::event::poll(&mut socket, Some(&Default::default())).is_ok_and(|ready| ready > 0)
     }
 

@@ -9,11 +9,12 @@ use rustix::event::PollFlags;
 use rustix::io::Errno;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, SendAncillaryBuffer,
-    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+    SendAncillaryMessage, recvmsg, sendmsg,
 };
 use serde_json::{Value, json};
 
 use crate::config::Config;
+use crate::embedded::linux;
 use crate::embedded::node::PATH_VARIABLE;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
@@ -227,7 +228,7 @@ pub(super) fn send(
         if descriptor.is_some() {
             control.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
         }
-        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
+        let flags = crate::platform::socket::SEND;
         match sendmsg(&socket, &[IoSlice::new(rest)], &mut control, flags) {
             Ok(sent) => (rest, descriptor) = (&rest[sent..], None),
             Err(Errno::AGAIN | Errno::INTR) => drop(call.wait_fd(socket.as_fd(), PollFlags::OUT)?),
@@ -265,7 +266,7 @@ fn fill(
     while !buffer.is_empty() {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
-        let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
+        let flags = linux::RECEIVED_CLOSE_ON_EXEC | RecvFlags::DONTWAIT;
         match recvmsg(socket, &mut [IoSliceMut::new(buffer)], &mut control, flags) {
             Ok(received) if received.bytes == 0 => return Err(broken(Errno::PIPE)),
             // The kernel had no number for the descriptor.

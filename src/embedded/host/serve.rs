@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{fstat, ftruncate};
 use rustix::io::{Errno, ioctl_fionbio};
-use rustix::net::{RecvFlags, Shutdown, SocketFlags, accept_with, recv, shutdown};
+use rustix::net::{RecvFlags, Shutdown, recv, shutdown};
 
 use crate::embedded::app::App;
 use crate::embedded::host::message::{MAGIC, Message, NO_SOCKET, Settings, receive, send};
+use crate::embedded::linux;
 use crate::embedded::node::marks::{Mark, Marks};
 use crate::embedded::node::{Carrier, SOCKET, daemon, is_socket, listen_in};
 use crate::embedded::private::{Anchor, is_private, stop};
@@ -229,7 +230,7 @@ impl Host {
 
     fn accept(&mut self) {
         while let Some(listener) = &self.listener {
-            match accept_with(listener, SocketFlags::CLOEXEC) {
+            match linux::accept(listener) {
                 Ok(newcomer) => self.newcomers.push(newcomer),
                 Err(Errno::AGAIN | Errno::INTR | Errno::CONNABORTED) => return,
                 Err(errno) => {

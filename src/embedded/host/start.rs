@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::embedded::app::App;
 use crate::embedded::host::message::{Message, receive, send};
 use crate::embedded::host::serve::{Host, USERS, User, tell_users};
+use crate::embedded::linux;
 use crate::embedded::node::marks::{Mark, Marks};
 use crate::embedded::node::{Directory, daemon, library_version, owner};
 use crate::embedded::private::{describe, megabytes};
@@ -33,6 +34,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 ///
 /// Returns only if it was not called by the library, or if that has gone.
 pub fn run(directory: &Path, detach: bool) -> Error {
+    if let Err(error) = linux::require() {
+        return error;
+    }
     if socket_type(io::stdin()).is_err() {
         return Error::new(
             ErrorKind::Misuse,
@@ -164,7 +168,7 @@ impl Progress {
 }
 
 fn has_gone(socket: &Raw, process: Option<&OwnedFd>) -> bool {
-    let mut ends = vec![PollFd::new(socket, PollFlags::RDHUP)];
+    let mut ends = vec![PollFd::new(socket, linux::PEER_HAS_CLOSED)];
     ends.extend(process.map(|process| PollFd::from_borrowed_fd(process.as_fd(), PollFlags::IN)));
     poll(&mut ends, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
 }

@@ -10,10 +10,11 @@ use std::ptr;
 use std::{fmt, io};
 
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use rustix::net::AddressFamily;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::address::{bare, parse_port, split};
+use crate::platform::socket::{abstract_address, open};
 
 /// The longest name of an abstract socket. libdqlite stores the name, with one byte before it and one after it, in
 /// the 108 bytes of a `sockaddr_un`, and truncates a longer one.
@@ -122,10 +123,6 @@ impl Bindable {
 
     /// Returns a socket that is connected to the listener at this address, or soon will be. Never waits.
     pub(crate) fn connect(&self) -> io::Result<OwnedFd> {
-        let open = |family| {
-            let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-            rustix::net::socket_with(family, SocketType::STREAM, flags, None)
-        };
         match self {
             Bindable::Tcp(address) => {
                 let socket = open(if address.is_ipv4() {
@@ -139,7 +136,7 @@ impl Bindable {
                 }
             }
             Bindable::Abstract(name) => {
-                let address = SocketAddrUnix::new_abstract_name(name.as_bytes())?;
+                let address = abstract_address(name)?;
                 let socket = open(AddressFamily::UNIX)?;
                 rustix::net::connect(&socket, &address)?;
                 Ok(socket)
@@ -148,12 +145,9 @@ impl Bindable {
     }
 
     fn bind(&self) -> io::Result<()> {
-        let socket = |family| {
-            rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)
-        };
         match self {
             Bindable::Tcp(address) => {
-                let socket = socket(if address.is_ipv4() {
+                let socket = open(if address.is_ipv4() {
                     AddressFamily::INET
                 } else {
                     AddressFamily::INET6
@@ -163,8 +157,8 @@ impl Bindable {
             }
             Bindable::Abstract(name) if name.is_empty() => {}
             Bindable::Abstract(name) => {
-                let address = SocketAddrUnix::new_abstract_name(name.as_bytes())?;
-                rustix::net::bind(&socket(AddressFamily::UNIX)?, &address)?;
+                let address = abstract_address(name)?;
+                rustix::net::bind(&open(AddressFamily::UNIX)?, &address)?;
             }
         }
         Ok(())

@@ -21,12 +21,6 @@ const FAULTS: [(c_int, &str); 6] = [
     (libc::SIGTRAP, "SIGTRAP\n"),
 ];
 
-/// Reports whether this process has more rights than whoever has set its environment.
-pub(crate) fn has_gained_privileges() -> bool {
-    // SAFETY: the function reads a table of the process.
-    unsafe { libc::getauxval(libc::AT_SECURE) != 0 }
-}
-
 /// Makes this process independent of the one that has started it. It must have no other thread, and no open file of
 /// its own.
 pub(crate) fn begin(detach: bool) -> io::Result<()> {
@@ -125,7 +119,7 @@ pub(crate) fn work_of_other_threads() -> Option<u64> {
 /// Returns the processor time that the threads other than the calling one have used, and how often they have touched
 /// new memory or a disk.
 pub(crate) fn usage_of_other_threads() -> (Duration, libc::c_long) {
-    let [own, all] = [libc::RUSAGE_THREAD, libc::RUSAGE_SELF].map(|whose| {
+    let [own, all] = [crate::embedded::linux::USAGE_OF_THREAD, libc::RUSAGE_SELF].map(|whose| {
         // SAFETY: the struct has only numbers, for which zero is a value, and is valid for writes.
         let usage = unsafe {
             let mut usage: libc::rusage = std::mem::zeroed();

@@ -17,9 +17,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{Access, FlockOperation, flock};
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketType};
 use rustix::process::{Pid, test_kill_process};
 
+use crate::embedded::linux;
 use crate::embedded::node::library::Library;
 use crate::embedded::node::marks::{Mark, Marks};
 use crate::embedded::node::{files, owner};
@@ -61,6 +62,7 @@ impl Directory {
 
     /// Locks a directory that exists, and waits for a host that is just ending, or has no users.
     fn lock_from_host(path: &Path) -> Result<Option<Directory>> {
+        linux::require()?;
         let marks = Marks::open(path).filter(|marks| marks.set(Mark::WantsDirectory));
         let limit = Deadline::after(HOST_TIMEOUT);
         loop {
@@ -90,6 +92,7 @@ impl Directory {
     /// Everything that can be checked is checked before libdqlite sees the path, because a create that fails in
     /// libdqlite cannot be undone completely.
     pub(crate) fn make(path: &Path) -> Result<PathBuf> {
+        linux::require()?;
         if path.as_os_str().as_bytes().contains(&0) {
             return Err(Error::new(
                 ErrorKind::Config,
@@ -254,7 +257,7 @@ fn failed(what: &str, path: &Path, error: io::Error) -> Error {
 /// device and inode.
 fn holder(path: &Path) -> Option<u32> {
     let directory = fs::metadata(path).ok()?;
-    let device = directory.dev();
+    let device = directory.dev() as rustix::fs::Dev;
     let file = format!(
         "{:02x}:{:02x}:{}",
         rustix::fs::major(device),
@@ -335,24 +338,7 @@ fn is_dead(process: Pid) -> bool {
 /// Reports whether the process that listened at the other end of a Unix socket no longer exists, so that none
 /// accepts.
 fn is_listener_dead(socket: &UnixStream) -> bool {
-    let mut peer = libc::ucred {
-        pid: 0,
-        uid: 0,
-        gid: 0,
-    };
-    let mut size = size_of::<libc::ucred>() as libc::socklen_t;
-    // The type in rustix cannot be 0, which stands for a process of another container.
-    // SAFETY: the descriptor is open, and the kernel writes at most a `ucred` of that size.
-    let answer = unsafe {
-        libc::getsockopt(
-            socket.as_raw_fd(),
-            libc::SOL_SOCKET,
-            libc::SO_PEERCRED,
-            (&raw mut peer).cast(),
-            &raw mut size,
-        )
-    };
-    answer == 0 && Pid::from_raw(peer.pid).is_some_and(is_dead)
+    linux::peer_process(socket).is_some_and(is_dead)
 }
 
 /// Returns the path of the socket in an open directory. It is short enough for any socket, however long the path of
@@ -367,7 +353,7 @@ pub(crate) fn listen_in(path: &Path) -> io::Result<OwnedFd> {
     let listener = rustix::net::socket_with(
         AddressFamily::UNIX,
         SocketType::STREAM,
-        SocketFlags::CLOEXEC,
+        linux::CLOSE_ON_EXEC,
         None,
     )?;
     rustix::net::bind(&listener, &SocketAddrUnix::new(socket_in(&directory))?)?;

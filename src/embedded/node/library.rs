@@ -127,6 +127,7 @@ impl Library {
     /// The file is `explicit`, or the one that `QUORATE_LIBDQLITE` names, or the one that [`choose`]
     /// finds. A failure is not remembered: a later call tries again.
     pub(super) fn open(explicit: Option<&Path>) -> Result<&'static Library> {
+        crate::embedded::linux::require()?;
         let mut opened = OPENED.lock();
         if let Some(library) = *opened {
             return match explicit {

@@ -8,6 +8,9 @@ use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+/// The type of a lock.
+type Kind = libc::c_short;
+
 /// The numbers are the bytes, and are the same in all releases.
 #[derive(Clone, Copy)]
 pub(crate) enum Mark {
@@ -29,32 +32,32 @@ impl Marks {
 
     /// Returns false if the file system has no such locks.
     pub(crate) fn set(&self, mark: Mark) -> bool {
-        self.control(libc::F_OFD_SETLK, libc::F_RDLCK, mark as u8, 1)
+        self.control(libc::F_OFD_SETLK, libc::F_RDLCK as Kind, mark as u8, 1)
             .is_some()
     }
 
     /// Reports whether a mark was set through another `Marks`.
     pub(crate) fn is_set(&self, mark: Mark) -> bool {
-        let found = self.control(libc::F_OFD_GETLK, libc::F_WRLCK, mark as u8, 1);
-        found.is_some_and(|kind| kind != libc::F_UNLCK)
+        let found = self.control(libc::F_OFD_GETLK, libc::F_WRLCK as Kind, mark as u8, 1);
+        found.is_some_and(|kind| kind != libc::F_UNLCK as Kind)
     }
 
     /// Returns the type of lock that the kernel answers with. A length of 0 stands for all bytes.
-    fn control(&self, command: i32, kind: i32, byte: u8, length: u8) -> Option<i32> {
+    fn control(&self, command: i32, kind: Kind, byte: u8, length: u8) -> Option<Kind> {
         // SAFETY: the struct has only numbers, for which zero is a value.
         let mut lock: libc::flock = unsafe { std::mem::zeroed() };
-        lock.l_type = kind as libc::c_short;
+        lock.l_type = kind;
         lock.l_whence = libc::SEEK_SET as libc::c_short;
         (lock.l_start, lock.l_len) = (byte.into(), length.into());
         // SAFETY: the descriptor is open, and both commands take a pointer to this struct, which outlives the call.
         let answer = unsafe { libc::fcntl(self.0.as_raw_fd(), command, &raw mut lock) };
-        (answer == 0).then_some(lock.l_type.into())
+        (answer == 0).then_some(lock.l_type)
     }
 }
 
 impl Drop for Marks {
     fn drop(&mut self) {
         // Closing the file is not enough while a forked child has a copy of it.
-        self.control(libc::F_OFD_SETLK, libc::F_UNLCK, 0, 0);
+        self.control(libc::F_OFD_SETLK, libc::F_UNLCK as Kind, 0, 0);
     }
 }

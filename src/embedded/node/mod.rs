@@ -66,6 +66,7 @@ mod files;
 mod finalize;
 mod history;
 mod identity;
+#[cfg_attr(not(target_os = "linux"), path = "no_imports.rs")]
 mod imports;
 mod library;
 mod log_size;

@@ -3,9 +3,9 @@
 #![allow(unsafe_code)]
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::{io, ptr};
 
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::process::geteuid;
@@ -74,7 +74,7 @@ pub(crate) fn act_as_owner(directory: &Path, files: &[&Path]) -> Result<()> {
     let Some((user, group)) = other_user(&owners) else {
         return Ok(());
     };
-    let group = primary_group(user).unwrap_or(group);
+    let group = crate::platform::user::by_id(user).map_or(group, |user| user.group);
     let has_access = || {
         let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
         let is_denied = |file: &&Path| {
@@ -87,7 +87,7 @@ pub(crate) fn act_as_owner(directory: &Path, files: &[&Path]) -> Result<()> {
     // SAFETY: the calls take numbers, and a list of the given length. libc applies them to all threads.
     let is_owner = unsafe {
         let own_group = libc::getegid();
-        let may_be = libc::setgroups(groups.len(), groups.as_ptr()) == 0
+        let may_be = libc::setgroups(groups.len() as _, groups.as_ptr()) == 0
             && libc::setegid(group) == 0
             && libc::seteuid(user) == 0
             && has_access();
@@ -101,22 +101,4 @@ pub(crate) fn act_as_owner(directory: &Path, files: &[&Path]) -> Result<()> {
         true => Ok(()),
         false => check(directory),
     }
-}
-
-/// Returns the group that the system's list of users gives `user`.
-fn primary_group(user: u32) -> Option<u32> {
-    // SAFETY: the struct has only numbers and pointers, for which zero is a value.
-    let mut entry: libc::passwd = unsafe { std::mem::zeroed() };
-    let (mut texts, mut found) = ([0; 4096], ptr::null_mut());
-    // SAFETY: all three are valid for writes, and the buffer has the given length.
-    unsafe {
-        libc::getpwuid_r(
-            user,
-            &raw mut entry,
-            texts.as_mut_ptr(),
-            texts.len(),
-            &raw mut found,
-        )
-    };
-    (!found.is_null()).then_some(entry.pw_gid)
 }

@@ -22,8 +22,9 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::fstat;
 use rustix::io::{FdFlags, fcntl_getfd, fcntl_setfd};
-use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown, sockopt};
+use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown};
 
+use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
 use crate::embedded::node::columns::Exact;
 use crate::embedded::node::library::{
@@ -496,7 +497,7 @@ fn close_on_exec(address: &Bindable) {
 /// clients would connect and wait.
 fn close_abandoned(address: &Bindable) {
     for_each_socket(address, |socket| {
-        if sockopt::socket_acceptconn(socket).unwrap_or(false) {
+        if linux::is_listening(socket).unwrap_or(false) {
             // SAFETY: the address was free before the node bound it, so the socket that listens there is the node's.
             // Its thread has ended and its loop never runs again, so nothing else closes the socket.
             unsafe { rustix::io::close(socket.as_raw_fd()) };
@@ -516,7 +517,7 @@ fn disconnect(address: &Bindable, limit: Duration) {
     loop {
         let mut open = Vec::new();
         for_each_socket(address, |socket| {
-            if sockopt::socket_acceptconn(socket).unwrap_or(true) {
+            if linux::is_listening(socket).unwrap_or(true) {
                 return;
             }
             // This fails if the client has already closed the connection.
@@ -557,6 +558,6 @@ fn is_at(name: SocketAddrAny, address: &Bindable) -> bool {
         }
         Bindable::Tcp(address) => name == SocketAddrAny::from(*address),
         Bindable::Abstract(text) => SocketAddrUnix::try_from(name)
-            .is_ok_and(|name| name.abstract_name() == Some(text.as_bytes())),
+            .is_ok_and(|name| linux::abstract_name(&name) == Some(text.as_bytes())),
     }
 }

@@ -10,10 +10,11 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
-use rustix::net::{AddressFamily, SocketFlags, SocketType, accept_with, socketpair};
+use rustix::net::{AddressFamily, SocketType, socketpair};
 
+use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -24,6 +25,7 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::{Keepalive, Raw, Socket};
 use crate::net::tls::TlsAcceptor;
+use crate::platform::Event;
 use crate::process::Own;
 use crate::thread;
 
@@ -45,7 +47,7 @@ pub(super) struct Entrance {
 
 /// The state that the relay's thread shares with the threads that give it connections.
 pub(super) struct Shared {
-    wake_event: OwnedFd,
+    wake_event: Event,
     state: Mutex<State>,
     /// Ends the dials in progress when the relay closes.
     closing: CancelHandle,
@@ -65,9 +67,8 @@ pub(super) struct Relay {
 
 impl Shared {
     pub(super) fn new() -> Result<Arc<Shared>> {
-        let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         Ok(Arc::new(Shared {
-            wake_event: eventfd(0, flags).map_err(|errno| no_socket(errno.into()))?,
+            wake_event: Event::new().map_err(no_socket)?,
             state: Mutex::default(),
             closing: CancelHandle::for_pool(),
         }))
@@ -90,7 +91,7 @@ impl Shared {
         let (ours, theirs) = socketpair(
             AddressFamily::UNIX,
             SocketType::STREAM,
-            SocketFlags::CLOEXEC,
+            linux::CLOSE_ON_EXEC,
             None,
         )
         .map_err(|errno| no_socket(errno.into()))?;
@@ -105,8 +106,7 @@ impl Shared {
     }
 
     fn wake(&self) {
-        // This fails only if the counter is at its maximum, which wakes the thread as well.
-        let _ = rustix::io::write(&self.wake_event, &1u64.to_ne_bytes());
+        self.wake_event.set();
     }
 }
 
@@ -247,7 +247,7 @@ fn wait(shared: &Shared, entrances: &[Entrance], accepts: bool, links: &[Link]) 
         // The kernel is out of memory. Nothing is lost by waiting.
         Err(_) => std::thread::sleep(ACCEPT_PAUSE),
     }
-    let _ = rustix::io::read(&shared.wake_event, &mut [0u8; 8]);
+    shared.wake_event.clear();
     let entrances = if accepts { entrances.len() } else { 0 };
     let clients = descriptors.iter().skip(1).take(entrances);
     clients
@@ -257,7 +257,7 @@ fn wait(shared: &Shared, entrances: &[Entrance], accepts: bool, links: &[Link]) 
 
 /// Accepts one client. Returns `None` if it has already gone.
 fn accept(entrance: &Entrance, node: &Bindable) -> Result<Option<Link>> {
-    let client = match accept_with(&entrance.listener, SocketFlags::CLOEXEC) {
+    let client = match linux::accept(&entrance.listener) {
         Ok(client) => client,
         Err(Errno::AGAIN | Errno::INTR | Errno::CONNABORTED) => return Ok(None),
         Err(errno) => return Err(no_socket(errno.into())),

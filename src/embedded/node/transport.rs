@@ -8,8 +8,6 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io;
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use std::os::fd::{IntoRawFd, OwnedFd};
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr as UnixAddress, UnixStream};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
@@ -185,10 +183,7 @@ fn blocking(socket: OwnedFd) -> io::Result<OwnedFd> {
 pub(super) fn dial(address: &str) -> io::Result<OwnedFd> {
     let invalid = |error: Error| io::Error::new(io::ErrorKind::InvalidInput, error);
     match Address::parse(address).map_err(invalid)? {
-        Address::Abstract(name) => {
-            let address = UnixAddress::from_abstract_name(name)?;
-            Ok(UnixStream::connect_addr(&address)?.into())
-        }
+        Address::Abstract(name) => Ok(crate::embedded::linux::connect_abstract(&name)?.into()),
         Address::Tcp { host, port } => {
             let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
             for address in (host.as_str(), port).to_socket_addrs()? {

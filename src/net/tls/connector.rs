@@ -169,16 +169,16 @@ pub(super) fn given_roots(source: &Source) -> Result<Trust> {
 }
 
 fn system_roots() -> Result<Trust> {
-    let found = rustls_native_certs::load_native_certs();
+    let (found, cause) = crate::platform::certificates::of_system();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found.certs);
+    roots.add_parsable_certificates(found);
     if roots.is_empty() {
         let error = Error::new(
             ErrorKind::Tls,
             "the system has no ca certificates: install them (ca-certificates on Debian), or set \
              sslrootcert to a file",
         );
-        return Err(match found.errors.into_iter().next() {
+        return Err(match cause {
             Some(cause) => error.with_source(cause),
             None => error,
         });

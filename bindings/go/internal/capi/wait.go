@@ -60,10 +60,11 @@ func register(connection *C.quorate_connection) *socket {
 		return nil
 	}
 	// Package os registers a descriptor with the poller only if it is non-blocking. The library's descriptor, which
-	// refers to the same file, has to block.
+	// refers to the same file, has to keep its mode.
+	wasNonblocking := isNonblocking(fd)
 	_ = syscall.SetNonblock(fd, true)
 	s := &socket{file: os.NewFile(uintptr(fd), "quorate")}
-	_ = syscall.SetNonblock(fd, false)
+	_ = syscall.SetNonblock(fd, wasNonblocking)
 	if s.raw, err = s.file.SyscallConn(); err != nil {
 		_ = s.file.Close()
 		return nil

@@ -8,12 +8,15 @@ from __future__ import annotations
 import ctypes
 import math
 import os
+import sys
 from pathlib import Path
 from typing import Any
 
 from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERSION_MAJOR, VERSION_MINOR, Bytes
 
+# In the package, the library has this name on each system.
 NAME = "libquorate.so"
+INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
 
 
 def _path() -> str:
@@ -22,7 +25,7 @@ def _path() -> str:
         return named
     beside = Path(__file__).with_name(NAME)
     # If the package was installed without the library, the system's own is used.
-    return str(beside) if beside.exists() else NAME
+    return str(beside) if beside.exists() else INSTALLED_NAME
 
 
 def _load(path: str) -> Any:
