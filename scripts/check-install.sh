@@ -4,7 +4,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf "$work" "$work.build" "$work.log"' EXIT
 export PREFIX=/opt/quorate LIBDIR=/opt/quorate/lib64 DESTDIR="$work"
 sh scripts/install.sh
 installed=$work$PREFIX
@@ -22,6 +22,24 @@ flags=$(PKG_CONFIG_PATH=$installed/lib64/pkgconfig pkg-config --libs quorate)
     echo "pkg-config says $flags" >&2
     exit 1
 }
+
+# CMake finds both libraries, also where DESTDIR has moved them, and refuses a version that is not there.
+configure() {
+    cmake -S ffi-tests/cmake -B "$work.build" -Dquorate_DIR="$installed/lib64/cmake/quorate" -DWANTED="$1" >"$work.log" 2>&1
+}
+if ! { configure 0.1 && cmake --build "$work.build" >"$work.log" 2>&1; }; then
+    cat "$work.log" >&2
+    exit 1
+fi
+"$work.build/shared"
+rm "$installed"/lib64/libquorate.so.*
+"$work.build/static"
+sh scripts/install.sh
+if configure 0.999; then
+    echo "CMake takes the library for version 0.999" >&2
+    exit 1
+fi
+
 sh scripts/uninstall.sh
 left=$(find "$work" ! -type d)
 [ -z "$left" ] || {

@@ -39,7 +39,8 @@ need_pkg_config() {
 }
 
 need_binutils() {
-    # The static library is put together again by them.
+    # The static library is put together again by them, but not on macOS.
+    [ "$(uname)" != Darwin ] || return 0
     has objcopy && has ar && has nm || need "objcopy, ar and nm" binutils
 }
 
@@ -49,6 +50,7 @@ need_c_programs() {
     need_binutils
     need_pkg_config
     has python3 || need python3 python3-minimal
+    has cmake || need cmake cmake
     has valgrind || need valgrind "valgrind libc6-dbg"
     has setarch || need setarch util-linux
 }
@@ -206,7 +208,7 @@ make_packages_tools() {
         exit 1
     fi
     for target in x86_64 aarch64; do
-        rustup --quiet target add "$target-unknown-linux-gnu" "$target-unknown-linux-musl"
+        rustup --quiet target add "$target-unknown-linux-gnu" "$target-unknown-linux-musl" "$target-apple-darwin"
     done
     rustup --quiet component add llvm-tools
     make_tools packages-tools "ziglang cargo-zigbuild"

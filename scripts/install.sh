@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs the header, both libraries and their pkg-config files under $DESTDIR$PREFIX, and, where it is built, the program with
-# its manual page and completions. $LIBDIR is where libraries go, PREFIX/lib unless set. After `make` it only copies.
+# Installs the header, both libraries and their files for pkg-config and CMake under $DESTDIR$PREFIX, and, where it is built, the
+# program with its manual page and completions. $LIBDIR is where libraries go, PREFIX/lib unless set.
+# After `make` it only copies.
 set -eu
 
 sh scripts/stage.sh
@@ -12,19 +13,40 @@ stage=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/release/stage
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 major=${version%%.*}
 
-install -D -m 644 include/quorate.h "$root/include/quorate.h"
-install -D -m 755 "$stage/libquorate.so" "$libraries/libquorate.so.$version"
-ln -sf "libquorate.so.$version" "$libraries/libquorate.so.$major"
-ln -sf "libquorate.so.$major" "$libraries/libquorate.so"
-install -m 644 "$stage/libquorate.a" "$libraries/libquorate.a"
-for package in quorate quorate-static; do
-    sed -e "s|@PREFIX@|$prefix|" -e "s|@LIBDIR@|$libdir|" -e "s|@VERSION@|$version|" "scripts/$package.pc.in" |
-        install -D -m 644 /dev/stdin "$libraries/pkgconfig/$package.pc"
+# put MODE FILE PLACE: the `install` of macOS makes no directories.
+put() {
+    mkdir -p "${3%/*}"
+    install -m "$1" "$2" "$3"
+}
+
+if [ -e "$stage/libquorate.dylib" ]; then
+    link=libquorate.dylib soname=libquorate.$major.dylib file=libquorate.$version.dylib
+    # The linker of macOS has no -l:, and dyld searches only where a program tells it to.
+    system= static='${libdir}/libquorate.a' search=' -Wl,-rpath,${libdir}'
+else
+    link=libquorate.so soname=libquorate.so.$major file=libquorate.so.$version
+    system='-lutil -lrt -lpthread -lm -ldl -lc' static='-L${libdir} -l:libquorate.a' search=
+fi
+put 644 include/quorate.h "$root/include/quorate.h"
+put 755 "$stage/$link" "$libraries/$file"
+ln -sf "$file" "$libraries/$soname"
+ln -sf "$soname" "$libraries/$link"
+put 644 "$stage/libquorate.a" "$libraries/libquorate.a"
+
+filled=$(mktemp)
+trap 'rm -f "$filled"' EXIT
+for place in pkgconfig/quorate.pc pkgconfig/quorate-static.pc cmake/quorate/quorate-config.cmake \
+    cmake/quorate/quorate-config-version.cmake; do
+    # The templates for pkg-config are Linux's.
+    sed -e "s|@PREFIX@|$prefix|" -e "s|@LIBDIR@|$libdir|" -e "s|@VERSION@|$version|" -e "s|@FILE@|$file|" -e "s|@SYSTEM@|$system|" \
+        -e "s|-L\${libdir} -l:libquorate.a|$static|" -e "s|-lutil.*-lc\$|$system|" -e "s|-lquorate\$|&$search|" \
+        "scripts/${place##*/}.in" >"$filled"
+    put 644 "$filled" "$libraries/$place"
 done
 
 [ -e "$stage/quorate" ] || exit 0
-install -D -m 755 "$stage/quorate" "$root/bin/quorate"
-install -D -m 644 "$stage/quorate.1" "$root/share/man/man1/quorate.1"
-install -D -m 644 "$stage/quorate.bash" "$root/share/bash-completion/completions/quorate"
-install -D -m 644 "$stage/quorate.zsh" "$root/share/zsh/site-functions/_quorate"
-install -D -m 644 "$stage/quorate.fish" "$root/share/fish/vendor_completions.d/quorate.fish"
+put 755 "$stage/quorate" "$root/bin/quorate"
+put 644 "$stage/quorate.1" "$root/share/man/man1/quorate.1"
+put 644 "$stage/quorate.bash" "$root/share/bash-completion/completions/quorate"
+put 644 "$stage/quorate.zsh" "$root/share/zsh/site-functions/_quorate"
+put 644 "$stage/quorate.fish" "$root/share/fish/vendor_completions.d/quorate.fish"

@@ -2,10 +2,10 @@
 # Builds the packages that need no Rust where they are used, into target/packages: the Go packages with static libraries, and a
 # wheel for each architecture. Run by `make packages`.
 #
-#     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; all four of Linux unless named
+#     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; the four of Linux and the two of macOS unless named
 #
 # zig compiles the C sources and links, for every target on any machine, and against glibc 2.17, so that the packages work on
-# every distribution of today.
+# every distribution of today. For macOS it brings the headers and the list of libSystem, which is all that the library links.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -15,7 +15,24 @@ libraries=$(mktemp -d)
 trap 'rm -rf "$libraries"' EXIT
 sed 's/^quorate_\(.*\)/quorate_\1 quorate_musl_\1/' include/symbols.txt >"$libraries/musl"
 
-[ $# -gt 0 ] || set -- x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu x86_64-unknown-linux-musl aarch64-unknown-linux-musl
+for_macos() {
+    built=target/$target/release
+    cargo zigbuild --release --lib --no-default-features --features sqlite-store --target "$target"
+    cp "$built/libquorate.dylib" "$libraries"
+    # No linker here joins objects of macOS into one, so the symbols that are not of the interface get names of their own.
+    "$llvm/llvm-nm" --no-llvm-bc --defined-only --extern-only --just-symbol-name "$built/libquorate.a" 2>/dev/null |
+        sed -n '/^_quorate_/!s/^_.*[^:]$/& _private_quorate&/p' | sort -u >"$libraries/private"
+    "$llvm/llvm-objcopy" --strip-debug --redefine-syms="$libraries/private" "$built/libquorate.a" \
+        "$libraries/libquorate_darwin_$architecture.a"
+
+    cargo zigbuild --release --bin quorate --target "$target"
+    oldest=$("$llvm/llvm-objdump" --macho --private-headers "$built/quorate" | sed -n 's/^ *minos //p')
+    [ "$architecture" = amd64 ] || machine=arm64
+    sh bindings/python/tools/wheel.sh "$libraries/libquorate.dylib" "$built/quorate" "macosx-$oldest-$machine"
+}
+
+[ $# -gt 0 ] || set -- x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu x86_64-unknown-linux-musl aarch64-unknown-linux-musl \
+    x86_64-apple-darwin aarch64-apple-darwin
 for target in "$@"; do
     machine=${target%%-*}
     libc=${target##*-}
@@ -23,6 +40,10 @@ for target in "$@"; do
     x86_64) architecture=amd64 ;;
     aarch64) architecture=arm64 ;;
     esac
+    if [ "$libc" = darwin ]; then
+        for_macos
+        continue
+    fi
     rename=
     unwinder=
     zig_target=$target.2.17

@@ -2,29 +2,41 @@
 # Makes what install.sh copies, of what cargo has built, in target/release/stage: both libraries without debug information,
 # and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
 #
-# The static library exports what the shared one does: its members are linked into one object in which all other
+# On Linux, the static library exports what the shared one does: its members are linked into one object in which all other
 # symbols are local, so that a program may bring an SQLite, or another Rust library, of its own. cargo-c has no step for this.
 set -eu
 
 target=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/release
 stage=$target/stage
-if [ ! -e "$target/libquorate.a" ] || [ ! -e "$target/libquorate.so" ]; then
-    echo "$target has no libquorate.a and libquorate.so: run make first" >&2
+shared=libquorate.so
+[ ! -e "$target/libquorate.dylib" ] || shared=libquorate.dylib
+if [ ! -e "$target/libquorate.a" ] || [ ! -e "$target/$shared" ]; then
+    echo "$target has no libquorate.a and $shared: run make first" >&2
     exit 1
 fi
 # A file that cargo puts back may be older than another that was there meanwhile, so times alone do not tell.
-made_of=$(stat -c '%n %i %s %Y' "$target/libquorate.a" "$target/libquorate.so" "$target/quorate" scripts/stage.sh 2>/dev/null) || true
+set -- "$target/libquorate.a" "$target/$shared" "$target/quorate" scripts/stage.sh
+case $(uname) in
+Darwin) made_of=$(stat -f '%N %i %z %m' "$@" 2>/dev/null) || true ;;
+*) made_of=$(stat -c '%n %i %s %Y' "$@" 2>/dev/null) || true ;;
+esac
 [ "$made_of" = "$(cat "$stage/made-of" 2>/dev/null)" ] && exit 0
 
 rm -rf "$stage"
 mkdir -p "$stage"
-strip="${OBJCOPY:-objcopy} --strip-debug"
-${CC:-cc} -r -nostdlib -o "$stage/quorate.o" -Wl,--whole-archive "$target/libquorate.a"
-# Bitcode beside the machine code makes binutils call an LLVM plugin, which may be older than the bitcode.
-$strip -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
-${AR:-ar} rcs "$stage/libquorate.a" "$stage/quorate.o"
-rm "$stage/quorate.o"
-$strip "$target/libquorate.so" "$stage/libquorate.so"
+if [ $shared = libquorate.dylib ]; then
+    # macOS has no objcopy, and links no debug information into a library or a program.
+    strip=cp
+    cp "$target/libquorate.a" "$stage"
+else
+    strip="${OBJCOPY:-objcopy} --strip-debug"
+    ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" -Wl,--whole-archive "$target/libquorate.a"
+    # Bitcode beside the machine code makes binutils call an LLVM plugin, which may be older than the bitcode.
+    $strip -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
+    ${AR:-ar} rcs "$stage/libquorate.a" "$stage/quorate.o"
+    rm "$stage/quorate.o"
+fi
+$strip "$target/$shared" "$stage/$shared"
 if [ ! -e "$target/quorate" ]; then
     :
 elif "$target/quorate" --generate man >"$stage/quorate.1" 2>/dev/null; then

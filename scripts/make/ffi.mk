@@ -17,7 +17,7 @@ build:
 	sh scripts/stage.sh
 
 # Root compiles nothing in another user's directory, where `make` has to run first.
-FOREIGN := $(shell test "$$(id -u)" = 0 && test "$$(stat -c %u .)" != 0 && echo yes)
+FOREIGN := $(shell test "$$(id -u)" = 0 && test "$$(ls -nd . | awk '{ print $$3 }')" != 0 && echo yes)
 BUILT := $(wildcard $(or $(CARGO_TARGET_DIR),target)/release/stage/made-of)
 
 install: $(if $(and $(FOREIGN),$(or $(BUILT),$(SUDO_UID))),,build)

@@ -2,7 +2,7 @@
 
 .PHONY: packages deb
 
-# For each architecture of Linux a wheel, and the Go packages with static libraries, into target/packages.
+# For each architecture of Linux and of macOS a wheel, and the Go packages with static libraries, into target/packages.
 packages:
 	@scripts/install-deps.sh packages
 	scripts/packages.sh

@@ -2,7 +2,7 @@
 # Packs the wheel, with a built library, the program and an engine inside. Run by `make wheel` and scripts/packages.sh.
 #
 #     wheel.sh LIBRARY PROGRAM             for this machine, into target/wheels
-#     wheel.sh LIBRARY PROGRAM PLATFORM    for another, such as linux-aarch64, into target/packages
+#     wheel.sh LIBRARY PROGRAM PLATFORM    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
 #
 # auditwheel names the oldest glibc that has what the library asks for in the wheel's tag (PEP 600). There is nothing
 # to patch, since the library needs no other than the system's. The engine is added afterwards: it may need a newer glibc,
@@ -26,7 +26,11 @@ install -m 755 "$2" "$work/package/src/quorate/quorate"
 packed=target/wheels
 [ -z "${3:-}" ] || packed=target/packages
 mkdir -p "$root/$packed"
-if ! PATH=$tools:$PATH auditwheel repair --patcher none --wheel-dir "$work/tagged" "$work"/quorate-*.whl >"$work/log" 2>&1; then
+case ${3:-} in macosx-*) is_linux=false ;; *) is_linux=true ;; esac
+if ! $is_linux; then
+    mkdir "$work/tagged"
+    mv "$work"/quorate-*.whl "$work/tagged"
+elif ! PATH=$tools:$PATH auditwheel repair --patcher none --wheel-dir "$work/tagged" "$work"/quorate-*.whl >"$work/log" 2>&1; then
     cat "$work/log" >&2
     exit 1
 fi
@@ -38,7 +42,8 @@ case ${3:-$(uname -m)} in
 *aarch64) architecture=arm64 ;;
 *) architecture=$(dpkg --print-architecture 2>/dev/null || uname -m) ;;
 esac
-sh "$package/tools/engine.sh" "$content/quorate/engine" "$architecture" || {
+# Nodes run on Linux alone.
+! $is_linux || sh "$package/tools/engine.sh" "$content/quorate/engine" "$architecture" || {
     # A wheel for this machine can do with the system's libdqlite. One for others must have its own.
     [ $? = 3 ] && [ -z "${3:-}" ] || exit 1
     echo "the wheel has no engine, and needs the system's libdqlite" >&2
@@ -57,7 +62,8 @@ mkdir "$work/whole"
 
 for wheel in "$work"/whole/*.whl; do
     # One of an earlier version, or for a newer glibc, would be found as well.
-    rm -f "$root/$packed"/quorate-*_"${wheel##*_}"
+    if $is_linux; then system=linux; else system=macosx; fi
+    rm -f "$root/$packed"/quorate-*"$system"*_"${wheel##*_}"
     cp "$wheel" "$root/$packed"
     echo "$packed/${wheel##*/}"
 done
