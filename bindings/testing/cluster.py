@@ -3,8 +3,12 @@
     python3 bindings/testing/cluster.py dqlite [COUNT]      dqlite nodes, run by `quorate node`
     python3 bindings/testing/cluster.py picodata [COUNT]    PostgreSQL servers that look like one Picodata cluster
     python3 bindings/testing/cluster.py standin [COUNT]     a server that behaves like Picodata (examples/standin.rs)
+    python3 bindings/testing/cluster.py real [LAYOUT]       Picodata itself: the program that QUORATE_PICODATA names
 
-COUNT is 3 by default. The first line of standard output is `ready` and the connection string. After that, each line
+A LAYOUT is a number of replicasets, `2x2` with a replication factor, `1x3s` if that is synchronous, or `2,cold=1` for two
+tiers. COUNT and LAYOUT are 3 by default.
+
+The first line of standard output is `ready` and the connection string. After that, each line
 of standard input is a command, and gets a reply of one line, `ok …` or `error …`:
 
     leader          returns the index of the leader
@@ -29,8 +33,9 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 from dqlite_nodes import DqliteNodes
 from picodata_servers import PicodataServers
+from real_picodata import RealPicodata
 
-KINDS = {"dqlite": DqliteNodes, "picodata": PicodataServers}
+KINDS = {"dqlite": DqliteNodes, "picodata": PicodataServers, "real": RealPicodata}
 STANDIN = Path(__file__).resolve().parents[2] / "target/debug/examples/standin"
 
 
@@ -54,14 +59,14 @@ def main():
     if len(sys.argv) not in (2, 3) or sys.argv[1] not in (*KINDS, "standin"):
         print(__doc__, file=sys.stderr)
         return 2
-    count = int(sys.argv[2]) if len(sys.argv) == 3 else 3
+    size = sys.argv[2] if len(sys.argv) == 3 else "3"
     if sys.argv[1] == "standin":
         # The program takes the same commands as this one.
-        os.execv(STANDIN, [STANDIN, str(count)])
+        os.execv(STANDIN, [STANDIN, size])
     directory = Path(tempfile.mkdtemp(prefix="quorate-binding-"))
     # PostgreSQL runs as another user if this process runs as root.
     directory.chmod(0o755)
-    cluster = KINDS[sys.argv[1]](directory, loopback(), count)
+    cluster = KINDS[sys.argv[1]](directory, loopback(), size if sys.argv[1] == "real" else int(size))
     try:
         cluster.start()
         print("ready", cluster.url(), flush=True)

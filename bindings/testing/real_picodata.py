@@ -1,0 +1,175 @@
+"""A cluster of real Picodata instances, run by the program that QUORATE_PICODATA names."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from pg_wire import ServerError, query
+from processes import Processes
+
+T = TypeVar("T")
+PASSWORD = "T0psecret"
+# `admin` may do everything. `tester` may create tables and procedures, and read all tables. `few` may only log in.
+USERS = [
+    f"CREATE USER IF NOT EXISTS tester WITH PASSWORD '{PASSWORD}' USING md5",
+    "GRANT CREATE TABLE TO tester",
+    "GRANT READ TABLE TO tester",
+    "GRANT CREATE PROCEDURE TO tester",
+    f"CREATE USER IF NOT EXISTS few WITH PASSWORD '{PASSWORD}' USING md5",
+]
+# How long a cluster may take to start and to distribute its buckets, in seconds.
+DEADLINE = 300.0
+
+
+class Tier(NamedTuple):
+    name: str
+    replicasets: int
+    factor: int
+    is_synchronous: bool
+
+
+def parse_layout(layout: str) -> list[Tier]:
+    """Parse `[TIER=]REPLICASETS[xFACTOR][s]`, or several with commas between. `s` asks for synchronous replication."""
+    tiers = []
+    for part in layout.split(","):
+        found = re.fullmatch(r"(?:(\w+)=)?([1-9]\d*)(?:x([1-9]))?(s?)", part)
+        if not found:
+            raise ValueError(f"{part!r} is no layout such as 3, 2x2, 1x3s or 2,cold=1")
+        tiers.append(Tier(found[1] or "default", int(found[2]), int(found[3] or 1), bool(found[4])))
+    return tiers
+
+
+def program() -> str:
+    path = os.environ.get("QUORATE_PICODATA", "")
+    if not os.access(path, os.X_OK):
+        raise RuntimeError(f"QUORATE_PICODATA must be the path of the program picodata, and is {path!r}")
+    return os.path.abspath(path)
+
+
+class RealPicodata(Processes):
+    """The instances are numbered tier by tier and replicaset by replicaset. The first of a replicaset begins as its master."""
+
+    first_port = 4327
+
+    def __init__(self, directory: Path, host: str, layout: str) -> None:
+        self.tiers = parse_layout(layout)
+        self.places = [
+            (tier.name, replicaset + 1, member + 1)
+            for tier in self.tiers
+            for replicaset in range(tier.replicasets)
+            for member in range(tier.factor)
+        ]
+        super().__init__(directory, host, len(self.places))
+
+    def name(self, index: int) -> str:
+        return "{}_{}_{}".format(*self.places[index])
+
+    def url(self, user: str = "admin") -> str:
+        return f"picodata://{user}:{PASSWORD}@{','.join(self.addresses())}/any"
+
+    def start(self) -> None:
+        # One after the other, so that the raft ids and the masters are the same in every run.
+        for index in range(self.count):
+            self.launch(index)
+            self.wait_until_serving(index)
+        for sql in USERS:
+            self.rows(sql)
+        self.wait_until_balanced()
+
+    def restart(self, index: int) -> None:
+        """Start an instance again. It may need others that are still down, so this does not wait for it."""
+        if self.processes[index] is not None:
+            raise RuntimeError(f"instance {index} runs already")
+        self.launch(index)
+
+    def peer_address(self, index: int) -> str:
+        return f"{self.host_of(index)}:{self.port(index) - 1000}"
+
+    def configuration(self, index: int) -> dict[str, object]:
+        tiers: dict[str, dict[str, object]] = {}
+        for one in self.tiers:
+            tiers[one.name] = {"replication_factor": one.factor} | ({"replication_mode": "sync"} if one.is_synchronous else {})
+        tier, replicaset, _ = self.places[index]
+        instance = {
+            "name": self.name(index),
+            "tier": tier,
+            "replicaset_name": f"{tier}_{replicaset}",
+            "peer": [self.peer_address(0)],
+            "memtx": {"memory": "512M"},
+            "http": {"enabled": False},
+            "iproto": {"listen": self.peer_address(index)},
+            "pgproto": {"listen": self.address(index)},
+        }
+        return {"cluster": {"name": "test", "tier": tiers}, "instance": instance}
+
+    def launch(self, index: int) -> None:
+        data = self.directory / str(index)
+        data.mkdir(exist_ok=True)
+        # JSON is YAML.
+        (data / "picodata.yaml").write_text(json.dumps(self.configuration(index)))
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("PICODATA_")}
+        environment["PICODATA_ADMIN_PASSWORD"] = PASSWORD
+        command = [*self.prefix(index), "setpriv", "--pdeathsig", "KILL", "--", program(), "run", "--config", "picodata.yaml"]
+        with open(self.directory / f"{index}.log", "ab") as log:
+            self.processes[index] = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=data, env=environment
+            )
+
+    def ask(self, index: int, sql: str, timeout: float = 10) -> list[list[str]]:
+        return query(self.address(index), "admin", PASSWORD, sql, timeout)
+
+    def alive(self) -> list[int]:
+        return [index for index, process in enumerate(self.processes) if process is not None]
+
+    def wait_for(self, what: str, condition: Callable[[], T | None]) -> T:
+        """Call `condition` until it returns a value that is not None, and no error of a server."""
+        end, last = time.monotonic() + DEADLINE, ""
+        while time.monotonic() < end:
+            for index in self.alive():
+                if self.running(index).poll() is not None:
+                    log = (self.directory / f"{index}.log").read_text(errors="replace")
+                    raise RuntimeError(f"instance {index} has ended: {log[-2000:]}")
+            try:
+                if (found := condition()) is not None:
+                    return found
+            except (OSError, ServerError) as error:
+                last = f": {error}"
+            time.sleep(0.2)
+        raise TimeoutError(f"waited {DEADLINE:.0f} s for {what}{last}")
+
+    def rows(self, sql: str) -> list[list[str]]:
+        """Run a statement that may be run twice, until it succeeds."""
+        return self.wait_for(f"an answer to {sql[:40]}…", lambda: self.ask(self.alive()[0], sql, 60))
+
+    def leader(self) -> int:
+        """Return the raft leader that the first running instance names, which may be one that was killed."""
+        sql = "SELECT name FROM _pico_instance WHERE raft_id = (SELECT pico_raft_leader_id())"
+        ((name,),) = self.wait_for("a leader", lambda: self.ask(self.alive()[0], sql) or None)
+        return [self.name(index) for index in range(self.count)].index(name)
+
+    def wait_until_serving(self, index: int) -> None:
+        sql = f"SELECT current_state, target_state FROM _pico_instance WHERE name = '{self.name(index)}'"
+        self.wait_for(f"instance {index}", lambda: str(self.ask(index, sql)).count("Online") == 2 or None)
+
+    def wait_until_balanced(self) -> None:
+        """Wait until all instances are online, and each knows that every replicaset has its share of the buckets."""
+        for index in range(self.count):
+            self.wait_until_serving(index)
+        for tier in self.tiers:
+            self.wait_for(f"the buckets of {tier.name}", lambda tier=tier: self.is_balanced(tier) or None)  # type: ignore[misc]
+
+    def is_balanced(self, tier: Tier) -> bool:
+        maps = [json.loads(self.ask(index, f"SELECT _pico_bucket('{tier.name}')")[0][0]) for index in range(self.count)]
+        shares: dict[str, int] = {}
+        for part in maps[0]:
+            owner = part["current_replicaset_uuid"]
+            shares[owner] = shares.get(owner, 0) + part["bucket_id_end"] - part["bucket_id_start"] + 1
+        is_even = len(shares) == tier.replicasets and max(shares.values()) <= 1.03 * min(shares.values())
+        return is_even and all(one == maps[0] for one in maps) and all(part["state"] == "active" for part in maps[0])
