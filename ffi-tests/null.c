@@ -24,6 +24,7 @@ struct valid {
     quorate_app *app;
     quorate_sharding_key *sharding_key;
     quorate_endpoints *endpoints;
+    quorate_notification *notification;
     quorate_value *value;
     quorate_column *column;
     quorate_value_buffer *value_buffer;
@@ -60,6 +61,11 @@ static int32_t valid_dial(void *user_data, const char *address, size_t len, int6
 static void valid_event(void *user_data, const quorate_event *event)
 {
     (void)user_data, (void)event;
+}
+
+static void valid_notice(void *user_data, int32_t level, const quorate_error *notice)
+{
+    (void)user_data, (void)level, (void)notice;
 }
 
 static void valid_roles(void *user_data, uint64_t leader_id, const quorate_nodes *nodes)

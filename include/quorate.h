@@ -874,6 +874,11 @@ typedef struct quorate_node_config quorate_node_config;
 typedef struct quorate_nodes quorate_nodes;
 
 /**
+ * A message of NOTIFY. Any thread may read it.
+ */
+typedef struct quorate_notification quorate_notification;
+
+/**
  * A builder of parameters. One thread at a time fills it; any thread may use its array while the builder does
  * not change.
  */
@@ -1447,6 +1452,18 @@ typedef struct quorate_many {
      */
     bool rolls_back;
 } quorate_many;
+
+/**
+ * Receives a notice and its `quorate_log_level`: `WARN` for a warning, `DEBUG` for the severities LOG and DEBUG, and
+ * otherwise `INFO`.
+ *
+ * A notice has the fields of an error: read it with `quorate_error_message`, `quorate_error_detail`,
+ * `quorate_error_hint`, `quorate_error_sqlstate` and `quorate_error_field`. It is valid during the call, and must not be
+ * freed. Called on the thread that reads the server's response. It must make no call that uses a connection.
+ */
+typedef void (*quorate_notice_fn)(void *user_data,
+                                  int32_t level,
+                                  const struct quorate_error *notice);
 
 /**
  * Returns true to cancel the call that waits on this thread.
@@ -3676,6 +3693,119 @@ quorate_status quorate_connection_exec_many(const struct quorate_connection *con
  * Since 0.2.0.
  */
 bool quorate_many_stays(const struct quorate_many *many);
+
+/* =======
+ * Notices
+ * =======
+ *
+ * PostgreSQL and Picodata send messages that are no errors, such as that of `RAISE NOTICE`. Without a callback for them,
+ * they go to the log callback: warnings at `QUORATE_LOG_LEVEL_WARN`, all others at `QUORATE_LOG_LEVEL_DEBUG`.
+ */
+
+/**
+ * Sets the callback that receives the notices of all connections. `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_config_set_notice(const struct quorate_config *config,
+                                         quorate_notice_fn notice,
+                                         void *user_data,
+                                         quorate_destroy_fn destroy,
+                                         struct quorate_error **out_error);
+
+/**
+ * Sets the callback that receives the notices of one connection, in place of that of its pool, until the connection is
+ * closed. `notice` may be NULL, which removes it. `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_set_notice(const struct quorate_connection *connection,
+                                             quorate_notice_fn notice,
+                                             void *user_data,
+                                             quorate_destroy_fn destroy,
+                                             struct quorate_error **out_error);
+
+/* =============
+ * Notifications
+ * =============
+ *
+ * PostgreSQL's LISTEN works on a connection from `quorate_pool_acquire`, until that is closed. On a pool it returns
+ * `QUORATE_STATUS_MISUSE`, since no caller would get the notifications. dqlite and Picodata have none.
+ */
+
+/**
+ * Listens to a channel, whose name is taken as it is, as by `pg_notify`. The statement LISTEN does the same. `cancel` may
+ * be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_listen(const struct quorate_connection *connection,
+                                         const char *channel,
+                                         size_t channel_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_error **out_error);
+
+/**
+ * Has the connection refuse the statement LISTEN, as a pool does, for a pool of your own that may give each statement
+ * another connection. `quorate_connection_listen` still works. Never blocks.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_refuse_listen(const struct quorate_connection *connection,
+                                                struct quorate_error **out_error);
+
+/**
+ * Gets the next notification, and waits for it for `timeout_ms`. Succeeds, with `out_notification` set to NULL, if there
+ * is none by then. `cancel` may be NULL.
+ *
+ * Notifications that arrive during other calls are kept for this one, up to 64 MiB. In an event loop, call it with a
+ * timeout of 0 until it gives NULL: after each other call, and whenever the socket of `quorate_connection_socket` is
+ * readable.
+ *
+ * Returns `QUORATE_STATUS_DISCONNECTED` if the connection was lost, after all notifications that were received before,
+ * and until it listens again. Later ones were missed: run LISTEN again, which reconnects, and then read what has changed.
+ * Returns `QUORATE_STATUS_MISUSE` for a wait in a transaction, where the server sends none.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_wait_for_notification(const struct quorate_connection *connection,
+                                                        int64_t timeout_ms,
+                                                        const struct quorate_cancel *cancel,
+                                                        struct quorate_notification **out_notification,
+                                                        struct quorate_error **out_error);
+
+/**
+ * Returns the name of the channel, which is valid until the notification is freed. `out_len` may be NULL. Returns NULL for
+ * NULL.
+ *
+ * Since 0.2.0.
+ */
+const char *quorate_notification_channel(const struct quorate_notification *notification,
+                                         size_t *out_len);
+
+/**
+ * Returns the payload, which is empty if there is none, and valid until the notification is freed. `out_len` may be NULL.
+ * Returns NULL for NULL.
+ *
+ * Since 0.2.0.
+ */
+const char *quorate_notification_payload(const struct quorate_notification *notification,
+                                         size_t *out_len);
+
+/**
+ * Returns the `pg_backend_pid()` of the session that has sent the notification. Returns 0 for NULL.
+ *
+ * Since 0.2.0.
+ */
+int32_t quorate_notification_process_id(const struct quorate_notification *notification);
+
+/**
+ * Frees a notification. NULL is allowed.
+ *
+ * Since 0.2.0.
+ */
+void quorate_notification_free(struct quorate_notification *notification);
 
 /* ==============
  * Cancel handles

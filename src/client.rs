@@ -31,6 +31,7 @@ use std::sync::Arc;
 use postgres_types::{FromSql, Kind, ToSql, Type};
 
 use crate::api::pool::Pool;
+use crate::connection::notifications::Notifications;
 use crate::connection::{Connection, Statement, transaction};
 use crate::error::{Error, ErrorKind, Result};
 use crate::pool::capabilities::TypedParams;
@@ -149,6 +150,11 @@ impl<C: AsMut<Connection>> Client<C> {
             connection,
             _pool: None,
         }
+    }
+
+    /// Returns the notifications of LISTEN; see [`Connection::wait_for_notification`].
+    pub fn notifications(&mut self) -> Notifications<'_> {
+        self.connection.as_mut().notifications()
     }
 
     /// Runs a statement and returns the number of changed rows.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::error::{Error, ErrorField};
 use crate::topology::{Change, Instance, InstanceState};
 
 /// The severity of a message.
@@ -93,6 +94,61 @@ impl Change {
     }
 }
 
+/// A notice or a warning of PostgreSQL or Picodata: a message that is no error, such as that of `RAISE NOTICE`.
+///
+/// It has the fields of an [`Error`]. They may contain values of rows.
+#[derive(Debug)]
+pub struct Notice(pub(crate) Error);
+
+impl Notice {
+    /// Returns `WARNING`, `NOTICE`, `INFO`, `LOG` or `DEBUG`, which is never translated.
+    pub fn severity(&self) -> &str {
+        self.0.field(ErrorField::Severity).unwrap_or("NOTICE")
+    }
+
+    /// Returns the severity as a level: `Warn` for a warning, `Debug` for `LOG` and `DEBUG`, and otherwise `Info`.
+    pub fn level(&self) -> LogLevel {
+        match self.severity() {
+            "WARNING" => LogLevel::Warn,
+            "LOG" | "DEBUG" => LogLevel::Debug,
+            _ => LogLevel::Info,
+        }
+    }
+
+    /// Returns the SQLSTATE, which is `00000` for most notices and `01000` for most warnings.
+    pub fn sqlstate(&self) -> &str {
+        self.0.sqlstate().unwrap_or_default()
+    }
+
+    /// Returns the message.
+    pub fn message(&self) -> &str {
+        self.0.message()
+    }
+
+    /// Returns what the server says beyond the message.
+    pub fn detail(&self) -> Option<&str> {
+        self.0.detail()
+    }
+
+    /// Returns the server's suggestion.
+    pub fn hint(&self) -> Option<&str> {
+        self.0.hint()
+    }
+
+    /// Returns another field, if the server has sent it.
+    pub fn field(&self, field: ErrorField) -> Option<&str> {
+        self.0.field(field)
+    }
+}
+
+impl fmt::Display for Notice {
+    /// Writes the severity and the message, as psql does.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.severity(), self.message())
+    }
+}
+
+pub(crate) type NoticeFn = dyn Fn(&Notice) + Send + Sync;
 type LogFn = dyn Fn(LogLevel, &str) + Send + Sync;
 type EventFn = dyn Fn(Event<'_>) + Send + Sync;
 
@@ -101,6 +157,7 @@ type EventFn = dyn Fn(Event<'_>) + Send + Sync;
 pub(crate) struct Logger {
     log: Option<Arc<LogFn>>,
     event: Option<Arc<EventFn>>,
+    notice: Option<Arc<NoticeFn>>,
 }
 
 impl Logger {
@@ -112,11 +169,25 @@ impl Logger {
         self.event = Some(Arc::new(event));
     }
 
+    pub(crate) fn set_notice(&mut self, notice: impl Fn(&Notice) + Send + Sync + 'static) {
+        self.notice = Some(Arc::new(notice));
+    }
+
+    /// Reports a notice to the program's function for them, or else as a message.
+    pub(crate) fn notice(&self, notice: &Notice) {
+        let text = notice.message();
+        match &self.notice {
+            Some(tell) => tell(notice),
+            None if notice.level() == LogLevel::Warn => self.warn(format_args!("warning: {text}")),
+            None => self.debug(format_args!("notice: {text}")),
+        }
+    }
+
     /// Returns the same logger without its events.
     pub(crate) fn without_events(&self) -> Logger {
         Logger {
-            log: self.log.clone(),
             event: None,
+            ..self.clone()
         }
     }
 

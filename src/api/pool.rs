@@ -126,6 +126,7 @@ impl Pool {
     pub fn acquire(&self) -> Result<Connection> {
         let mut connection = self.acquire_for_call(RoutingHint::Any)?;
         connection.end_checkout();
+        connection.accept_listen(true);
         Ok(connection)
     }
 
@@ -137,6 +138,7 @@ impl Pool {
     ) -> Result<Connection> {
         let mut connection = self.acquire_for_call_within(RoutingHint::Any, deadline, cancel)?;
         connection.release_bounds();
+        connection.accept_listen(true);
         Ok(connection)
     }
 

@@ -21,7 +21,7 @@ fn refuse(text: impl Into<String>) -> Error {
 /// Converts the whole configuration. Like that crate, it ignores the environment and the passfile.
 ///
 /// That crate leaves certificates to a TLS connector; here they are set with the options `sslrootcert`, `sslcert` and
-/// `sslkey`. Its `notice_callback` cannot be converted: notices are passed to the function of [`Config::set_log`].
+/// `sslkey`. Its `notice_callback` cannot be converted: give it to [`Config::set_notice`].
 ///
 /// ```no_run
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use crate::config::postgres::{Balance, PostgresConfig, Scheme};
 use crate::error::{Error, ErrorKind, Result};
-use crate::logging::{Event, LogLevel, Logger};
+use crate::logging::{Event, LogLevel, Logger, Notice};
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Shortcut};
 use crate::net::socket::Keepalive;
@@ -298,6 +298,17 @@ impl Config {
     /// call that needs a connection.
     pub fn set_event(&mut self, event: impl Fn(Event<'_>) + Send + Sync + 'static) -> &mut Self {
         self.logger.set_event(event);
+        self
+    }
+
+    /// Sets the function that receives the notices and warnings of PostgreSQL and Picodata. Without one they are logged:
+    /// warnings at the level `Warn`, all others at `Debug`. A connection can have
+    /// [a function of its own](crate::Connection::set_notice).
+    ///
+    /// It is called on the thread that reads the server's response, before the call returns. Several threads may call it
+    /// at once. It must not make a call that needs a connection.
+    pub fn set_notice(&mut self, notice: impl Fn(&Notice) + Send + Sync + 'static) -> &mut Self {
+        self.logger.set_notice(notice);
         self
     }
 

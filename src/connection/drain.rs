@@ -148,6 +148,7 @@ impl Connection {
         {
             return;
         }
+        self.end_listening();
         let session = self.session.lease.as_mut().map(Lease::session);
         if !matches!(session.map(|one| one.map(Session::reset)), Some(Ok(true))) {
             self.session.discard();
@@ -178,6 +179,8 @@ impl Connection {
         self.release_bounds();
         self.timeout = None;
         self.reading = None;
+        self.end_listening();
+        self.clear_notice();
         if self.session.pool.is_forked() || self.in_transaction() {
             return false;
         }

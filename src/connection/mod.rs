@@ -10,6 +10,7 @@
 //! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
+//! | `notifications` | LISTEN, and the notices of one connection |
 //! | `drain` | what is cleaned up before the next use |
 
 pub(crate) mod batch;
@@ -17,6 +18,7 @@ mod bounds;
 mod drain;
 pub(crate) mod group;
 pub(crate) mod many;
+pub(crate) mod notifications;
 mod recovery;
 pub(crate) mod retry;
 pub(crate) mod rows;
@@ -400,7 +402,7 @@ impl Connection {
     }
 
     /// Returns the deadline of a call that begins now.
-    fn next_deadline(&self) -> Deadline {
+    pub(crate) fn next_deadline(&self) -> Deadline {
         self.session.pool.begin(self.deadline, self.timeout).0
     }
 
@@ -420,6 +422,7 @@ impl Drop for Connection {
             lease.discard();
         }
         self.roll_back();
+        self.end_listening();
     }
 }
 

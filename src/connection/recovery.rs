@@ -19,6 +19,7 @@ use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{ExecResult, NextRow, RoutingHint, Session};
+use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
 use crate::pool::writers::Writer;
@@ -31,6 +32,8 @@ pub(super) const BUSY_PAUSE: (Duration, Duration) =
 /// The session of a connection, and what is needed to recover from its failures.
 pub(super) struct RecoveringSession {
     pub(super) pool: Arc<PoolInner>,
+    /// `Some` if the program keeps the connection. It is dropped before the session returns to its pool.
+    pub(super) inbox: Option<Arc<Inbox>>,
     /// `None` after a failure. The next call checks out a new one.
     pub(super) lease: Option<Lease>,
     pub(super) transaction: TransactionState,
@@ -56,6 +59,7 @@ impl RecoveringSession {
     pub(super) fn new(pool: &Arc<PoolInner>, lease: Lease) -> Self {
         RecoveringSession {
             pool: Arc::clone(pool),
+            inbox: None,
             lease: Some(lease),
             transaction: TransactionState::Sound,
             begun: Begun::No,
@@ -112,7 +116,7 @@ impl RecoveringSession {
             let lease = match &mut self.lease {
                 Some(lease) => lease,
                 None => match self.pool.lease(RoutingHint::Any, call, Moment::recent()) {
-                    Ok(lease) => self.lease.insert(lease),
+                    Ok(lease) => self.lease.insert(with_inbox(lease, &self.inbox)),
                     Err(error) => {
                         self.lose_unbegun();
                         return Err(error);
@@ -232,7 +236,8 @@ impl RecoveringSession {
         let again = is_first.then(|| self.pool.lease_again(endpoint, call));
         self.lease = again
             .flatten()
-            .filter(|lease| Some(lease.node()) == error.node());
+            .filter(|lease| Some(lease.node()) == error.node())
+            .map(|lease| with_inbox(lease, &self.inbox));
         match self.lease {
             Some(_) => Ok(()),
             None => Err(error.with_kind(ErrorKind::Database).and(
@@ -302,6 +307,17 @@ impl RecoveringSession {
         }
         error
     }
+}
+
+/// Has a session that replaces another one deliver to the connection's inbox.
+fn with_inbox(mut lease: Lease, inbox: &Option<Arc<Inbox>>) -> Lease {
+    if let Some(inbox) = inbox
+        && let Some(session) = lease.session().ok().and_then(Session::asynchronous)
+    {
+        inbox.lose_session(None);
+        session.deliver_to(Arc::downgrade(inbox));
+    }
+    lease
 }
 
 /// The pauses between the retries of a statement.

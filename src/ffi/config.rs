@@ -31,7 +31,7 @@ use crate::topology::{BalanceStrategy, Candidate, Instance};
 
 /// The configuration of a pool. Any thread may use it.
 pub struct quorate_config {
-    config: Mutex<Config>,
+    pub(super) config: Mutex<Config>,
 }
 
 impl quorate_config {

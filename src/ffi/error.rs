@@ -73,7 +73,7 @@ impl quorate_error {
         }
     }
 
-    fn of(error: Error) -> Self {
+    pub(super) fn of(error: Error) -> Self {
         // An error with a code comes from the server.
         let words = |text: &str| match (error.code(), error.sqlstate()) {
             (None, None) => Text::new(&in_c(text)),

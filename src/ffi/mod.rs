@@ -66,6 +66,8 @@ mod connection;
 mod error;
 mod node;
 mod nodes;
+mod notice;
+mod notification;
 mod params;
 pub(crate) mod pickle;
 mod pool;

@@ -1,12 +1,13 @@
 //! The traits for what only one database has. A [`Backend`](crate::pool::driver::Backend) or a [`Session`] returns those
 //! that it implements.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
+use crate::pool::inbox::Inbox;
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 
@@ -173,6 +174,16 @@ pub(crate) enum BeginStatus {
     Open,
     /// The server has no such transaction, or it is not known whether it has.
     Lost,
+}
+
+/// A session whose server sends notices and notifications, as PostgreSQL does.
+pub(crate) trait Asynchronous {
+    /// Puts them into `inbox` for as long as that exists.
+    fn deliver_to(&mut self, inbox: Weak<Inbox>);
+
+    /// Receives until `inbox` is not empty. Reads what has arrived even if the call has ended. In a transaction, where
+    /// nothing can arrive, it is an error to wait.
+    fn receive_notification(&mut self, inbox: &Inbox, call: &Call<'_>) -> Result<()>;
 }
 
 /// A session whose server describes the types of parameters, as PostgreSQL and Picodata do.

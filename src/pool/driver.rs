@@ -8,7 +8,9 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
-use crate::pool::capabilities::{DeferredBegin, Instances, SingleWriter, TypedParams};
+use crate::pool::capabilities::{
+    Asynchronous, DeferredBegin, Instances, SingleWriter, TypedParams,
+};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::row::{Cell, Columns, Row};
@@ -314,6 +316,10 @@ pub(crate) trait Session: Send {
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        None
+    }
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
         None
     }
 

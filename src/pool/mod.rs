@@ -24,6 +24,7 @@ mod checkout;
 pub(crate) mod cluster;
 pub(crate) mod driver;
 pub(crate) mod groups;
+pub(crate) mod inbox;
 pub(crate) mod inner;
 pub(crate) mod node_pool;
 pub(crate) mod opening;

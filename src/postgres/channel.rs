@@ -3,22 +3,19 @@
 //!
 //! A response that is abandoned because its call has ended stays outstanding, and is skipped before the next request.
 
-use std::sync::Arc;
-
 use postgres_protocol::message::backend::{
     DATA_ROW_TAG, ERROR_RESPONSE_TAG, NOTICE_RESPONSE_TAG, NOTIFICATION_RESPONSE_TAG,
     PARAMETER_STATUS_TAG, READY_FOR_QUERY_TAG,
 };
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{Stream, Submission};
 use crate::postgres::error::{Cause, Failure};
-use crate::postgres::options::{ConnectOptions, PrepareObserver};
-use crate::postgres::server_error::ServerError;
+use crate::postgres::options::ConnectOptions;
 use crate::postgres::settings::Settings;
+use crate::postgres::unasked::Unasked;
 
 /// The size of a message's tag and length, in bytes. The length counts itself but not the tag.
 const HEADER: usize = 5;
@@ -70,9 +67,7 @@ pub(crate) struct Channel {
     end: Option<Error>,
     /// The settings that the server has reported for the session.
     pub(crate) settings: Settings,
-    /// The observer of notices about statements.
-    observer: Option<Arc<dyn PrepareObserver>>,
-    logger: Logger,
+    pub(crate) unasked: Unasked,
 }
 
 /// A reset of the session whose response has not arrived in full.
@@ -154,8 +149,7 @@ impl Channel {
             is_refused: false,
             end: None,
             settings: Settings::default(),
-            observer: options.observer.clone(),
-            logger: options.logger.clone(),
+            unasked: Unasked::new(options),
         }
     }
 
@@ -350,6 +344,10 @@ impl Channel {
             {
                 self.take(head);
                 self.note(head);
+                // Those before the end of a reset are for the previous user.
+                if head.tag == NOTIFICATION_RESPONSE_TAG && !self.is_resetting() {
+                    self.unasked.notification(self.body(head))?;
+                }
             } else if let Some(reset) = self.reset.take() {
                 self.skip_reset(head, reset)?;
             } else {
@@ -395,19 +393,7 @@ impl Channel {
                 let body = self.stream.consumed(head.len - HEADER);
                 self.settings.report(body);
             }
-            NOTICE_RESPONSE_TAG => match ServerError::parse(self.body(head)) {
-                Ok(notice) => {
-                    let observer = self.observer.as_ref();
-                    if !observer.is_some_and(|observer| observer.notice(&notice.message)) {
-                        let text = notice.message;
-                        self.logger.debug(format_args!("notice: {text}"));
-                    }
-                }
-                Err(error) => {
-                    self.logger
-                        .debug(format_args!("a notice cannot be read: {error}"));
-                }
-            },
+            NOTICE_RESPONSE_TAG => self.unasked.notice(self.body(head)),
             _ => {}
         }
     }
@@ -458,6 +444,14 @@ impl Channel {
             }
         }
         Ok(())
+    }
+
+    /// Receives what has arrived while no response is awaited, without blocking. Returns false if nothing has.
+    pub(crate) fn receive_now(&mut self) -> Result<bool, Failure> {
+        // What was received before counts even if the connection has ended since.
+        self.skip_received()?;
+        let has_received = self.stream.fill_now().map_err(Failure::broken)?;
+        self.skip_received().map(|()| has_received)
     }
 
     /// Checks an unused connection without blocking: a server may send parameters and notices at any time.

@@ -11,6 +11,7 @@
 //! | `response` | reads the response to a request, message by message, and its rows |
 //! | `channel` | sends and receives whole messages, and counts the outstanding responses |
 //! | `message` | encodes the messages that run a statement, and decodes the server's description of one. No I/O |
+//! | `unasked` | passes notices and notifications on |
 //! | `settings` | the session settings that the server reports, for parsing SQL and for restoring the encoding |
 //! | `value` | encodes parameters and decodes columns |
 //! | `error` | converts server errors to the errors of this library; `server_error`: parses them |
@@ -34,6 +35,7 @@ pub(crate) mod server_error;
 pub(crate) mod session;
 pub(crate) mod settings;
 pub(crate) mod statements;
+pub(crate) mod unasked;
 pub(crate) mod value;
 
 #[cfg(test)]

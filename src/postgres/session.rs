@@ -6,9 +6,11 @@
 //! | `run` | runs a statement, and retries it where that is harmless |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
+//! | `listen` | waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
 
 mod batch;
+mod listen;
 mod prepare;
 mod reset;
 mod run;
@@ -31,7 +33,7 @@ use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
-use crate::pool::capabilities::{DeferredBegin, TypedParams};
+use crate::pool::capabilities::{Asynchronous, DeferredBegin, TypedParams};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
@@ -233,7 +235,11 @@ impl PostgresSession {
 
     pub(crate) fn kind_of(&self, sql: &str) -> Result<Kind> {
         let (server, allow) = (self.options.server, self.options.allow_transactions);
-        Kind::of(sql, self.dialect, server, allow)
+        let kind = Kind::of(sql, self.dialect, server, allow)?;
+        if kind.listens {
+            self.check_listen()?;
+        }
+        Ok(kind)
     }
 
     /// Updates the session after a statement has run, according to its response. Returns the result of the statement,
@@ -501,6 +507,10 @@ impl Session for PostgresSession {
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        Some(self)
+    }
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
         Some(self)
     }
 

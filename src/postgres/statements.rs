@@ -66,7 +66,9 @@ pub(crate) struct Kind {
     pub(crate) drops_prepared: bool,
     /// Its text shows that it may leave something in the session.
     pub(crate) marks: bool,
-    /// What it may leave there.
+    /// It has a LISTEN.
+    pub(crate) listens: bool,
+    /// What it may leave in the session.
     pub(crate) leaves: SessionEffect,
 }
 
@@ -129,7 +131,10 @@ impl Kind {
             rolls_back: shape.keyword == Keyword::Rollback,
             defines: shape.keyword == Keyword::Ddl || several && sql::redefines(text, dialect),
             drops_prepared: marks && sql::drops_prepared(text, dialect),
-            marks,
+            // The reader of notifications is told if a session that listened is lost.
+            marks: marks && !sql::only_listens(text, dialect),
+            listens: (marks || !is_postgres && shape.verb == Keyword::Other)
+                && sql::listens(text, dialect),
             leaves: match server {
                 Server::Postgres => sql::session_effect(text, dialect),
                 Server::Picodata => SessionEffect::None,

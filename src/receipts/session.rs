@@ -18,7 +18,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
-use crate::pool::capabilities::{DeferredBegin, SingleWriter, TypedParams};
+use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session};
 use crate::receipts::settle::check_server;
 use crate::receipts::store::{Owned, Store};
@@ -534,6 +534,10 @@ impl Session for ReceiptSession {
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
         (self.dialect != Dialect::Sqlite).then_some(self)
+    }
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
+        self.inner().ok()?.asynchronous()
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {

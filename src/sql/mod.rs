@@ -63,8 +63,8 @@ pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, rewrite,
 };
 pub(crate) use crate::sql::session::{
-    SessionEffect, changes_session, copies_to_program, defines, drops_prepared,
-    only_sets_up_session, redefines, session_effect,
+    SessionEffect, changes_session, copies_to_program, defines, drops_prepared, listens,
+    only_listens, only_sets_up_session, redefines, session_effect,
 };
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{Tables, begins_write};

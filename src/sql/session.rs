@@ -73,6 +73,16 @@ pub(crate) fn drops_prepared(sql: &str, dialect: Dialect) -> bool {
     })
 }
 
+/// Reports whether a statement of `sql` is a LISTEN.
+pub(crate) fn listens(sql: &str, dialect: Dialect) -> bool {
+    any_statement(sql, dialect, |statement| statement.is_word(0, &["listen"]))
+}
+
+/// Reports whether all statements of `sql` are LISTEN or UNLISTEN.
+pub(crate) fn only_listens(sql: &str, dialect: Dialect) -> bool {
+    each_statement(sql, dialect).all(|statement| statement.is_word(0, &["listen", "unlisten"]))
+}
+
 /// Reports whether a statement of `sql` copies rows from or to the program: COPY with STDIN or
 /// STDOUT, which mean the same.
 pub(crate) fn copies_to_program(sql: &str, dialect: Dialect) -> bool {

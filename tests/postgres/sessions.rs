@@ -93,6 +93,10 @@ fn session_state_does_not_reach_the_next_user() {
         // The server releases a lock a moment after its connection has ended.
         let is_as_before = || (text(&pool, seen) == before).then_some(());
         wait_for(left, DEADLINE, is_as_before);
+        if left.starts_with("LISTEN") {
+            // A pool refuses it.
+            continue;
+        }
         pool.exec(left, ()).unwrap();
         wait_for(left, DEADLINE, is_as_before);
         let mut batch = Batch::new();

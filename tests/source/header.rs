@@ -27,6 +27,8 @@ const SOURCES: &[&str] = &[
     "capsule",
     "batch",
     "steps",
+    "notice",
+    "notification",
     "cancel",
     "callback",
     "buffer",

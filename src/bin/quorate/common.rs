@@ -192,16 +192,15 @@ pub(crate) struct Warnings {
 impl Warnings {
     /// Collects the warnings of pools that are opened with `config` from now on. Calls `notice` for each notice of a
     /// PostgreSQL server, as soon as it arrives.
-    pub(crate) fn of(config: &mut Config, notice: fn(&str)) -> Warnings {
+    pub(crate) fn of(config: &mut Config, notice: fn(&quorate::Notice)) -> Warnings {
         let warnings = Warnings::default();
         let told = warnings.clone();
         config.set_log(move |level, text| {
             if level <= LogLevel::Warn {
                 told.texts.lock().insert(text.to_owned());
-            } else if let Some(text) = text.strip_prefix("notice: ") {
-                notice(text);
             }
         });
+        config.set_notice(notice);
         warnings
     }
 

@@ -15,6 +15,9 @@ impl PostgresSession {
     #[inline]
     pub(crate) fn note_sent(&mut self, kind: Kind) {
         self.has_session_state |= kind.marks;
+        if kind.listens {
+            self.note_listening();
+        }
         self.left_behind = self.left_behind.max(kind.leaves);
     }
 

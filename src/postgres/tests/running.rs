@@ -347,7 +347,7 @@ fn resident() -> u64 {
 fn an_idle_session_accepts_asynchronous_messages() {
     let cluster = shared();
     let mut session = open(&cluster);
-    session.exec("LISTEN news", ()).unwrap();
+    session.exec("DO $$ BEGIN LISTEN news; END $$", ()).unwrap();
     cluster.sql("NOTIFY news, 'x'");
     basic::wait_for("idle stays ready", Duration::from_secs(5), || {
         (session.0.idle() == Idle::Ready).then_some(())

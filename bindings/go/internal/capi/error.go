@@ -182,6 +182,7 @@ var goTerms = strings.NewReplacer(
 	"use last_insert_id", "use LastInsertId of its sql.Result",
 	"run several with quorate_pool_exec, or in a batch", "run several with Exec",
 	"; run several in a batch", "; run them one by one",
+	"check out a connection, and listen and wait on that", "keep one, as quorate.Listen does",
 	"insert rows with a batch", "insert rows with quorate.ExecMany",
 )
 

@@ -41,6 +41,8 @@ var (
 // whether the database is one of dqlite. fail converts an error, which may be nil, to the error that the programs of
 // a package look for.
 func NewConn(conn *capi.Conn, dqlite bool, fail func(error) error) *Conn {
+	// database/sql does not tell whether the program keeps a connection.
+	conn.RefuseListen()
 	return &Conn{conn: conn, dqlite: dqlite, fail: fail}
 }
 

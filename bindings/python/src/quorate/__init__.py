@@ -47,6 +47,7 @@ from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole
 from quorate.connection import Connection
 from quorate.cursor import Cursor
 from quorate.node import Node
+from quorate.notifications import NoticeFunction, Notify
 from quorate.pool import Pool
 from quorate.results import Result, Rows
 from quorate.rows import RowFactory, dict_row, named_row, tuple_row
@@ -101,6 +102,8 @@ __all__ = [
     "NodeMetadata",
     "NodeRole",
     "NotSupportedError",
+    "NoticeFunction",
+    "Notify",
     "OperationalError",
     "Outcome",
     "Pool",

@@ -316,6 +316,9 @@ BalanceFn = CFUNCTYPE(c_size_t, c_void_p, POINTER(Candidate), c_size_t)
 TransactionFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, POINTER(c_void_p))
 
 
+NoticeFn = CFUNCTYPE(None, c_void_p, c_int32, c_void_p)
+
+
 InterruptFn = CFUNCTYPE(c_bool, c_void_p)
 
 
@@ -501,6 +504,15 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_can_roll_back": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_connection_exec_many": (c_int32, [c_void_p, c_void_p, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
+    "quorate_config_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_connection_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_connection_listen": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_connection_refuse_listen": (c_int32, [c_void_p, POINTER(c_void_p)]),
+    "quorate_connection_wait_for_notification": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_notification_channel": (c_void_p, [c_void_p, POINTER(c_size_t)]),
+    "quorate_notification_payload": (c_void_p, [c_void_p, POINTER(c_size_t)]),
+    "quorate_notification_process_id": (c_int32, [c_void_p]),
+    "quorate_notification_free": (None, [c_void_p]),
     "quorate_cancel_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),

@@ -41,7 +41,7 @@ class Diagnostic:
     """
 
     severity: str | None = None
-    """`ERROR`, `FATAL` or `PANIC`, which is not translated."""
+    """`ERROR`, `FATAL` or `PANIC`; of a notice, `WARNING`, `NOTICE`, `INFO`, `LOG` or `DEBUG`. It is not translated."""
     sqlstate: str | None = None
     message_primary: str | None = None
     """The message, without what precedes it in the text of the error."""

@@ -24,6 +24,7 @@ from quorate._settings import Settings, number_of
 from quorate._statements import Statement, read
 from quorate._values import Parameters
 from quorate.cursor import Cursor
+from quorate.notifications import Notifications
 from quorate.rows import RowFactory, tuple_row
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ class _Unread(NamedTuple):
     """Whether the statement is all that the open transaction has done."""
 
 
-class Connection(Owner, Settings):
+class Connection(Owner, Settings, Notifications):
     """A connection that was checked out of a pool, until it is closed.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for

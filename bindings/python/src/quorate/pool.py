@@ -31,6 +31,7 @@ from quorate._retry import run
 from quorate._rows import Reader
 from quorate._values import Parameters, encode
 from quorate.connection import Connection
+from quorate.notifications import NoticeFunction, set_notice
 from quorate.results import Result, Rows, answers_of
 from quorate.rows import RowFactory, tuple_row
 from quorate.sharding import ShardingKey
@@ -61,6 +62,8 @@ class Pool(Owner, Closing):
     called on the thread that has something to report or needs a connection, which may be the pool's own. They must
     not use the pool.
 
+    `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way.
+
     `transactions` tells whether the database has transactions. By default all have them, except those at
     `picodata://`. Pass false for a Picodata at `postgres://`.
 
@@ -76,6 +79,7 @@ class Pool(Owner, Closing):
         url: str,
         *,
         on_event: EventFunction | None = None,
+        on_notice: NoticeFunction | None = None,
         log: LogFunction | None = None,
         dial: DialFunction | None = None,
         balance: BalanceFunction | str | None = None,
@@ -103,6 +107,8 @@ class Pool(Owner, Closing):
             with configured(url, options, log, dial) as config:
                 if on_event is not None:
                     set_event(config, on_event)
+                if on_notice is not None:
+                    set_notice(config, on_notice)
                 if choose is not None:
                     set_balance(config, choose)
                 self._timeout = seconds(config, "timeout")
@@ -113,7 +119,7 @@ class Pool(Owner, Closing):
 
         # Opening a node takes time.
         self._handle = run_in_thread(open_) if self._runs_here else open_()
-        self._ends_early = self._runs_here or any((on_event, log, dial, choose))
+        self._ends_early = self._runs_here or any((on_event, on_notice, log, dial, choose))
         self._close_at_exit(self)
 
     @property

@@ -76,6 +76,16 @@ impl fmt::Display for Fault {
     }
 }
 
+/// Returns a notice of the server after its severity, with its detail and its hint.
+pub(super) fn notice(notice: &quorate::Notice) -> String {
+    let severity = escape(&notice.severity().to_lowercase());
+    let mut out = format!("{severity}: {}", lines(notice.message()));
+    for (name, text) in [("detail", notice.detail()), ("hint", notice.hint())] {
+        out.extend(text.map(|text| format!("\n  {name}: {}", lines(text))));
+    }
+    out
+}
+
 /// Returns an error's message and what the server says beyond it, and every other known fact if `with_facts` is true.
 fn text(error: &Error, with_facts: bool) -> String {
     let message = match error.message() {

@@ -63,9 +63,7 @@ pub(crate) struct Shell {
 impl Shell {
     /// Opens a shell, but does not connect yet.
     pub(crate) fn open(mut config: Config, format: Format, header: bool) -> Result<Shell, Stop> {
-        let warnings = Warnings::of(&mut config, |text| {
-            tell(&format!("notice: {}", fault::lines(text)));
-        });
+        let warnings = Warnings::of(&mut config, |notice| tell(&fault::notice(notice)));
         Ok(Shell {
             pool: Pool::with_config(config.clone())
                 .map_err(|error| Stop::Usage(error.to_string()))?,

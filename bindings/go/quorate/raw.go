@@ -1,0 +1,44 @@
+package quorate
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/quorate/quorate/bindings/go/internal/capi"
+	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
+)
+
+// withConn calls f with the driver's connection. The error of f is not returned to Raw, which would close a lost
+// connection: the library replaces its session.
+func withConn(conn *sql.Conn, f func(*sqldriver.Conn) error) error {
+	var failed error
+	err := conn.Raw(func(driverConn interface{}) error {
+		own, ok := driverConn.(*sqldriver.Conn)
+		if !ok {
+			return capi.Errorf(capi.KindMisuse, "this call requires a database of this driver: its connections are of type %T", driverConn)
+		}
+		failed = f(own)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return failed
+}
+
+// Target is where a call runs: on any connection of a *sql.DB, or on a *sql.Conn, and then in the transaction that was
+// begun on it.
+type Target interface{ *sql.DB | *sql.Conn }
+
+// withTarget is withConn for a Target.
+func withTarget[T Target](ctx context.Context, on T, f func(*sqldriver.Conn) error) error {
+	if conn, ok := any(on).(*sql.Conn); ok {
+		return withConn(conn, f)
+	}
+	conn, err := any(on).(*sql.DB).Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return withConn(conn, f)
+}
