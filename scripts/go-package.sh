@@ -3,7 +3,8 @@
 #
 #     go-package.sh LIBRARIES OUTPUT
 #
-# The directory LIBRARIES has a libquorate_ARCHITECTURE_LIBC.a for each platform, such as libquorate_amd64_gnu.a.
+# The directory LIBRARIES has a libquorate_ARCHITECTURE_LIBC.a for each platform, such as libquorate_amd64_gnu.a, and for
+# macOS a libquorate_darwin_ARCHITECTURE.a.
 #
 # On other platforms the packed module asks pkg-config, as the one in the repository does.
 set -eu
@@ -20,29 +21,36 @@ cp LICENSE-* "$work/$name"
 
 capi=$work/$name/internal/capi
 platforms=
+# link SYSTEM ARCHITECTURE FLAGS
+link() {
+    platforms="$platforms \&\& !($1 \&\& $2)"
+    cat >"$capi/link_$1_$2.go" <<END
+package capi
+
+// #cgo CFLAGS: -I\${SRCDIR}
+// #cgo LDFLAGS:$3
+import "C"
+END
+}
 for architecture in amd64 arm64; do
+    if [ -e "$1/libquorate_darwin_$architecture.a" ]; then
+        cp "$1/libquorate_darwin_$architecture.a" "$capi"
+        link darwin "$architecture" " \${SRCDIR}/libquorate_darwin_$architecture.a"
+    fi
     libraries=
     for library in "$1"/libquorate_"$architecture"_*.a; do
         [ -e "$library" ] || continue
         cp "$library" "$capi"
         libraries="$libraries \${SRCDIR}/${library##*/}"
     done
-    [ -n "$libraries" ] || continue
-    platforms="$platforms${platforms:+ || }$architecture"
-    cat >"$capi/link_linux_$architecture.go" <<END
-package capi
-
-// #cgo CFLAGS: -I\${SRCDIR}
-// #cgo LDFLAGS:$libraries -lutil -lrt -lpthread -lm -ldl
-import "C"
-END
+    [ -z "$libraries" ] || link linux "$architecture" "$libraries -lutil -lrt -lpthread -lm -ldl"
 done
-sed -i "s/^\/\/go:build \(.*\)/\/\/go:build \1 \&\& !(linux \&\& ($platforms))/" "$capi/link.go" "$capi/link_static.go"
+sed -i "s/^\/\/go:build \(.*\)/\/\/go:build \1$platforms/" "$capi/link.go" "$capi/link_static.go"
 
 # The functions of the library for musl have names of their own, so that the linker takes the library of the right libc.
 {
-    echo '#include <features.h>'
-    echo '#ifndef __GLIBC__'
+    echo '#include <stdint.h>'
+    echo '#if defined __linux__ && !defined __GLIBC__'
     sed 's/^quorate_\(.*\)/#pragma redefine_extname quorate_\1 quorate_musl_\1/' include/symbols.txt
     echo '#endif'
     cat include/quorate.h

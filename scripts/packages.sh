@@ -11,6 +11,8 @@ cd "$(dirname "$0")/.."
 
 PATH=$PWD/target/packages-tools/bin:$PATH
 llvm=$(rustc --print sysroot)/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')/bin
+# The oldest macOS that Go supports.
+export MACOSX_DEPLOYMENT_TARGET="${MACOSX_DEPLOYMENT_TARGET:-12.0}"
 libraries=$(mktemp -d)
 trap 'rm -rf "$libraries"' EXIT
 sed 's/^quorate_\(.*\)/quorate_\1 quorate_musl_\1/' include/symbols.txt >"$libraries/musl"

@@ -18,6 +18,8 @@ STAGES ?= 3
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
 test: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
+test: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
+test: export CARGO_PROFILE_RELEASE_DEBUG = false
 test: install-deps
 	@rm -rf target/stages
 	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
