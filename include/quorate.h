@@ -1379,6 +1379,46 @@ typedef struct quorate_value_buffer {
 } quorate_value_buffer;
 
 /**
+ * What the server has said about a column (PostgreSQL's manual, "Message Formats", RowDescription).
+ */
+typedef struct quorate_raw_column {
+    /**
+     * The number of its type, as `QUORATE_COLUMN_DETAIL_TYPE_NUMBER`.
+     */
+    uint32_t type_number;
+    /**
+     * The modifier of its type; -1 if there is none.
+     */
+    int32_t type_modifier;
+    /**
+     * The `oid` of the table that it comes from, or 0.
+     */
+    uint32_t table_number;
+    /**
+     * Its number in that table, or 0.
+     */
+    uint16_t table_column;
+    /**
+     * The size of its type in bytes; negative if that varies.
+     */
+    int16_t type_size;
+    /**
+     * Whether its values are in the binary form of the type. If not, they are its text.
+     */
+    bool is_binary;
+} quorate_raw_column;
+
+/**
+ * The server's words for what a statement has done.
+ */
+typedef struct quorate_command_tag {
+    /**
+     * `INSERT 0 1`, `CREATE TABLE` and the like, followed by a NUL. PostgreSQL has no longer tags; one is cut.
+     */
+    char text[64];
+} quorate_command_tag;
+
+/**
  * A statement, and the buffer that receives its rows as a pickle. Use it for many calls, and change only the
  * members that differ: for a query that returns at once, passing the arguments costs a binding more than the
  * rest of the call.
@@ -1874,6 +1914,8 @@ quorate_status quorate_config_new(const char *url,
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
+ * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read yet; `off` returns that error at once
+ * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
  * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets before statements and `ShardingKey` use it; their maps lag by up to 10 s
@@ -3333,6 +3375,56 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
                                              size_t *out_columns,
                                              struct quorate_error **out_error);
 
+/* ===============================
+ * Results as the server sent them
+ * ===============================
+ *
+ * These functions are for a binding that decodes the values of Picodata and PostgreSQL itself, with a library that
+ * knows their protocol. They return `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
+ */
+
+/**
+ * Gets what the server has said about a column.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_rows_raw_column(const struct quorate_rows *rows,
+                                       size_t column,
+                                       struct quorate_raw_column *out_description,
+                                       struct quorate_error **out_error);
+
+/**
+ * As `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the form
+ * that `quorate_rows_raw_column` names. Returns `QUORATE_STATUS_MISUSE` for rows that were received into memory.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_rows_fetch_raw(const struct quorate_rows *rows,
+                                      size_t max_rows,
+                                      struct quorate_value_buffer *buffer,
+                                      size_t *out_rows,
+                                      bool *out_done,
+                                      struct quorate_error **out_error);
+
+/**
+ * Gets the command tag of the statement, once its rows have ended or were closed. It is empty before that, for an empty
+ * statement, and if the server was told to stop.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_rows_command_tag(const struct quorate_rows *rows,
+                                        struct quorate_command_tag *out_tag,
+                                        struct quorate_error **out_error);
+
+/**
+ * Gets the command tag of the last statement that `quorate_connection_exec` has run.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_command_tag(const struct quorate_connection *connection,
+                                              struct quorate_command_tag *out_tag,
+                                              struct quorate_error **out_error);
+
 /* ===============
  * Rows for Python
  * ===============
@@ -3557,6 +3649,18 @@ quorate_status quorate_batch_queue(const struct quorate_batch *batch,
                                    const struct quorate_value *params,
                                    size_t params_len,
                                    struct quorate_error **out_error);
+
+/**
+ * Makes the server run no statement after one that fails, until the batch is cleared. PostgreSQL also undoes those
+ * before it, unless the batch has committed them: it runs in one transaction, and only the last result tells that it is
+ * committed. On Picodata they stay. The statements that are not run fail with the SQLSTATE 25P02.
+ *
+ * Sending such a batch returns `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_batch_stop_at_error(const struct quorate_batch *batch,
+                                           struct quorate_error **out_error);
 
 /**
  * Returns the number of statements in the batch. Returns 0 for NULL.

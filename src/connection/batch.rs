@@ -6,6 +6,7 @@ use crate::connection::Connection;
 use crate::connection::Reads;
 use crate::connection::rows::Held;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::pool::node_pool::Lease;
 use crate::sql;
@@ -30,6 +31,8 @@ use crate::value::row::{Columns, Row};
 #[derive(Debug, Clone, Default)]
 pub struct Batch {
     items: Vec<BatchItem>,
+    /// Whether the server skips the statements after one that fails.
+    pub(crate) stops_at_error: bool,
 }
 
 impl Batch {
@@ -466,7 +469,12 @@ impl Connection {
             .as_mut()
             .filter(|one| one.in_transaction());
         let by_savepoint = open.map(Lease::was_begun_by_savepoint);
-        self.start_reading("", |session, call| session.start_batch(batch.items(), call))?;
+        self.start_reading("", |session, call| match batch.stops_at_error {
+            false => session.start_batch(batch.items(), call),
+            true => (session.postgres_protocol())
+                .ok_or_else(without_postgres_protocol)?
+                .start_batch_until_error(batch.items(), call),
+        })?;
         let dialect = self.dialect();
         // If the batch is sent outside of a transaction, all of it may be applied.
         self.session.batch_may_end = Some(by_savepoint.is_none_or(|by_savepoint| {
@@ -480,6 +488,17 @@ impl Connection {
             })
         }));
         Ok(())
+    }
+
+    /// Returns the command tag of the statement that has ended last. It is empty if the session was lost.
+    pub(crate) fn command_tag(&mut self) -> Result<&[u8]> {
+        let Some(lease) = self.session.lease.as_mut() else {
+            return Ok(&[]);
+        };
+        let protocol = lease.session()?.postgres_protocol();
+        Ok(protocol
+            .ok_or_else(without_postgres_protocol)?
+            .command_tag())
     }
 
     /// Reports whether the program may continue the open transaction after an error, and commit what other statements

@@ -60,6 +60,22 @@ pub unsafe extern "C" fn quorate_batch_queue(
     })
 }
 
+/// Makes the server run no statement after one that fails, until the batch is cleared. PostgreSQL also undoes those
+/// before it, unless the batch has committed them: it runs in one transaction, and only the last result tells that it is
+/// committed. On Picodata they stay. The statements that are not run fail with the SQLSTATE 25P02.
+///
+/// Sending such a batch returns `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_batch_stop_at_error(
+    batch: *const quorate_batch,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        borrow(batch, "batch")?.lock().stops_at_error = true;
+        Ok(())
+    })
+}
+
 /// Returns the number of statements in the batch. Returns 0 for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_batch_len(batch: *const quorate_batch) -> usize {

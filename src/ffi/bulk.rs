@@ -63,7 +63,7 @@ pub struct quorate_column {
 }
 
 #[cold]
-fn too_small() -> Failure {
+pub(super) fn too_small() -> Failure {
     Failure::new(
         quorate_status::BufferTooSmall,
         "the row needs more room for bytes; bytes_needed says how much",

@@ -71,6 +71,7 @@ mod notification;
 mod params;
 pub(crate) mod pickle;
 mod pool;
+mod raw;
 mod read_ahead;
 mod rows;
 mod sharding;

@@ -56,6 +56,7 @@ pub(crate) struct PicodataBackend {
     logger: Logger,
     scheme: Scheme,
     topology: bool,
+    waits_for_cluster: bool,
     discovering: SingleFlight,
     /// The session that last read the topology.
     reader: Mutex<Option<TopologySession>>,
@@ -100,6 +101,7 @@ impl PicodataBackend {
             logger: config.logger.clone(),
             scheme: own.scheme,
             topology: own.topology,
+            waits_for_cluster: own.wait_for_cluster,
             discovering: SingleFlight::default(),
             reader: Mutex::new(None),
             comparing: Mutex::default(),
@@ -531,7 +533,8 @@ impl Backend for PicodataBackend {
 
 impl Instances for PicodataBackend {
     fn may_return(&self, error: &Error) -> bool {
-        error.kind() == ErrorKind::Connect
+        self.waits_for_cluster
+            && error.kind() == ErrorKind::Connect
             && error
                 .causes()
                 .iter()

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
@@ -216,3 +216,25 @@ pub(crate) trait TypedParams {
 /// Parameters of types that encode themselves, once the server has reported the type of each.
 #[cfg(feature = "postgres")]
 pub(crate) type OwnParams<'a> = &'a [&'a (dyn postgres_types::ToSql + Sync)];
+
+/// What only a session has whose answers are those of PostgreSQL's protocol, unchanged. Its [`Session::data`] begins with the
+/// body of the DataRow.
+///
+/// [`Session::data`]: crate::pool::driver::Session::data
+pub(crate) trait PostgresProtocol {
+    /// Returns the command tag of the statement that has ended last, or nothing if it has none.
+    fn command_tag(&self) -> &[u8];
+
+    /// Like [`Session::start_batch`](crate::pool::driver::Session::start_batch), but the server skips the statements after one
+    /// that fails.
+    fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
+}
+
+/// Returns the error of a call that needs a [`PostgresProtocol`], for a session that has none.
+#[cold]
+pub(crate) fn without_postgres_protocol() -> Error {
+    Error::new(
+        ErrorKind::Unsupported,
+        "this is only for Picodata and PostgreSQL, without the option exactly_once",
+    )
+}

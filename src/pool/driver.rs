@@ -9,7 +9,7 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, Instances, SingleWriter, TypedParams,
+    Asynchronous, DeferredBegin, Instances, PostgresProtocol, SingleWriter, TypedParams,
 };
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
@@ -312,6 +312,10 @@ pub(crate) trait Session: Send {
     }
 
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        None
+    }
+
+    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
         None
     }
 

@@ -54,6 +54,8 @@ pub(crate) struct Channel {
     /// If the number has grown since a transaction began, that transaction may have been applied, and so
     /// may anything done since.
     pub(crate) transactions_ended: u64,
+    /// The last command tag, without its NUL.
+    pub(crate) command_tag: Vec<u8>,
     max_message: usize,
     /// Whether the connection is unusable.
     pub(crate) is_broken: bool,
@@ -142,6 +144,7 @@ impl Channel {
             owes_end: false,
             status: IDLE,
             transactions_ended: 0,
+            command_tag: Vec::new(),
             max_message: MAX_LOGIN,
             is_broken: false,
             is_stopped: false,
@@ -396,6 +399,13 @@ impl Channel {
             NOTICE_RESPONSE_TAG => self.unasked.notice(self.body(head)),
             _ => {}
         }
+    }
+
+    /// Keeps the text of the CommandComplete that was taken last.
+    pub(crate) fn keep_command_tag(&mut self, head: Head) {
+        let body = self.stream.consumed(head.len - HEADER);
+        self.command_tag.clear();
+        (self.command_tag).extend_from_slice(body.strip_suffix(&[0]).unwrap_or(body));
     }
 
     /// Returns the body of the message that was taken last.

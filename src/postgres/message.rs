@@ -18,7 +18,7 @@ use crate::postgres::value::encode::{
 #[cfg(feature = "postgres")]
 use crate::postgres::value::encode::{encode_own, own_format};
 use crate::value::ValueRef;
-use crate::value::row::{Column, ServerType};
+use crate::value::row::{Column, SentColumn, ServerType};
 
 // Message tags.
 const BIND: u8 = b'B';
@@ -380,6 +380,10 @@ pub(crate) struct Described {
     pub(crate) oid: u32,
     /// The modifier declared with the type; -1 if there is none.
     pub(crate) modifier: i32,
+    /// The size of its type, the OID of its table, and its number there.
+    size: i16,
+    table: u32,
+    table_column: u16,
 }
 
 impl Described {
@@ -400,6 +404,13 @@ impl Described {
                 base_number: array::base_oid(kind),
                 digits: digits(self.modifier).filter(|_| is_decimal),
                 has_time_zone,
+                sent: SentColumn {
+                    modifier: self.modifier,
+                    size: self.size,
+                    table: self.table,
+                    table_column: self.table_column,
+                    is_binary: !form.is_text(),
+                },
             }),
         }
     }
@@ -432,11 +443,14 @@ pub(crate) fn read_columns(body: &[u8]) -> Result<Vec<Described>> {
             let end = rest.iter().position(|byte| *byte == 0)?;
             let (name, after) = rest.split_at(end);
             let (fixed, after) = after.split_first_chunk::<19>()?;
-            let [_, _, _, _, _, _, _, a, b, c, d, _, _, e, f, g, h, _, _] = *fixed;
+            let [_, i, j, k, l, m, n, a, b, c, d, o, p, e, f, g, h, _, _] = *fixed;
             columns.push(Described {
                 name: String::from_utf8(name.to_vec()).ok()?,
                 oid: u32::from_be_bytes([a, b, c, d]),
                 modifier: i32::from_be_bytes([e, f, g, h]),
+                size: i16::from_be_bytes([o, p]),
+                table: u32::from_be_bytes([i, j, k, l]),
+                table_column: u16::from_be_bytes([m, n]),
             });
             rest = after;
         }

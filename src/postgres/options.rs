@@ -45,6 +45,10 @@ pub(crate) struct ConnectOptions {
     pub(crate) require_auth: Option<AuthMethods>,
     /// Whether to send BEGIN, COMMIT and ROLLBACK to Picodata, which accepts them and does nothing.
     pub(crate) allow_transactions: bool,
+    /// Whether a read is retried that Picodata's instances cannot run yet.
+    pub(crate) waits_for_cluster: bool,
+    /// The program's parameters for the start-up message.
+    pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether the pool has several hosts, and whether it reads Picodata's topology to find more.
     pub(crate) has_several_hosts: bool,
     pub(crate) reads_topology: bool,
@@ -94,6 +98,8 @@ impl ConnectOptions {
             channel_binding: ChannelBinding::Disable,
             require_auth: None,
             allow_transactions: false,
+            waits_for_cluster: true,
+            startup_parameters: Vec::new(),
             has_several_hosts: false,
             reads_topology: false,
             placeholders: Placeholders::Native,

@@ -183,6 +183,9 @@ impl Response {
                 return self.end();
             }
             self.read(head, channel)?;
+            if head.tag == COMMAND_COMPLETE_TAG {
+                channel.keep_command_tag(head);
+            }
             if self.shares_sync && self.parts.is_empty() && self.error.is_none() {
                 return self.end();
             }

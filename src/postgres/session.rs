@@ -33,7 +33,7 @@ use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
-use crate::pool::capabilities::{Asynchronous, DeferredBegin, TypedParams};
+use crate::pool::capabilities::{Asynchronous, DeferredBegin, PostgresProtocol, TypedParams};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
@@ -77,6 +77,8 @@ pub(crate) struct PostgresSession {
     begins: bool,
     /// Whether the caller of the running query reads only its first row.
     wants_first_row: bool,
+    /// Whether all statements of the batch share one Sync, so that an error ends it.
+    stops_at_error: bool,
     /// The time at which the batch was sent, accurate to one kernel tick, and the number of responses received since.
     batch_sent: Moment,
     answered: usize,
@@ -117,6 +119,7 @@ impl PostgresSession {
             steps: VecDeque::new(),
             begins: false,
             wants_first_row: false,
+            stops_at_error: false,
             batch_sent: Moment::LONG_AGO,
             answered: 0,
             quick_texts: QuickTexts::default(),
@@ -140,6 +143,7 @@ impl PostgresSession {
         self.reading.end();
         self.steps.clear();
         self.wants_first_row = false;
+        self.stops_at_error = false;
         if self.channel.is_broken {
             return Err(given_up());
         }
@@ -151,6 +155,7 @@ impl PostgresSession {
         if !self.follows_settings() {
             self.follow_settings(call)?;
         }
+        self.channel.command_tag.clear();
         Ok(())
     }
 
@@ -507,6 +512,10 @@ impl Session for PostgresSession {
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        Some(self)
+    }
+
+    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
         Some(self)
     }
 

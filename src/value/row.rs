@@ -73,6 +73,17 @@ pub(crate) struct ServerType {
     pub(crate) digits: Option<(u16, i16)>,
     /// Whether a timestamp is a point in time. `None` for other types.
     pub(crate) has_time_zone: Option<bool>,
+    pub(crate) sent: SentColumn,
+}
+
+/// The rest of the server's description of a column, for a binding that decodes the values itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct SentColumn {
+    pub(crate) modifier: i32,
+    pub(crate) size: i16,
+    pub(crate) table: u32,
+    pub(crate) table_column: u16,
+    pub(crate) is_binary: bool,
 }
 
 impl Columns {
@@ -92,7 +103,7 @@ impl Columns {
         names.into_iter().map(named).collect()
     }
 
-    fn server_type(&self, index: usize) -> Option<&ServerType> {
+    pub(crate) fn server_type(&self, index: usize) -> Option<&ServerType> {
         self.columns.get(index)?.server_type.as_ref()
     }
 
@@ -363,6 +374,12 @@ impl<'a> Row<'a> {
     #[inline]
     pub(crate) fn cell(&self, index: usize) -> Option<Cell> {
         self.cells.get(index).copied()
+    }
+
+    /// Returns the bytes to which the spans of the cells refer.
+    #[inline]
+    pub(crate) fn data(&self) -> &'a [u8] {
+        self.data
     }
 
     #[inline]

@@ -22,6 +22,7 @@ const SOURCES: &[&str] = &[
     "rows",
     "read_ahead",
     "bulk",
+    "raw",
     "pickle",
     "arrow",
     "capsule",
@@ -406,6 +407,26 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_callbacks_revoke",
         "would end the callbacks of the other thread: revoke.c",
+    ),
+    (
+        "quorate_rows_raw_column",
+        "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_rows_fetch_raw",
+        "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_rows_command_tag",
+        "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_connection_command_tag",
+        "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_batch_stop_at_error",
+        "the model's batches go on after an error: raw.c",
     ),
     ("quorate_app_start", "a server in this process: app.c"),
     ("quorate_app_address", "needs an app that runs: app.c"),

@@ -257,6 +257,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("options", "sql_motion_row_max=1,sql_vdbe_opcode_max=2"),
     ("allow_cleartext_password", "on"),
     ("transaction_guard", "off"),
+    ("wait_for_cluster", "off"),
+    ("startup_parameters", r"search_path=a,\ b TimeZone=UTC"),
     ("balance", "lowest_latency"),
     ("role", "replica"),
     ("tier", "default,hot"),

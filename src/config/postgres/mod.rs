@@ -11,6 +11,7 @@ pub(super) mod environment;
 pub(super) mod options;
 mod password;
 pub(super) mod settings;
+mod startup;
 pub(super) mod url;
 
 #[cfg(test)]
@@ -289,6 +290,10 @@ pub(crate) struct PostgresConfig {
     pub(crate) require_peer: bool,
     /// Whether transactions on Picodata are refused.
     pub(crate) transaction_guard: bool,
+    /// Whether a call is retried while no instance can be reached, or none can run a read yet.
+    pub(crate) wait_for_cluster: bool,
+    /// The program's parameters for the start-up message.
+    pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether statements are sent to the master of their bucket, if the server reports it.
     pub(crate) sharding: bool,
     /// How long the bucket maps of all instances must be the same before statements are routed by them.
@@ -321,6 +326,8 @@ impl Default for PostgresConfig {
             require_auth: None,
             require_peer: false,
             transaction_guard: true,
+            wait_for_cluster: true,
+            startup_parameters: Vec::new(),
             sharding: true,
             sharding_delay: Duration::from_secs(15),
             balance: Balance::RoundRobin,

@@ -8,6 +8,7 @@ use crate::config::entry::{
     Fault, OptionEntry, OptionText, duration, entry, field, name, optional, pairs, path, positive,
     switch, word, words,
 };
+use crate::config::postgres::startup;
 use crate::config::postgres::url::parse_service_url;
 use crate::config::postgres::{
     AuthMethods, Balance, ChannelBinding, LoadBalanceHosts, Scheme, Secret, TargetSessionAttrs,
@@ -136,6 +137,12 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         switch
     ),
     field!("transaction_guard", postgres.transaction_guard, switch),
+    field!("wait_for_cluster", postgres.wait_for_cluster, switch),
+    entry(
+        "startup_parameters",
+        |c, v| startup::parse(v).map(|v| c.postgres.startup_parameters = v),
+        |c| named(&startup::text(&c.postgres.startup_parameters)),
+    ),
     entry(
         "balance",
         |c, v| {

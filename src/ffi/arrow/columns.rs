@@ -513,6 +513,7 @@ mod tests {
                     base_number: 1,
                     digits,
                     has_time_zone,
+                    sent: Default::default(),
                 }),
             };
             Columns::from_iter([known])

@@ -119,6 +119,11 @@ impl State {
         self.cursor.place == Place::End
     }
 
+    /// Reports whether rows that were received into memory have yet to be read.
+    pub(in crate::ffi) fn has_kept_rows(&self) -> bool {
+        !self.kept.is_finished()
+    }
+
     /// Returns a copy of the error that comes after the rows in memory.
     pub(in crate::ffi) fn later_failure(&self) -> Option<Error> {
         self.cursor.failure.as_ref().map(Error::copy)

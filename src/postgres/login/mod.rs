@@ -96,6 +96,8 @@ impl Login {
                 channel_binding: own.channel_binding,
                 require_auth: own.require_auth.clone(),
                 allow_transactions: !own.transaction_guard,
+                waits_for_cluster: own.wait_for_cluster,
+                startup_parameters: own.startup_parameters.clone(),
                 has_several_hosts: config.hosts.len() > 1,
                 reads_topology: own.topology,
                 placeholders: config.placeholders,

@@ -97,7 +97,7 @@ impl StartUp<'_, '_> {
         let own = own
             .iter()
             .filter_map(|(name, value)| Some((*name, value.as_deref()?)));
-        let more = options.startup.iter();
+        let more = options.startup.iter().chain(&options.startup_parameters);
         let more = more.map(|(name, value)| (name.as_str(), value.as_str()));
         let parameters = [("client_encoding", "UTF8"), ("user", &options.user)];
         let parameters = parameters.into_iter().chain(own).chain(more);

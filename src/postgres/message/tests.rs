@@ -113,6 +113,9 @@ fn names_and_types_are_read_and_truncated_ones_refused() {
         name: name.to_owned(),
         oid,
         modifier: -1,
+        size: 4,
+        table: 0x0909_0909,
+        table_column: 0x0808,
     };
     let expected = [column("id", 23), column("", 0x0001_0203)];
     assert_eq!(read_columns(&body).unwrap(), expected);

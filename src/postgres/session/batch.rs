@@ -14,6 +14,7 @@ use postgres_types::Type;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
+use crate::pool::capabilities::PostgresProtocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::postgres::channel::Requests;
 use crate::postgres::error::{Cause, Failure, placed};
@@ -128,7 +129,10 @@ impl PostgresSession {
                 || kind.drops_prepared
                 || (kind.marks || !kind.preparable) && sets_search_path(&item.sql);
         }
-        let plan = SyncPlan::new(&planned, options.server, in_transaction);
+        let plan = match self.stops_at_error {
+            true => SyncPlan::single(&planned),
+            false => SyncPlan::new(&planned, options.server, in_transaction),
+        };
         let mut steps = self.channel.queue(|requests| {
             let mut steps = VecDeque::with_capacity(kinds.len());
             for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
@@ -262,6 +266,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<BatchStep> {
         let kind = statement.kind;
+        self.channel.command_tag.clear();
         let passed_over = self.check_passed_over(&statement);
         let Some(mut response) = statement.response.take() else {
             self.reading.begin_empty();
@@ -404,6 +409,22 @@ impl PostgresSession {
         let mut response = queued.map_err(Failure::unsendable)?;
         let count = self.finish(&mut response, call)?;
         Ok((response, count))
+    }
+}
+
+impl PostgresProtocol for PostgresSession {
+    fn command_tag(&self) -> &[u8] {
+        match self.reading.is_open() {
+            true => &[],
+            false => &self.channel.command_tag,
+        }
+    }
+
+    fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.begin(call)?;
+        self.finish_reset(call)?;
+        self.stops_at_error = true;
+        self.send_batch(items, call)
     }
 }
 

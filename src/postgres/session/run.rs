@@ -88,7 +88,10 @@ impl PostgresSession {
     ) -> Result<Started> {
         let mut backoff = Backoff::new(READ_RETRY_PAUSES.0, READ_RETRY_PAUSES.1);
         loop {
-            let may_retry = !self.is_broken() && !self.in_transaction() && self.kind_of(sql)?.reads;
+            let may_retry = self.options.waits_for_cluster
+                && !self.is_broken()
+                && !self.in_transaction()
+                && self.kind_of(sql)?.reads;
             if !may_retry || backoff.pause(call).is_err() {
                 return Err(error);
             }
@@ -308,6 +311,7 @@ impl PostgresSession {
             return None;
         }
         self.wants_first_row = false;
+        self.channel.command_tag.clear();
         self.in_transaction = self.in_transaction();
         self.channel.stream.expect(ResponsePattern::One);
         let queued = self

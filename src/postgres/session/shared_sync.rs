@@ -4,7 +4,7 @@
 //! undoes everything since the last Sync and skips everything up to the next one, and without a Sync the server holds
 //! an answer back until its buffer is full. So statements share one only in an open transaction, where an error has failed
 //! the transaction anyway. A skipped statement gets the error that the server would have returned. Outside of one, each
-//! has its own, since even a SELECT may write.
+//! has its own, since even a SELECT may write, unless the program wants the batch to stop at its first error.
 //!
 //! They share only if they were answered quickly in their last batch ([`is_quick`]): each answer has a time limit of its
 //! own, which a slow statement after it must not use up.
@@ -106,6 +106,14 @@ impl SyncPlan {
             shares.push(in_transaction && pair.iter().all(may_share));
         }
         SyncPlan { shares }
+    }
+
+    /// Returns the plan in which only the last statement that is sent has a Sync.
+    pub(crate) fn single(batch: &[Planned]) -> Self {
+        let last = batch.iter().rposition(|one| !one.kind.is_empty);
+        SyncPlan {
+            shares: vec![true; last.unwrap_or_default()],
+        }
     }
 
     /// Reports whether the statement at `index` has no Sync of its own.

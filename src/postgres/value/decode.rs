@@ -101,6 +101,15 @@ impl Form {
         }
     }
 
+    /// Reports whether the bytes that are read are the text of the value.
+    pub(crate) fn is_text(self) -> bool {
+        use Form as F;
+        matches!(
+            self,
+            F::Text | F::DecimalText | F::Json | F::Void | F::Vector
+        ) || matches!(self, F::AsText(_) | F::ArrayAsText(..))
+    }
+
     /// Returns the form of a type's values. Returns `None` for a type whose binary form this library does not know,
     /// and for those that name something in the catalogue, whose binary form is only a number.
     pub(crate) fn of(kind: &Type) -> Option<Form> {

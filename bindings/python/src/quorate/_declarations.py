@@ -271,6 +271,23 @@ class ValueBuffer(ctypes.Structure):
     ]
 
 
+class RawColumn(ctypes.Structure):
+    _fields_ = [
+        ("type_number", c_uint32),
+        ("type_modifier", c_int32),
+        ("table_number", c_uint32),
+        ("table_column", c_void_p),
+        ("type_size", c_void_p),
+        ("is_binary", c_bool),
+    ]
+
+
+class CommandTag(ctypes.Structure):
+    _fields_ = [
+        ("text", c_char * 64),
+    ]
+
+
 class PickledQuery(ctypes.Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -477,6 +494,10 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_pool_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_transaction_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_rows_raw_column": (c_int32, [c_void_p, c_size_t, POINTER(RawColumn), POINTER(c_void_p)]),
+    "quorate_rows_fetch_raw": (c_int32, [c_void_p, c_size_t, POINTER(ValueBuffer), POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_rows_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
+    "quorate_connection_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
     "quorate_connection_query_pickle": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_rows_again": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
@@ -489,6 +510,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_arrow_capsule_free": (None, [c_void_p]),
     "quorate_batch_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_batch_queue": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, POINTER(c_void_p)]),
+    "quorate_batch_stop_at_error": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_batch_len": (c_size_t, [c_void_p]),
     "quorate_batch_clear": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_batch_free": (None, [c_void_p]),
