@@ -3,6 +3,7 @@ package picodata
 import (
 	"context"
 	"database/sql"
+	"reflect"
 
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/scan"
@@ -22,7 +23,7 @@ type place struct {
 }
 
 func execOn(ctx context.Context, at place, sql string, args []any) (CommandTag, error) {
-	params, err := toValues(args)
+	sql, params, err := bind(ctx, sql, args)
 	if err != nil {
 		return CommandTag{}, err
 	}
@@ -41,7 +42,7 @@ func execOn(ctx context.Context, at place, sql string, args []any) (CommandTag, 
 }
 
 func queryOn(ctx context.Context, at place, sql string, args []any) (Rows, error) {
-	params, err := toValues(args)
+	sql, params, err := bind(ctx, sql, args)
 	if err != nil {
 		return failedRows(err, at.conn), err
 	}
@@ -61,16 +62,35 @@ func sendBatchOn(ctx context.Context, at place, b *Batch) BatchResults {
 	results := &batchResults{batch: b, conn: at.conn}
 	statements := make([]capi.Statement, len(b.QueuedQueries))
 	for i, query := range b.QueuedQueries {
-		params, err := toValues(query.Arguments)
+		sql, params, err := bind(ctx, query.SQL, query.Arguments)
 		if err != nil {
 			results.err, results.closed = err, true
 			return results
 		}
-		statements[i] = capi.Statement{SQL: query.SQL, Args: params}
+		statements[i] = capi.Statement{SQL: sql, Args: params}
 	}
 	native, err := at.on.SendBatch(ctx, statements)
 	results.native, results.err, results.closed = native, err, err != nil
 	return results
+}
+
+// bind returns the text and the parameters of a statement. pgx's NamedArgs and StrictNamedArgs rewrite the text first.
+func bind(ctx context.Context, sql string, args []any) (string, []value.Value, error) {
+	if len(args) == 1 {
+		if kind := reflect.TypeOf(args[0]); kind != nil && kind.Kind() == reflect.Map && isOfPgx(kind) {
+			if rewrite := reflect.ValueOf(args[0]).MethodByName("RewriteQuery"); rewrite.IsValid() {
+				// They do not use the connection.
+				conn := reflect.Zero(rewrite.Type().In(1))
+				out := rewrite.Call([]reflect.Value{reflect.ValueOf(ctx), conn, reflect.ValueOf(sql), reflect.ValueOf([]any(nil))})
+				if err, _ := out[2].Interface().(error); err != nil {
+					return sql, nil, capi.Errorf(capi.KindMisuse, "the named arguments do not fit the statement: %v", err)
+				}
+				sql, args = out[0].String(), out[1].Interface().([]any)
+			}
+		}
+	}
+	params, err := toValues(args)
+	return sql, params, err
 }
 
 func toValues(args []any) ([]value.Value, error) {

@@ -15,7 +15,7 @@ import (
 // not sent.
 //
 // Programs written for other drivers find the server's error too: errors.As fills a *pgconn.PgError, a *pq.Error, a
-// sqlite3.Error, and any interface with a method SQLState.
+// sqlite3.Error, and any interface with a method SQLState. pgconn.Timeout and pgconn.SafeToRetry work.
 type Error struct {
 	Kind    Kind
 	Outcome Outcome

@@ -1,6 +1,7 @@
 package quorate
 
 import (
+	"context"
 	"reflect"
 	"strconv"
 	"strings"
@@ -49,9 +50,16 @@ func (r result) Error() string { return r.whole.Error() }
 func (r result) Code() int     { return int(r.whole.Code) }
 func (r result) Unwrap() error { return r.whole }
 
+// sending tells whether a statement was sent, with the method that pgconn.SafeToRetry looks for.
+type sending struct{ whole *Error }
+
+func (s sending) SafeToRetry() bool { return s.whole.Outcome == NotSent }
+
 func (e *Error) asMethods(place reflect.Value) bool {
 	var answer reflect.Value
 	switch {
+	case place.Type().NumMethod() == 1 && reflect.TypeOf(sending{}).Implements(place.Type()):
+		answer = reflect.ValueOf(sending{e})
 	case e.SQLState != "":
 		answer = reflect.ValueOf(state{e})
 	case e.HasCode:
@@ -96,6 +104,9 @@ func (e *Error) fieldsOf(kind reflect.Type) map[string]interface{} {
 			"Line":                e.Line,
 			"Routine":             e.Routine,
 		}
+	case name == "errTimeout" && in("/pgconn") && (e.Kind == KindTimeout || e.ended == context.DeadlineExceeded):
+		// pgconn.Timeout only asks whether there is one.
+		return map[string]interface{}{}
 	case e.HasCode && name == "DriverError" && in("/bindings/go/dqlite"):
 		return map[string]interface{}{"Code": e.Code, "Message": e.Message}
 	case e.HasCode && name == "Error" && in("/mattn/go-sqlite3"):

@@ -28,7 +28,7 @@ func Scan(dst any, v value.Value) error {
 		return nil
 	case sql.Scanner:
 		if p := reflect.ValueOf(dst); p.Kind() != reflect.Ptr || !p.IsNil() {
-			return dst.Scan(forScanner(v))
+			return scanScanner(dst, v)
 		}
 	case *any:
 		if dst != nil {
@@ -79,6 +79,26 @@ func Scan(dst any, v value.Value) error {
 		}
 	}
 	return scanReflect(dst, v)
+}
+
+// scanScanner passes v to a Scanner. The methods Scan of pgx's numbers take only their own kind of number, or a text, while
+// pgx itself gives them any number that fits.
+func scanScanner(dst sql.Scanner, v value.Value) error {
+	err := dst.Scan(forScanner(v))
+	if err == nil || v.Kind != value.Int && v.Kind != value.Float {
+		return err
+	}
+	kind := reflect.TypeOf(dst)
+	if kind.Kind() != reflect.Ptr || kind.Elem().PkgPath() != "github.com/jackc/pgx/v5/pgtype" {
+		return err
+	}
+	switch kind.Elem().Name() {
+	case "Float4", "Float8", "Numeric", "Int2", "Int4", "Int8", "Text":
+		if text, ok := Text(v); ok && dst.Scan(text) == nil {
+			return nil
+		}
+	}
+	return err
 }
 
 // scanReflect handles named types and those that are requested rarely.
