@@ -5,8 +5,11 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
 	"github.com/quorate/quorate/bindings/go/picodata"
 	"gopkg.in/yaml.v3"
@@ -28,6 +31,39 @@ func TestAProgramFindsThePgError(t *testing.T) {
 	if errors.As(picodata.ErrNoRows, &found) {
 		t.Error("an error of nobody's is one of PostgreSQL's")
 	}
+}
+
+func TestPackagePicodataWorksWithTheErrorsAndValuesOfPgx(t *testing.T) {
+	pool, err := picodata.New(background, server, picodata.WithDisableTopologyManaging())
+	must(t, err)
+	defer pool.Close()
+	var n int
+	err = pool.QueryRow(background, "SELECT 1 WHERE false").Scan(&n)
+	is(t, errors.Is(err, pgx.ErrNoRows), true)
+	is(t, errors.Is(err, pgx.ErrTooManyRows) || errors.Is(err, pgx.ErrTxClosed), false)
+	is(t, errors.Is(picodata.ErrTooManyRows, pgx.ErrTooManyRows), true)
+	var scanned pgx.ScanArgError
+	is(t, errors.As(pool.QueryRow(background, "SELECT 1, 'x'").Scan(&n, &n), &scanned), true)
+	is(t, scanned.ColumnIndex == 1 && scanned.Err != nil, true)
+
+	short, cancel := context.WithTimeout(background, 200*time.Millisecond)
+	defer cancel()
+	_, err = pool.Exec(short, "SELECT pg_sleep(20)")
+	is(t, pgconn.Timeout(err), true)
+	<-short.Done()
+	_, err = pool.Exec(short, "SELECT 1")
+	is(t, pgconn.SafeToRetry(err), true)
+	_, err = pool.Exec(background, "SELECT 1 / 0")
+	is(t, pgconn.Timeout(err) || pgconn.SafeToRetry(err), false)
+
+	var float pgtype.Float8
+	var decimal pgtype.Numeric
+	must(t, pool.QueryRow(background, "SELECT 3, 4").Scan(&float, &decimal))
+	is(t, float.Float64+float64(decimal.Int.Int64()), 7)
+	is(t, pool.QueryRow(background, "SELECT 1.5::float8").Scan(new(pgtype.Int8)) != nil, true)
+	must(t, pool.QueryRow(background, "SELECT @a::int + @a", pgx.NamedArgs{"a": 4}).Scan(&n))
+	is(t, n, 8)
+	is(t, pool.QueryRow(background, "SELECT @a::int", pgx.StrictNamedArgs{"b": 4}).Scan(&n) != nil, true)
 }
 
 func TestNodesAreReadFromTheFilesOfGoDqlite(t *testing.T) {

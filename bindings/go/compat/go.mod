@@ -9,13 +9,19 @@ require (
 )
 
 require (
+	example.org/original v1.1.0
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
-	github.com/kr/text v0.2.0 // indirect
+	github.com/picodata/picodata-go v1.1.0
 	github.com/rogpeppe/go-internal v1.9.0 // indirect
 	golang.org/x/sync v0.22.0 // indirect
 	golang.org/x/text v0.41.0 // indirect
 )
 
 replace github.com/quorate/quorate/bindings/go => ../
+
+replace github.com/picodata/picodata-go => ../replace/picodata-go
+
+// The original has another path here, so that one test can run it beside its replacement.
+replace example.org/original => github.com/picodata/picodata-go v1.1.0

@@ -23,6 +23,7 @@ type Results struct {
 	unread error
 	// applied reports, after Close, whether a statement was applied or may have been.
 	applied bool
+	raw     bool
 }
 
 // newBatch returns a batch of the library, which the caller frees.
@@ -45,17 +46,21 @@ func newBatch(statements []Statement, b *bounds) (*C.quorate_batch, error) {
 	return batch, nil
 }
 
-func sendBatch(at place, statements []Statement, b *bounds) (*Results, error) {
+func sendBatch(at place, statements []Statement, b *bounds, raw bool) (*Results, error) {
 	batch, err := newBatch(statements, b)
 	if err != nil {
 		return nil, err
 	}
 	defer C.quorate_batch_free(batch)
+	if raw {
+		// This fails only for NULL.
+		C.quorate_batch_stop_at_error(batch, nil)
+	}
 	answer := C.qg_send_batch(at.where, at.object, batch, b.timeout, b.handle())
 	if err := failed(b.ctx, answer.status, answer.error); err != nil {
 		return nil, err
 	}
-	return &Results{handle: (*C.quorate_results)(unsafe.Pointer(answer.handle))}, nil
+	return &Results{handle: (*C.quorate_results)(unsafe.Pointer(answer.handle)), raw: raw}, nil
 }
 
 func (r *Results) init(b bounds, mu *sync.Mutex, left func(), warn func(string)) {
@@ -104,7 +109,7 @@ func (r *Results) Query() (*Rows, error) {
 	// The rows only borrow the batch's context. The batch keeps its timeout and its cancel handle.
 	rows, err := startRows(bounds{ctx: r.bounds.ctx}, r.mu, nil, r.warn,
 		func(memory C.uintptr_t) C.qg_answer {
-			return C.qg_results_query(r.handle, memory, firstRows)
+			return C.qg_results_query(r.handle, memory, firstRows, C.bool(r.raw))
 		})
 	r.rows = rows
 	return rows, err

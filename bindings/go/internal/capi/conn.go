@@ -143,7 +143,7 @@ func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	}
 	defer c.mu.Unlock()
 	rows, err := startRows(b, &c.mu, nil, c.pool.warn, func(memory C.uintptr_t) C.qg_answer {
-		return query(newRequest(c.place(), sql, args, &b), c, &b, memory)
+		return query(newRequest(c.place(), sql, args, &b), c, &b, memory, c.pool.raw)
 	})
 	if err == nil && rows.handle != nil {
 		c.rows, rows.started, rows.open = rows.handle, rows.handle, &c.rows
@@ -162,7 +162,7 @@ func (c *Conn) SendBatch(ctx context.Context, statements []Statement) (*Results,
 		return nil, err
 	}
 	defer c.mu.Unlock()
-	results, err := sendBatch(c.place(), statements, &b)
+	results, err := sendBatch(c.place(), statements, &b, c.pool.raw)
 	if err != nil {
 		b.release()
 		return nil, err

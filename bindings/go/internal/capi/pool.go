@@ -30,6 +30,8 @@ type Pool struct {
 	*poolHandle
 	queue queue
 	warn  func(string)
+	// raw reports whether the pool was opened by OpenRawPool.
+	raw bool
 }
 
 // poolHandle is the handle of a pool. It has no reference to the Pool: the queue, which is part of the Pool, refers to
@@ -185,7 +187,8 @@ func exec(r request, c *Conn, b *bounds) (Result, error) {
 		failed(b.ctx, answer.status, answer.error)
 }
 
-func query(r request, c *Conn, b *bounds, memory C.uintptr_t) C.qg_answer {
+func query(r request, c *Conn, b *bounds, memory C.uintptr_t, raw bool) C.qg_answer {
+	r.call.raw = C.bool(raw)
 	return run(r, c, b, func(r request) C.qg_answer { return C.qg_query(r.call, r.sql, r.params, memory, firstRows) })
 }
 
@@ -226,7 +229,7 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	}
 	at := place{C.QG_POOL, unsafe.Pointer(p.handle)}
 	return startRows(b, new(sync.Mutex), &p.queue, p.warn, func(memory C.uintptr_t) C.qg_answer {
-		return query(newRequest(at, sql, args, &b), nil, &b, memory)
+		return query(newRequest(at, sql, args, &b), nil, &b, memory, p.raw)
 	})
 }
 
@@ -242,7 +245,7 @@ func (p *Pool) SendBatch(ctx context.Context, statements []Statement) (*Results,
 	}
 	var results *Results
 	err = p.use(func(handle *C.quorate_pool) (err error) {
-		results, err = sendBatch(place{C.QG_POOL, unsafe.Pointer(handle)}, statements, &b)
+		results, err = sendBatch(place{C.QG_POOL, unsafe.Pointer(handle)}, statements, &b, p.raw)
 		return err
 	})
 	if err != nil {

@@ -45,7 +45,9 @@ type Rows struct {
 	wanted int
 	done   bool
 	result Result
-	err    error
+	// tag is the command tag of raw rows, after Close.
+	tag string
+	err error
 	// reached reports whether Next has come to the end, so that the caller looks at err.
 	reached bool
 	outcome Outcome
@@ -68,6 +70,8 @@ type rowsMemory struct {
 	// head is the data from which heading was read. The next rows often have the same columns.
 	head    []byte
 	heading *heading
+	// tag is the last command tag, which the next rows often have too.
+	tag string
 }
 
 // heading describes columns. It is never changed.
@@ -77,6 +81,8 @@ type heading struct {
 	// numbers for them.
 	declared []value.Kind
 	types    []uint32
+	// raw describes the columns of a raw pool.
+	raw []RawColumn
 }
 
 var freeBuffers = make(chan *rowsMemory, 64)
@@ -140,13 +146,16 @@ func (m *rowsMemory) readHeading() *heading {
 	}
 	m.head = append(m.head[:0], head...)
 	count := int(m.native.columns)
-	h := &heading{make([]string, 0, count), make([]value.Kind, 0, count), make([]uint32, 0, count)}
+	h := &heading{make([]string, 0, count), make([]value.Kind, 0, count), make([]uint32, 0, count), nil}
 	const size = unsafe.Sizeof(C.qg_column{})
 	for len(head) >= int(size) {
 		column := *(*C.qg_column)(unsafe.Pointer(&head[0]))
 		h.declared = append(h.declared, value.Kind(column.kind))
 		h.types = append(h.types, uint32(column.type_number))
 		h.columns = append(h.columns, string(head[size:size+uintptr(column.name_length)]))
+		if m.native.raw {
+			h.raw = append(h.raw, newRawColumn(h.columns[len(h.raw)], column.raw))
+		}
 		head = head[size+uintptr(column.name_length):]
 	}
 	m.heading = h
@@ -342,6 +351,7 @@ func (r *Rows) Close() error {
 		status := C.quorate_rows_close(r.handle, &native)
 		err = failed(r.bounds.ctx, status, native)
 	}
+	r.keepTag()
 	r.closeHandle()
 	r.finish()
 	r.recycleMemory()

@@ -5,6 +5,7 @@
 #define QUORATE_GO_SHIM_H
 
 #include <quorate.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -106,6 +107,8 @@ typedef struct {
     size_t params_len;
     int64_t timeout_ms;
     uintptr_t cancel;
+    // Whether rows are wanted as the server sent them.
+    bool raw;
 } qg_call;
 
 // Memory for rows, owned by C: values that point to bytes, these bytes, and the names of the columns.
@@ -121,6 +124,9 @@ typedef struct {
     bool done;
     // The outcome of an error that arises after the statement has run.
     quorate_outcome outcome;
+    // Whether the values are the bytes that the server sent. Only then is the command tag stored, at the end of the rows.
+    bool raw;
+    quorate_command_tag tag;
 } qg_rows_buffer;
 
 #define QG_ON_STACK 16
@@ -239,9 +245,10 @@ static inline qg_answer qg_fetch(quorate_rows *rows, qg_rows_buffer *memory, siz
     } else {
         size_t fitting = memory->values_capacity / memory->columns;
         memory->buffer.values = memory->values;
-        answer.status = quorate_rows_fetch_values(rows, max_rows < fitting ? max_rows : fitting, &memory->buffer,
-                                                  &memory->rows, &memory->done, &answer.error);
+        answer.status = (memory->raw ? quorate_rows_fetch_raw : quorate_rows_fetch_values)(
+            rows, max_rows < fitting ? max_rows : fitting, &memory->buffer, &memory->rows, &memory->done, &answer.error);
     }
+    if (memory->done && memory->raw) quorate_rows_command_tag(rows, &memory->tag, NULL);
     if (memory->done || (answer.status != QUORATE_STATUS_OK && answer.status != QUORATE_STATUS_BUFFER_TOO_SMALL)) {
         quorate_rows_free(rows);
         answer.handle = NULL;
@@ -273,7 +280,28 @@ typedef struct {
     uint32_t name_length;
     int32_t kind;
     uint32_t type_number;
+    quorate_raw_column raw;
 } qg_column;
+
+// Describes a column. The padding is zero, so that descriptions can be compared as bytes.
+static inline void qg_describe(const quorate_rows *rows, size_t column, bool raw, qg_column *head)
+{
+    memset(head, 0, sizeof *head);
+    if (raw) {
+        quorate_raw_column sent;
+        quorate_rows_raw_column(rows, column, &sent, NULL);
+        memcpy(&head->raw, &sent, offsetof(quorate_raw_column, is_binary) + sizeof sent.is_binary);
+        return;
+    }
+    quorate_type type = QUORATE_TYPE_NULL;
+    quorate_rows_column_type(rows, column, &type, NULL);
+    head->kind = type;
+    int64_t number = 0;
+    if (type != QUORATE_TYPE_NULL) {
+        quorate_rows_column_detail(rows, column, QUORATE_COLUMN_DETAIL_TYPE_NUMBER, &number, NULL);
+    }
+    head->type_number = (uint32_t)number;
+}
 
 // Stores the columns. Returns false if there is no memory.
 static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memory)
@@ -286,14 +314,9 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
     for (size_t column = 0; column < memory->columns; column++) {
         size_t len = 0;
         const char *name = quorate_rows_column_name(rows, column, &len);
-        quorate_type type = QUORATE_TYPE_NULL;
-        quorate_rows_column_type(rows, column, &type, NULL);
-        qg_column head = {(uint32_t)len, type, 0};
-        int64_t number = 0;
-        if (type != QUORATE_TYPE_NULL) {
-            quorate_rows_column_detail(rows, column, QUORATE_COLUMN_DETAIL_TYPE_NUMBER, &number, NULL);
-        }
-        head.type_number = (uint32_t)number;
+        qg_column head;
+        qg_describe(rows, column, memory->raw, &head);
+        head.name_length = (uint32_t)len;
         size_t needed = memory->names_len + sizeof head + len;
         if (needed > memory->names_capacity) {
             char *names = (char *)realloc(memory->names, 2 * needed);
@@ -309,8 +332,10 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
 }
 
 // Starts to read rows: stores their columns and reads the first rows.
-static inline qg_answer qg_begin_rows(quorate_rows *rows, qg_rows_buffer *memory, size_t max_rows)
+static inline qg_answer qg_begin_rows(quorate_rows *rows, qg_rows_buffer *memory, size_t max_rows, bool raw)
 {
+    memory->raw = raw;
+    memory->tag.text[0] = 0;
     if (!qg_take_names(rows, memory)) {
         quorate_rows_free(rows);
         return qg_no_memory();
@@ -338,17 +363,17 @@ static inline qg_answer qg_query(qg_call call, const char *sql, const char *pack
     qg_end_lease(call);
     if (params != stack) free(params);
     if (answer.status != QUORATE_STATUS_OK) return answer;
-    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows);
+    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows, call.raw);
 }
 
 // Returns the rows of the next statement of a batch.
-static inline qg_answer qg_results_query(const quorate_results *results, uintptr_t memory, size_t max_rows)
+static inline qg_answer qg_results_query(const quorate_results *results, uintptr_t memory, size_t max_rows, bool raw)
 {
     qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
     quorate_rows *rows = NULL;
     answer.status = quorate_results_query(results, &rows, &answer.error);
     if (answer.status != QUORATE_STATUS_OK) return answer;
-    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows);
+    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows, raw);
 }
 
 // Adds a statement to the batch that is the object of the call.

@@ -1,0 +1,176 @@
+// Package wire is a pool for Picodata and PostgreSQL whose rows are the bytes that the server has sent. It is for a
+// package that decodes them with a library of its own, as the module replace/picodata-go does with pgx. Programs use
+// package picodata.
+//
+// Errors are of type *quorate.Error. A batch stops at its first error.
+package wire
+
+import (
+	"context"
+	"net"
+
+	"github.com/quorate/quorate/bindings/go/internal/capi"
+	"github.com/quorate/quorate/bindings/go/internal/value"
+	// It gives errors their type.
+	_ "github.com/quorate/quorate/bindings/go/quorate"
+)
+
+// Value is a parameter. Its Kind tells which field holds it.
+type Value = value.Value
+
+// The kinds of parameters. The zero Value is NULL.
+const (
+	Bool      = value.Bool      // Int is 0 or 1
+	Int       = value.Int       // Int
+	Float     = value.Float     // Float
+	Text      = value.Text      // Bytes
+	Blob      = value.Blob      // Bytes
+	Timestamp = value.Timestamp // Time
+	Date      = value.Date      // Int: days from 1970-01-01
+	UUID      = value.UUID      // UUID
+)
+
+// Statement is an SQL text with its parameters.
+type Statement = capi.Statement
+
+// Column is what the server has said about a column.
+type Column = capi.RawColumn
+
+// Command returns PostgreSQL's name for what a text does, such as INSERT or CREATE TABLE. It is empty unless the text is
+// exactly one statement.
+func Command(sql string) string {
+	if text := capi.ReadSQL(sql); text.IsOne {
+		return text.Command
+	}
+	return ""
+}
+
+// Config is the configuration of a pool. Only one goroutine at a time may use it.
+type Config struct{ native *capi.Config }
+
+// NewConfig parses a connection string.
+func NewConfig(url string) (Config, error) {
+	native, err := capi.NewConfig(url)
+	return Config{native}, err
+}
+
+// Set sets an option by its name, as in a connection string.
+func (c Config) Set(option, value string) error { return c.native.Set(option, value) }
+
+// SetDial sets the function that opens connections.
+func (c Config) SetDial(dial func(ctx context.Context, address string) (net.Conn, error)) error {
+	return c.native.SetDial(dial)
+}
+
+// SetLog sets the function that receives messages, with a level from 1 for errors to 4 for debug messages.
+func (c Config) SetLog(log func(level int, message string)) error { return c.native.SetLog(log) }
+
+// Notice is a message of the server that is no error.
+type Notice = capi.Notice
+
+// SetNotice sets the function that receives notices. Several goroutines call it at once.
+func (c Config) SetNotice(notice func(*Notice)) error { return c.native.SetNotice(notice) }
+
+// SetBalance sets the function that chooses one of count instances. Several goroutines call it at once.
+func (c Config) SetBalance(choose func(count int) int) error {
+	return c.native.SetBalance(func(candidates []capi.Candidate) int { return choose(len(candidates)) })
+}
+
+// Pool is a pool of connections. It is safe for concurrent use.
+type Pool struct{ native *capi.Pool }
+
+// Open opens a pool. It does not use the network.
+func Open(config Config) (Pool, error) {
+	native, err := capi.OpenRawPool(config.native)
+	return Pool{native}, err
+}
+
+// Query runs one statement. Its rows hold a connection until they have ended or are closed.
+func (p Pool) Query(ctx context.Context, sql string, args []Value) (Rows, error) {
+	native, err := p.native.Query(ctx, sql, args)
+	return Rows{native}, err
+}
+
+// SendBatch sends all statements at once. The results hold a connection until they are closed.
+func (p Pool) SendBatch(ctx context.Context, statements []Statement) (Results, error) {
+	native, err := p.native.SendBatch(ctx, statements)
+	return Results{native}, err
+}
+
+// Acquire checks out a connection, until it is released.
+func (p Pool) Acquire(ctx context.Context) (Conn, error) {
+	native, err := p.native.Acquire(ctx)
+	return Conn{native}, err
+}
+
+// Ping checks that each instance replies.
+func (p Pool) Ping(ctx context.Context) error { return p.native.Ping(ctx) }
+
+// Reset closes idle connections at once, and those in use when they are returned.
+func (p Pool) Reset() error { return p.native.Reset() }
+
+// Close turns away all waiters, and waits until the connections in use are returned or ctx ends.
+func (p Pool) Close(ctx context.Context) error { return p.native.Close(ctx) }
+
+// Conn is a connection of a pool. Its rows and results must be closed before it is used again.
+type Conn struct{ native *capi.Conn }
+
+// ParameterTypes has the server parse a statement, and returns the OIDs of the types of its parameters.
+func (c Conn) ParameterTypes(ctx context.Context, sql string) ([]uint32, error) {
+	return c.native.ParameterTypes(ctx, sql)
+}
+
+// Exec runs statements without parameters, and returns the command tag of the last.
+func (c Conn) Exec(ctx context.Context, sql string) (string, error) {
+	return c.native.ExecText(ctx, sql)
+}
+
+// Query runs one statement.
+func (c Conn) Query(ctx context.Context, sql string, args []Value) (Rows, error) {
+	native, err := c.native.Query(ctx, sql, args)
+	return Rows{native}, err
+}
+
+// SendBatch sends all statements at once.
+func (c Conn) SendBatch(ctx context.Context, statements []Statement) (Results, error) {
+	native, err := c.native.SendBatch(ctx, statements)
+	return Results{native}, err
+}
+
+// Release returns the connection to its pool. It fails if an open transaction cannot be rolled back; the connection is
+// closed then.
+func (c Conn) Release() error { return c.native.Close() }
+
+// Results are the results of a batch. Only one goroutine at a time may use them.
+type Results struct{ native *capi.Results }
+
+// Next returns the rows of the next statement, and closes those of the one before.
+func (r Results) Next() (Rows, error) {
+	native, err := r.native.Query()
+	return Rows{native}, err
+}
+
+// Close reads the remaining results, and returns the first error among them.
+func (r Results) Close() error { return r.native.Close() }
+
+// Rows are the result of a statement. Only one goroutine at a time may use them.
+type Rows struct{ native *capi.Rows }
+
+// Columns returns the columns. The slice must not be changed.
+func (r Rows) Columns() []Column { return r.native.RawColumns() }
+
+// Next advances to the next row. It returns false at the end and after an error, which Close returns.
+func (r Rows) Next() bool { return r.native.Next() }
+
+// Value returns the bytes of a column in the current row, or nil for NULL. They are memory of the library, and must not be
+// used after the next call of Next or Close.
+func (r Rows) Value(column int) []byte { return r.native.Cell(column).Raw() }
+
+// Close ends the reading, and returns the command tag or the error of the statement.
+func (r Rows) Close() (string, error) {
+	err := r.native.Err()
+	if closed := r.native.Close(); err == nil {
+		err = closed
+	}
+	return r.native.CommandTag(), err
+}

@@ -1,0 +1,150 @@
+package picodata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// dialer opens the library's connections. It has pgx look up the host, dial and begin TLS, so that each field for these
+// means what it means there. The library then logs in.
+type dialer struct {
+	config, defaults *pgxpool.Config
+	// failures has the last error of each address, unless a dial has succeeded since. The library only learns a number.
+	failures sync.Map
+}
+
+// routesOf returns the ways to the servers of a configuration, in their order.
+func routesOf(config *pgx.ConnConfig) []*pgconn.FallbackConfig {
+	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
+	return append([]*pgconn.FallbackConfig{first}, config.Fallbacks...)
+}
+
+// connectTimeout returns the time limit for a new connection. The default is that of pgxpool.
+func connectTimeout(config *pgx.ConnConfig) time.Duration {
+	if config.ConnectTimeout <= 0 {
+		return 2 * time.Minute
+	}
+	return config.ConnectTimeout
+}
+
+// splitAddress returns the host and the port in an address of the library. The host of a Unix socket is its directory.
+func splitAddress(address string) (string, uint16, error) {
+	host, port, isUnix := strings.Cut(address, "/.s.PGSQL.")
+	if !isUnix {
+		var err error
+		if host, port, err = net.SplitHostPort(address); err != nil {
+			return "", 0, err
+		}
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	return host, uint16(number), err
+}
+
+// configFor returns the configuration for one server. An instance that was discovered is reached like the first host.
+func (d *dialer) configFor(host string, port uint16) *pgx.ConnConfig {
+	config := d.config.ConnConfig.Copy()
+	config.ConnectTimeout = connectTimeout(config)
+	routesTo := func(host string, port uint16) []*pgconn.FallbackConfig {
+		return slices.DeleteFunc(routesOf(config), func(route *pgconn.FallbackConfig) bool {
+			return !strings.EqualFold(route.Host, host) || route.Port != port
+		})
+	}
+	routes := routesTo(host, port)
+	if len(routes) == 0 {
+		routes = routesTo(config.Host, config.Port)
+	}
+	for _, route := range routes {
+		route.Host, route.Port = host, port
+	}
+	// A server refuses plain text only in the login, when there is no way back to here. So TLS is tried first.
+	if i := slices.IndexFunc(routes, func(route *pgconn.FallbackConfig) bool { return route.TLSConfig != nil }); i > 0 {
+		routes[0], routes[i] = routes[i], routes[0]
+	}
+	config.Host, config.Port, config.TLSConfig, config.Fallbacks = host, port, routes[0].TLSConfig, routes[1:]
+	return config
+}
+
+func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := d.open(ctx, address)
+	if err != nil {
+		d.failures.Store(address, err)
+		return nil, err
+	}
+	d.failures.Delete(address)
+	switch conn.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return conn, nil
+	}
+	// The library would use the socket inside of a wrapper, and bypass the wrapper.
+	return struct{ net.Conn }{conn}, nil
+}
+
+func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
+	host, port, err := splitAddress(address)
+	if err != nil {
+		return nil, err
+	}
+	config := d.configFor(host, port)
+	if err := d.beforeConnect(ctx, config); err != nil {
+		return nil, err
+	}
+	for {
+		conn, _, err := connectWithoutLogin(ctx, config, d.defaults)
+		if err != nil {
+			return nil, err
+		}
+		// After a pause of this goroutine, pgx may have begun to read in the background. It would take the server's answer.
+		if conn.PgConn().SyncConn(ctx) != nil {
+			_ = conn.PgConn().Conn().Close()
+			continue
+		}
+		hijacked, err := conn.PgConn().Hijack()
+		if err != nil {
+			_ = conn.PgConn().Conn().Close()
+			return nil, err
+		}
+		return hijacked.Conn, nil
+	}
+}
+
+// beforeConnect calls the program's function, which may change the way to the server, but not the login.
+func (d *dialer) beforeConnect(ctx context.Context, config *pgx.ConnConfig) error {
+	if d.config.BeforeConnect == nil {
+		return nil
+	}
+	if err := d.config.BeforeConnect(ctx, config); err != nil {
+		return err
+	}
+	before := d.config.ConnConfig
+	var errs []error
+	for name, isChanged := range map[string]bool{
+		"User":          config.User != before.User,
+		"Password":      config.Password != before.Password,
+		"Database":      config.Database != before.Database,
+		"RuntimeParams": !maps.Equal(config.RuntimeParams, before.RuntimeParams),
+	} {
+		if isChanged {
+			errs = append(errs, fieldError("BeforeConnect", fmt.Errorf("it cannot change %s; set that in ConnConfig", name)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// failure returns the error of the last dial of an address, or nil if that has succeeded.
+func (d *dialer) failure(address string) error {
+	err, _ := d.failures.Load(address)
+	failure, _ := err.(error)
+	return failure
+}

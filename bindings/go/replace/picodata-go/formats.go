@@ -1,0 +1,51 @@
+package picodata
+
+import (
+	"bytes"
+
+	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/quorate/quorate/bindings/go/picodata/wire"
+)
+
+// Which variables pgx can scan a value into depends on its format. The library chooses the formats, so a value is converted
+// where that differs from pgx's choice in a way that matters on Picodata.
+
+// isDecimalText reports whether a column has decimal numbers as text. The library asks Picodata for that, because its binary
+// form loses digits. pgx scans 2.0 into an integer only from the binary form.
+func isDecimalText(column *wire.Column) bool {
+	return column.Type == pgtype.NumericOID && !column.IsBinary
+}
+
+// formatOf returns the format of the values that valueOf returns.
+func formatOf(column *wire.Column) int16 {
+	if column.IsBinary || isDecimalText(column) {
+		return pgtype.BinaryFormatCode
+	}
+	return pgtype.TextFormatCode
+}
+
+// valueOf returns a value as pgx would have received it.
+func valueOf(column *wire.Column, data []byte) ([]byte, error) {
+	if !isDecimalText(column) || data == nil {
+		return data, nil
+	}
+	var number pgtype.Numeric
+	if err := number.Scan(string(data)); err != nil {
+		return nil, err
+	}
+	return pgtype.NumericCodec{}.PlanEncode(nil, column.Type, pgtype.BinaryFormatCode, number).Encode(number, nil)
+}
+
+// scanAsText scans a binary value from its text. In the modes Exec and SimpleProtocol, pgx receives all values as text.
+func scanAsText(types *pgtype.Map, oid uint32, data []byte, target any) bool {
+	known, ok := types.TypeForOID(oid)
+	if !ok || data == nil {
+		return false
+	}
+	value, err := known.Codec.DecodeValue(types, oid, pgtype.BinaryFormatCode, bytes.Clone(data))
+	if err != nil {
+		return false
+	}
+	text, err := types.Encode(oid, pgtype.TextFormatCode, value, []byte{})
+	return err == nil && types.Scan(oid, pgtype.TextFormatCode, text, target) == nil
+}

@@ -1,0 +1,176 @@
+package picodata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/quorate/quorate/bindings/go/picodata/wire"
+)
+
+// Pool is a pool of connections to the instances of a cluster. It is safe for concurrent use.
+type Pool struct {
+	native wire.Pool
+	config *pgxpool.Config
+	dialer *dialer
+	codecs codecs
+	types  typeCache
+	trace  tracers
+	// refusals counts the calls whose arguments did not fit the known types.
+	refusals atomic.Uint64
+}
+
+// New returns a pool for a connection string; see ParseConfig and NewWithConfig.
+func New(ctx context.Context, connString string, opts ...PoolOption) (*Pool, error) {
+	config, err := ParseConfig(connString)
+	if err != nil {
+		return nil, err
+	}
+	return NewWithConfig(ctx, config, opts...)
+}
+
+// NewWithConfig returns a pool with a configuration from ParseConfig, after it has asked the cluster for its instances. A
+// field of the configuration that cannot be honoured is an error, which names it.
+func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOption) (*Pool, error) {
+	p, err := open(ctx, config, opts)
+	if err != nil {
+		return nil, fmt.Errorf("picodata: %w", err)
+	}
+	first := call{pool: p}
+	if err := first.hold(ctx); err != nil {
+		p.Close()
+		return nil, fmt.Errorf("picodata: %w", err)
+	}
+	// Nothing has run on it, so nothing can fail.
+	_ = first.conn.Release()
+	return p, nil
+}
+
+// open returns a pool that has not used the network yet.
+func open(ctx context.Context, config *pgxpool.Config, opts []PoolOption) (*Pool, error) {
+	var options poolOpts
+	for i, opt := range opts {
+		if err := opt(&options); err != nil {
+			return nil, fmt.Errorf("option %d: %w", i+1, err)
+		}
+	}
+	if config == nil || config.ConnConfig == nil || config.ConnConfig.BuildContextWatcherHandler == nil {
+		return nil, errors.New("the configuration must be created by ParseConfig")
+	}
+	config = config.Copy()
+	defaults, err := ParseConfig("host=localhost sslmode=disable")
+	if err != nil {
+		return nil, err
+	}
+	native, err := nativeConfig(config, defaults)
+	if err != nil {
+		return nil, err
+	}
+	p := &Pool{config: config, dialer: &dialer{config: config, defaults: defaults}}
+	p.codecs.config, p.codecs.defaults = config, defaults
+	_, p.types.size, _ = cacheSizes(config.ConnConfig)
+	// The first one is never used for values: all tracers share it.
+	shared, err := p.codecs.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.trace, err = newTracers(config, shared.conn); err != nil {
+		return nil, err
+	}
+	err = errors.Join(checkContextWatcher(config, shared.conn), setOnNotice(native, config.ConnConfig.OnNotice, shared.conn),
+		options.apply(native), native.SetDial(p.dialer.dial))
+	if err != nil {
+		return nil, err
+	}
+	p.native, err = wire.Open(native)
+	return p, err
+}
+
+// Config returns a copy of the configuration that the pool was created with.
+func (p *Pool) Config() *pgxpool.Config { return p.config.Copy() }
+
+// Exec runs a statement and returns its command tag. The statement refers to its arguments as $1, $2 and so on.
+func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	c := call{pool: p}
+	if err := c.begin(ctx); err != nil {
+		return pgconn.CommandTag{}, err
+	}
+	defer c.end()
+	if p.trace.query != nil {
+		ctx = p.trace.query.TraceQueryStart(ctx, p.trace.conn, pgx.TraceQueryStartData{SQL: sql, Args: args})
+	}
+	text, err := c.exec(ctx, sql, args)
+	tag := pgconn.NewCommandTag(text)
+	if p.trace.query != nil {
+		p.trace.query.TraceQueryEnd(ctx, p.trace.conn, pgx.TraceQueryEndData{CommandTag: tag, Err: err})
+	}
+	return tag, err
+}
+
+// Query runs a statement and returns its rows, which must be closed or read to their end. It returns an error if the
+// statement could not be sent. The rows return that error too, and those that arise later.
+func (p *Pool) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return p.query(ctx, sql, args)
+}
+
+func (p *Pool) query(ctx context.Context, sql string, args []any) (*rows, error) {
+	r := &rows{call: call{pool: p}, ctx: ctx}
+	if err := r.call.begin(ctx); err != nil {
+		r.err, r.isClosed = err, true
+		return r, err
+	}
+	if p.trace.query != nil {
+		r.ctx = p.trace.query.TraceQueryStart(ctx, p.trace.conn, pgx.TraceQueryStartData{SQL: sql, Args: args})
+	}
+	s, err := p.newStatement(r.ctx, sql, args)
+	if err != nil {
+		return r, r.fail(err)
+	}
+	r.isUntyped = isUntyped(s.mode)
+	values, err := r.call.bind(r.ctx, s)
+	if err != nil {
+		return r, r.fail(err)
+	}
+	native, err := r.call.query(r.ctx, s.sql, values)
+	if err == nil {
+		r.start(native)
+	} else if failed := r.fail(p.pgxError(err)); !belongsToRows(err) {
+		return r, failed
+	}
+	return r, nil
+}
+
+// QueryRow runs a statement that should return one row. The row's Scan must be called, and returns any error.
+func (p *Pool) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	r, _ := p.query(ctx, sql, args)
+	return (*row)(r)
+}
+
+// SendBatch sends all statements of a batch at once. The server runs none after one that fails. The results must be closed.
+func (p *Pool) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	results := &batchResults{call: call{pool: p}, ctx: ctx, queries: b.QueuedQueries}
+	if results.err = results.send(b); results.err != nil {
+		_ = results.Close()
+	}
+	return results
+}
+
+// Ping checks that each instance replies, and returns the first error.
+func (p *Pool) Ping(ctx context.Context) error { return p.pgxError(p.native.Ping(ctx)) }
+
+// Reset closes idle connections at once, and those in use when they are returned. The pool stays open.
+func (p *Pool) Reset() {
+	p.types.clear()
+	// This fails only if the pool is closed, and then there is nothing to reset.
+	_ = p.native.Reset()
+}
+
+// Close closes the pool, and blocks until the connections in use are returned. It may be called more than once.
+func (p *Pool) Close() {
+	// Without a deadline this fails only in a forked process, which has nothing to close.
+	_ = p.native.Close(context.Background())
+}
