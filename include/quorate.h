@@ -804,6 +804,35 @@ typedef int32_t quorate_dialect;
 #endif // __cplusplus
 
 /**
+ * The statements that `quorate_connection_copy` accepts.
+ */
+enum quorate_copy_direction
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    /**
+     * Both of the others.
+     */
+    QUORATE_COPY_DIRECTION_ANY = 0,
+    /**
+     * `COPY … FROM STDIN`: the program writes.
+     */
+    QUORATE_COPY_DIRECTION_IN = 1,
+    /**
+     * `COPY … TO STDOUT`: the program reads.
+     */
+    QUORATE_COPY_DIRECTION_OUT = 2,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_copy_direction quorate_copy_direction;
+#else
+typedef int32_t quorate_copy_direction;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * A running app.
  */
 typedef struct quorate_app quorate_app;
@@ -3535,6 +3564,23 @@ quorate_status quorate_connection_exec_many_pickle(const struct quorate_connecti
                                                    const struct quorate_cancel *cancel,
                                                    struct quorate_error **out_error);
 
+/**
+ * Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle is that of
+ * `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+ *
+ * `out_written` is false if the pickle has something that the library does not read. Nothing was written then, and the
+ * COPY goes on.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_write_pickle(const struct quorate_connection *connection,
+                                                    const char *pickle,
+                                                    size_t pickle_len,
+                                                    int64_t timeout_ms,
+                                                    const struct quorate_cancel *cancel,
+                                                    bool *out_written,
+                                                    struct quorate_error **out_error);
+
 /* =======================
  * Rows as an Arrow stream
  * =======================
@@ -3797,6 +3843,121 @@ quorate_status quorate_connection_exec_many(const struct quorate_connection *con
  * Since 0.2.0.
  */
 bool quorate_many_stays(const struct quorate_many *many);
+
+/* ====
+ * COPY
+ * ====
+ *
+ * PostgreSQL's `COPY … FROM STDIN` and `COPY … TO STDOUT` run on a connection: begin one, write or read its data, and
+ * finish it. Meanwhile the connection refuses other statements, except a rollback. dqlite and Picodata have no COPY.
+ *
+ * Nothing is applied before `quorate_connection_copy_finish`, so only there can the outcome of a COPY FROM be unknown.
+ * Data is sent in parts of 64 KiB, so the server's error for a row comes from a later call. An error ends the COPY, and
+ * the later calls return it again.
+ */
+
+/**
+ * Begins a `COPY … FROM STDIN` or a `COPY … TO STDOUT`; `direction` is a `quorate_copy_direction`.
+ *
+ * `out_writes` tells whether it is the former, `out_binary` whether
+ * its format is binary, and `out_columns` the number of its columns. `cancel`, `out_writes`, `out_binary` and
+ * `out_columns` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy(const struct quorate_connection *connection,
+                                       const char *sql,
+                                       size_t sql_len,
+                                       int32_t direction,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       bool *out_writes,
+                                       bool *out_binary,
+                                       size_t *out_columns,
+                                       struct quorate_error **out_error);
+
+/**
+ * Begins a COPY for `quorate_connection_copy_write_rows`, in the fastest format for the types of its columns. `target` is
+ * SQL: a table, with or without its columns, such as `item (id, name)`. `cancel` and `out_columns` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_rows(const struct quorate_connection *connection,
+                                            const char *target,
+                                            size_t target_len,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            size_t *out_columns,
+                                            struct quorate_error **out_error);
+
+/**
+ * Returns the OID of the type of a column that a COPY FROM writes, counted from 0, or that of the type beneath its domain.
+ * Returns 0 if there is no such column, and for NULL.
+ *
+ * Since 0.2.0.
+ */
+uint32_t quorate_connection_copy_column_type(const struct quorate_connection *connection,
+                                             size_t column);
+
+/**
+ * Writes data in the format of the COPY. It need not end with a row. `cancel` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_write(const struct quorate_connection *connection,
+                                             const char *data,
+                                             size_t data_len,
+                                             int64_t timeout_ms,
+                                             const struct quorate_cancel *cancel,
+                                             struct quorate_error **out_error);
+
+/**
+ * Writes `rows` rows, whose values follow each other in `values`. They are converted like parameters of the columns'
+ * types. The format must be `binary`, or `text` without options. `cancel` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_write_rows(const struct quorate_connection *connection,
+                                                  const struct quorate_value *values,
+                                                  size_t values_len,
+                                                  size_t rows,
+                                                  int64_t timeout_ms,
+                                                  const struct quorate_cancel *cancel,
+                                                  struct quorate_error **out_error);
+
+/**
+ * Gets the next data of a COPY TO: one or more whole rows, valid until the next call on the connection. `out_data_len` is
+ * 0 once the statement has succeeded. `cancel` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_read(const struct quorate_connection *connection,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            const uint8_t **out_data,
+                                            size_t *out_data_len,
+                                            struct quorate_error **out_error);
+
+/**
+ * Ends the data of a COPY FROM, which commits it outside of a transaction, or discards the rest of a COPY TO. Gets the
+ * number of all rows. `cancel` and `out_rows` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_finish(const struct quorate_connection *connection,
+                                              int64_t timeout_ms,
+                                              const struct quorate_cancel *cancel,
+                                              uint64_t *out_rows,
+                                              struct quorate_error **out_error);
+
+/**
+ * Aborts the COPY, if one runs, as closing the connection does. Nothing of a COPY FROM is applied, and an open transaction
+ * fails. A COPY TO is cancelled, so what its query writes may be applied or not. Blocks for up to a second.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_connection_copy_abort(const struct quorate_connection *connection,
+                                             struct quorate_error **out_error);
 
 /* =======
  * Notices

@@ -31,6 +31,7 @@ use std::sync::Arc;
 use postgres_types::{FromSql, Kind, ToSql, Type};
 
 use crate::api::pool::Pool;
+use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::notifications::Notifications;
 use crate::connection::{Connection, Statement, transaction};
 use crate::error::{Error, ErrorKind, Result};
@@ -150,6 +151,24 @@ impl<C: AsMut<Connection>> Client<C> {
             connection,
             _pool: None,
         }
+    }
+
+    /// Begins a `COPY … FROM STDIN`, and returns the writer of its data.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Connection::copy_in`].
+    pub fn copy_in<S: AsRef<str> + ?Sized>(&mut self, sql: &S) -> Result<CopyIn<'_>> {
+        self.connection.as_mut().copy_in(sql)
+    }
+
+    /// Begins a `COPY … TO STDOUT`, and returns the reader of its data.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Connection::copy_out`].
+    pub fn copy_out<S: AsRef<str> + ?Sized>(&mut self, sql: &S) -> Result<CopyOut<'_>> {
+        self.connection.as_mut().copy_out(sql)
     }
 
     /// Returns the notifications of LISTEN; see [`Connection::wait_for_notification`].

@@ -200,6 +200,13 @@ pub fn postgres(data: &[u8]) {
     if let Ok(params) = message::read_params(data) {
         assert_eq!(4 * params.len() + 2, data.len());
     }
+    if let Ok(format) = message::read_copy_format(data) {
+        assert_eq!(2 * format.columns + 3, data.len());
+    }
+    if let Some(read) = crate::postgres::unasked::read_notification(data) {
+        assert!(read.channel().len() + read.payload().len() + 6 >= data.len());
+    }
+    let _ = sql::copy_statement(&String::from_utf8_lossy(data), Dialect::Postgres);
     if let Ok(error) = ServerError::parse(data) {
         assert!(!error.code.is_empty());
     }

@@ -122,6 +122,7 @@ pub use crate::api::sharding_key::ShardingKey;
 pub use crate::config::builder::PoolBuilder;
 pub use crate::config::{Config, Database};
 pub use crate::connection::batch::{Batch, BatchResults, BatchRows};
+pub use crate::connection::copy_streams::{CopyIn, CopyOut};
 pub use crate::connection::notifications::{NotificationIter, Notifications};
 pub use crate::connection::rows::{MappedRows, OptionalRow, Rows, TypedRows};
 pub use crate::connection::transaction::{Savepoint, Transaction};
@@ -135,7 +136,7 @@ pub use crate::net::tls::{TlsConfig, TlsMode};
 pub use crate::pool::driver::ExecResult;
 pub use crate::pool::inbox::Notification;
 pub use crate::pool::stats::{EndpointStats, Stats};
-pub use crate::sql::TransactionMode;
+pub use crate::sql::{CopyDirection, TransactionMode};
 pub use crate::topology::{
     BalanceStrategy, Candidate, Instance, InstanceState, LeastBusy, LowestLatency, RandomChoice,
     RoundRobin,

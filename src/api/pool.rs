@@ -6,6 +6,7 @@ use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
 use crate::connection::batch::{Batch, BatchResults};
+use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction::Transaction;
 use crate::connection::{Connection, group};
@@ -232,6 +233,36 @@ impl Pool {
         let mut connection = self.acquire_for_call(RoutingHint::Batch(batch.items()))?;
         connection.start_batch(batch)?;
         Ok(BatchResults::new(Held::Owned(Box::new(connection)), batch))
+    }
+
+    /// Begins PostgreSQL's `COPY … FROM STDIN` on a connection of its own, and returns the writer of its data.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Connection::copy_in`].
+    pub fn copy_in(&self, sql: impl AsRef<str>) -> Result<CopyIn<'static>> {
+        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
+        CopyIn::of_statement(Held::Owned(connection), sql.as_ref())
+    }
+
+    /// Begins a COPY of rows of values on a connection of its own; see [`Connection::copy_rows`].
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Connection::copy_in`].
+    pub fn copy_rows(&self, target: impl AsRef<str>) -> Result<CopyIn<'static>> {
+        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
+        CopyIn::of_target(Held::Owned(connection), target.as_ref())
+    }
+
+    /// Begins PostgreSQL's `COPY … TO STDOUT` on a connection of its own, and returns the reader of its data.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Connection::copy_in`].
+    pub fn copy_out(&self, sql: impl AsRef<str>) -> Result<CopyOut<'static>> {
+        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
+        CopyOut::start(Held::Owned(connection), sql.as_ref())
     }
 
     /// Begins a transaction on a connection of its own. Dropping it rolls it back.

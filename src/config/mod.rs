@@ -70,6 +70,11 @@ impl Database {
     pub fn first_statement(self, sql: &str) -> Option<(&str, Option<&str>)> {
         sql::first_statement(sql, self.dialect())
     }
+
+    /// Returns the direction of the first statement, if that is a `COPY … FROM STDIN` or a `COPY … TO STDOUT`.
+    pub fn copy_direction(self, sql: &str) -> Option<sql::CopyDirection> {
+        sql::copy_statement(sql, self.dialect()).map(|copy| copy.direction)
+    }
 }
 
 /// Returns the error of a wrong configuration.

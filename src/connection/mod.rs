@@ -10,11 +10,14 @@
 //! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
+//! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `drain` | what is cleaned up before the next use |
 
 pub(crate) mod batch;
 mod bounds;
+mod copy;
+pub(crate) mod copy_streams;
 mod drain;
 pub(crate) mod group;
 pub(crate) mod many;
@@ -65,6 +68,8 @@ pub struct Connection {
     /// The deadline of a call that has begun and has not run its statement yet. It has checked out the connection, or
     /// sent the statement ahead.
     next_call: Option<Deadline>,
+    /// The COPY that runs, or has ended with the last call.
+    copy: Option<Box<copy::CopyState>>,
 }
 
 /// The handles that can cancel the calls of a connection.
@@ -104,6 +109,7 @@ impl Connection {
             timeout: None,
             reading: None,
             next_call: Some(begun),
+            copy: None,
         })
     }
 
@@ -130,6 +136,9 @@ impl Connection {
 
     /// Rolls back an open transaction within a short time, and closes the connection if that fails.
     pub(crate) fn roll_back(&mut self) {
+        if self.copy.is_some() {
+            self.abort_copy();
+        }
         if self.is_open_on_server() {
             self.clean_up_until(self.deadline, |session, call, _| {
                 session
@@ -333,6 +342,9 @@ impl Connection {
         reads: Reads,
         operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
+        if self.copy.is_some() {
+            self.leave_copy(sql)?;
+        }
         if self.session.transaction != TransactionState::Sound {
             self.verify_transaction(deadline)?;
             if let Some(lost) = self.session.transaction.lost() {
@@ -378,7 +390,10 @@ impl Connection {
         params: ParamsRef<'_>,
     ) -> Option<(&mut Socket, bool)> {
         self.session.ready()?;
-        if self.joins_groups(sql) || self.session.lease.as_mut()?.meets_writers(sql) {
+        if self.copy.is_some()
+            || self.joins_groups(sql)
+            || self.session.lease.as_mut()?.meets_writers(sql)
+        {
             return None;
         }
         let (deadline, now) = self.begin_run().ok()?;

@@ -66,6 +66,7 @@ impl Connection {
     ) -> Result<Option<Notification>> {
         let until = deadline.into();
         self.session.pool.check_open()?;
+        self.leave_copy("")?;
         let inbox = self.inbox().ok_or_else(|| no_notifications("dqlite"))?;
         if let Some(kept) = inbox.take() {
             return kept.map(Some);

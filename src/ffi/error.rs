@@ -112,7 +112,8 @@ impl quorate_error {
 }
 
 /// The words of Rust in the library's messages, and those of C that replace them.
-const REPLACEMENTS: [(&str, &str); 3] = [
+const REPLACEMENTS: [(&str, &str); 4] = [
+    ("with copy_in or copy_out", "with quorate_connection_copy"),
     (
         "run several with exec, or",
         "run several with quorate_pool_exec, or",

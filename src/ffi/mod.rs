@@ -63,6 +63,7 @@ mod capsule;
 mod cluster;
 mod config;
 mod connection;
+mod copy;
 mod error;
 mod node;
 mod nodes;

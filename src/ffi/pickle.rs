@@ -237,6 +237,32 @@ pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
     })
 }
 
+/// Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle is that of
+/// `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+///
+/// `out_written` is false if the pickle has something that the library does not read. Nothing was written then, and the
+/// COPY goes on.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_copy_write_pickle(
+    connection: *const quorate_connection,
+    pickle: *const c_char,
+    pickle_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_written: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_written, "out_written"), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let Ok(rows) = Sets::read(slice(pickle.cast::<u8>(), pickle_len, "pickle")?) else {
+            return Ok(false);
+        };
+        let connection = inside.begin(&bounds(timeout_ms, cancel)?)?;
+        connection.write_copy_rows(rows.all())?;
+        Ok(true)
+    })
+}
+
 /// Returns the number of sets of parameters in a pickle.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn count_sets(pickle: &[u8]) -> usize {

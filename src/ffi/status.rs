@@ -181,6 +181,10 @@ impl Failure {
         self.0.status
     }
 
+    pub(super) fn error(&self) -> &Error {
+        &self.0.error
+    }
+
     pub(super) fn into_error(self) -> Error {
         self.0.error
     }

@@ -11,6 +11,7 @@ use crate::net::stream::Submission;
 use crate::pool::capabilities::{
     Asynchronous, DeferredBegin, Instances, PostgresProtocol, SingleWriter, TypedParams,
 };
+use crate::pool::copying::Copying;
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::row::{Cell, Columns, Row};
@@ -320,6 +321,10 @@ pub(crate) trait Session: Send {
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        None
+    }
+
+    fn copying(&mut self) -> Option<&mut dyn Copying> {
         None
     }
 

@@ -22,6 +22,7 @@
 pub(crate) mod capabilities;
 mod checkout;
 pub(crate) mod cluster;
+pub(crate) mod copying;
 pub(crate) mod driver;
 pub(crate) mod groups;
 pub(crate) mod inbox;

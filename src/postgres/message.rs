@@ -23,6 +23,9 @@ use crate::value::row::{Column, SentColumn, ServerType};
 // Message tags.
 const BIND: u8 = b'B';
 const CLOSE: u8 = b'C';
+const COPY_DATA: u8 = b'd';
+const COPY_DONE: u8 = b'c';
+const COPY_FAIL: u8 = b'f';
 const DESCRIBE: u8 = b'D';
 const EXECUTE: u8 = b'E';
 const PARSE: u8 = b'P';
@@ -221,6 +224,26 @@ pub(crate) fn begin_transaction(out: &mut Vec<u8>) -> Result<()> {
     execute(out)?;
     out.truncate(out.len().saturating_sub(SYNC_SIZE));
     Ok(())
+}
+
+/// Appends a part of the data of a COPY, which need not end with a row.
+pub(crate) fn copy_data(data: &[u8], out: &mut Vec<u8>) -> Result<()> {
+    message(COPY_DATA, out, |out| {
+        out.extend_from_slice(data);
+        Ok(())
+    })
+}
+
+/// Appends the end of the data of a COPY.
+pub(crate) fn copy_done(out: &mut Vec<u8>) -> Result<()> {
+    message(COPY_DONE, out, |_| Ok(()))
+}
+
+/// Appends the message that makes a COPY fail. A server that runs none ignores it, as it does the two above.
+pub(crate) fn copy_fail(out: &mut Vec<u8>) -> Result<()> {
+    message(COPY_FAIL, out, |out| {
+        put_text("the client has aborted it", out)
+    })
 }
 
 /// Appends the message that closes a prepared statement.
@@ -468,6 +491,27 @@ pub(crate) fn read_params(body: &[u8]) -> Result<Vec<u32>> {
         is_whole.then(|| types.iter().copied().map(u32::from_be_bytes).collect())
     };
     read().ok_or_else(|| malformed("parameters"))
+}
+
+/// The format of the data of a COPY.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct CopyFormat {
+    pub(crate) is_binary: bool,
+    pub(crate) columns: usize,
+}
+
+/// Reads the body of a CopyInResponse or a CopyOutResponse: the format (8 bits), a count (16), and the format of each
+/// column (16).
+pub(crate) fn read_copy_format(body: &[u8]) -> Result<CopyFormat> {
+    let read = || {
+        let ([format @ (0 | 1), high, low], formats) = body.split_first_chunk()? else {
+            return None;
+        };
+        let columns = usize::from(u16::from_be_bytes([*high, *low]));
+        let is_binary = *format == 1;
+        (formats.len() == 2 * columns).then_some(CopyFormat { is_binary, columns })
+    };
+    read().ok_or_else(|| malformed("data of a COPY"))
 }
 
 #[cold]

@@ -8,9 +8,10 @@ pub(crate) mod rows;
 mod tests;
 
 use postgres_protocol::message::backend::{
-    BIND_COMPLETE_TAG, CLOSE_COMPLETE_TAG, COMMAND_COMPLETE_TAG, DATA_ROW_TAG,
-    EMPTY_QUERY_RESPONSE_TAG, ERROR_RESPONSE_TAG, NO_DATA_TAG, PARAMETER_DESCRIPTION_TAG,
-    PARSE_COMPLETE_TAG, PORTAL_SUSPENDED_TAG, READY_FOR_QUERY_TAG, ROW_DESCRIPTION_TAG,
+    BIND_COMPLETE_TAG, CLOSE_COMPLETE_TAG, COMMAND_COMPLETE_TAG, COPY_DATA_TAG, COPY_DONE_TAG,
+    COPY_IN_RESPONSE_TAG, COPY_OUT_RESPONSE_TAG, DATA_ROW_TAG, EMPTY_QUERY_RESPONSE_TAG,
+    ERROR_RESPONSE_TAG, NO_DATA_TAG, PARAMETER_DESCRIPTION_TAG, PARSE_COMPLETE_TAG,
+    PORTAL_SUSPENDED_TAG, READY_FOR_QUERY_TAG, ROW_DESCRIPTION_TAG,
 };
 
 use crate::error::{Error, ErrorKind, Result};
@@ -18,7 +19,7 @@ use crate::net::call::Call;
 use crate::postgres::channel::{Channel, Head, unexpected};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::message;
-use crate::postgres::message::Described;
+use crate::postgres::message::{CopyFormat, Described};
 use crate::postgres::outcome::Evidence;
 use crate::postgres::server_error::ServerError;
 
@@ -45,6 +46,13 @@ pub(crate) enum Part {
     Runs,
     /// The message that a statement was closed, for each of them.
     Closed,
+    /// The message that the server awaits the data of a COPY, or that it sends them.
+    CopyIn,
+    CopyOut,
+    /// The rows that it sends, and their end.
+    CopyRows,
+    /// The command tag of a COPY.
+    Copied,
 }
 
 /// The response to running a prepared statement.
@@ -72,6 +80,9 @@ pub(crate) const TO_TEXT: &[Part] = &[
 pub(crate) const TO_PARSE: &[Part] = &[Part::Parsed, Part::Parameters, Part::Columns];
 /// The response to a simple query.
 pub(crate) const TO_QUERY: &[Part] = &[Part::Results];
+/// The responses to a COPY, which is a simple query.
+pub(crate) const TO_COPY_IN: &[Part] = &[Part::CopyIn, Part::Copied];
+pub(crate) const TO_COPY_OUT: &[Part] = &[Part::CopyOut, Part::CopyRows, Part::Copied];
 /// The response to closing statements.
 pub(crate) const TO_CLOSE: &[Part] = &[Part::Closed];
 
@@ -84,6 +95,8 @@ pub(crate) struct Response {
     /// The types of the parameters, and the columns, if the response describes them.
     pub(crate) params: Vec<u32>,
     pub(crate) columns: Vec<Described>,
+    /// `Some` once a COPY has begun.
+    pub(crate) copy_format: Option<CopyFormat>,
     /// The row count in the last command tag, or the sum of all for `Part::Runs`; `None` before the first.
     count: Option<u64>,
     /// Whether the first command tag was that of a rollback.
@@ -121,6 +134,7 @@ impl Response {
             takes_rows: false,
             params: Vec::new(),
             columns: Vec::new(),
+            copy_format: None,
             count: None,
             was_rolled_back: false,
             error: None,
@@ -134,7 +148,7 @@ impl Response {
 
     /// Makes this the response to statements of the program.
     pub(crate) fn of(mut self, evidence: Evidence) -> Self {
-        let is_simple = self.parts == TO_QUERY;
+        let is_simple = matches!(self.parts, [Part::Results] | [.., Part::Copied]);
         self.evidence = Evidence {
             is_simple,
             has_begun: is_simple,
@@ -170,7 +184,12 @@ impl Response {
     #[inline(never)]
     fn read_on(&mut self, channel: &mut Channel) -> Result<Progress, Failure> {
         while let Some(head) = channel.head().map_err(Failure::broken)? {
-            if head.tag == DATA_ROW_TAG && self.takes_rows {
+            let is_row = match head.tag {
+                DATA_ROW_TAG => self.takes_rows,
+                COPY_DATA_TAG => matches!(self.parts, [Part::CopyRows, ..]) && self.error.is_none(),
+                _ => false,
+            };
+            if is_row {
                 return Ok(Progress::Row(head));
             }
             let is_of_earlier = channel.owes_end;
@@ -233,6 +252,7 @@ impl Response {
             (PARSE_COMPLETE_TAG, Some(Part::Parsed))
             | (BIND_COMPLETE_TAG, Some(Part::Bound))
             | (NO_DATA_TAG, Some(Part::Columns))
+            | (COPY_DONE_TAG, Some(Part::CopyRows))
             | (EMPTY_QUERY_RESPONSE_TAG, Some(Part::Rows))
                 if body.is_empty() =>
             {
@@ -253,6 +273,15 @@ impl Response {
                 let sum = self.count.unwrap_or(0);
                 self.count = Some(sum.saturating_add(count.map_err(Failure::broken)?));
                 self.takes_rows = false;
+            }
+            (COPY_IN_RESPONSE_TAG, Some(Part::CopyIn))
+            | (COPY_OUT_RESPONSE_TAG, Some(Part::CopyOut)) => {
+                self.copy_format = Some(message::read_copy_format(body).map_err(Failure::broken)?);
+                self.go_on();
+            }
+            (COMMAND_COMPLETE_TAG, Some(Part::Copied)) => {
+                self.count = Some(count(body).ok_or_else(|| Failure::broken(malformed_tag()))?);
+                self.go_on();
             }
             (PARAMETER_DESCRIPTION_TAG, Some(Part::Parameters)) => {
                 self.params = message::read_params(body).map_err(Failure::broken)?;

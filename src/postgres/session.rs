@@ -6,10 +6,11 @@
 //! | `run` | runs a statement, and retries it where that is harmless |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
-//! | `listen` | waits for notifications |
+//! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
 
 mod batch;
+mod copy;
 mod listen;
 mod prepare;
 mod reset;
@@ -34,6 +35,7 @@ use crate::pool::capabilities::BeginStatus;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, PostgresProtocol, TypedParams};
+use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
@@ -97,6 +99,7 @@ pub(crate) struct PostgresSession {
     left_behind: SessionEffect,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     submitted: Option<(Arc<Prepared>, Response)>,
+    copy: Option<Box<copy::RunningCopy>>,
 }
 
 impl PostgresSession {
@@ -130,6 +133,7 @@ impl PostgresSession {
             has_session_state: false,
             left_behind: SessionEffect::None,
             submitted: None,
+            copy: None,
         }
     }
 
@@ -516,6 +520,10 @@ impl Session for PostgresSession {
     }
 
     fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
+        Some(self)
+    }
+
+    fn copying(&mut self) -> Option<&mut dyn Copying> {
         Some(self)
     }
 

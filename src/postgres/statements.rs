@@ -9,6 +9,7 @@ use postgres_types::Type;
 use crate::error::{Error, ErrorKind, Result};
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
+use crate::pool::copying::no_copy;
 use crate::postgres::channel::Requests;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
@@ -85,17 +86,30 @@ impl Kind {
         server: Server,
         allow_transactions: bool,
     ) -> Result<Kind> {
+        match server {
+            _ if !sql::copies_to_program(text, dialect) => {
+                Kind::of_any(text, dialect, server, allow_transactions)
+            }
+            Server::Picodata => Err(no_copy("picodata")),
+            Server::Postgres => Err(Error::new(
+                ErrorKind::Unsupported,
+                "this call cannot pass the data of COPY from STDIN or to STDOUT: run it with copy_in or copy_out, or \
+                 insert rows with a batch",
+            )),
+        }
+    }
+
+    /// Like [`of`](Kind::of), for a caller that can pass the data of a COPY.
+    pub(crate) fn of_any(
+        text: &str,
+        dialect: Dialect,
+        server: Server,
+        allow_transactions: bool,
+    ) -> Result<Kind> {
         if let Some(at) = text.find('\0') {
             return Err(Error::new(
                 ErrorKind::Misuse,
                 format!("the statement has a NUL at byte {at}; give the value as a parameter"),
-            ));
-        }
-        if sql::copies_to_program(text, dialect) {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                "COPY from STDIN and to STDOUT is not supported: insert rows with a batch, or with INSERT … SELECT unnest($1), \
-                 and read them with SELECT; COPY from and to files of the server works",
             ));
         }
         if server == Server::Picodata {

@@ -5,10 +5,12 @@
 //! | this one | which way a call takes |
 //! | `commit` | the commit of a transaction, and what follows a lost answer |
 //! | `write` | a write outside of a transaction, which gets one of the driver's |
+//! | `copy` | COPY, which is such a write |
 //! | `capabilities` | the calls that only one database has, and groups of writes |
 
 mod capabilities;
 mod commit;
+mod copy;
 mod write;
 
 use std::collections::{HashMap, VecDeque};
@@ -19,6 +21,7 @@ use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
+use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session};
 use crate::receipts::settle::check_server;
 use crate::receipts::store::{Owned, Store};
@@ -75,6 +78,8 @@ enum Own {
     /// Its rows are being read. It is committed after the last one.
     Rows,
     RowsEnded,
+    /// Its COPY runs. It is committed when that has ended.
+    Copy,
 }
 
 #[derive(Default)]
@@ -533,6 +538,10 @@ impl Session for ReceiptSession {
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        (self.dialect != Dialect::Sqlite).then_some(self)
+    }
+
+    fn copying(&mut self) -> Option<&mut dyn Copying> {
         (self.dialect != Dialect::Sqlite).then_some(self)
     }
 

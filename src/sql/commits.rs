@@ -58,7 +58,7 @@ fn of_statement(statement: &Statement<'_>) -> Commits {
         is_block_without_commit(statement)
     } else if first(&["copy"]) {
         // The file that it writes stays.
-        !statement.has(&["to"])
+        !statement.has(&["to"]) || statement.has(&["to", "stdout"])
     } else {
         let opens = |index: usize| statement.tokens.get(index).map(|token| token.kind);
         first(&TRANSACTIONAL)

@@ -13,6 +13,7 @@
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
+//! | `copy` | which table does a COPY read or write, and in which format? |
 //! | `session` | does it change the session permanently? |
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
@@ -26,6 +27,7 @@
 //! refuse such a text first.
 
 mod commits;
+mod copy;
 mod dialect;
 mod functions;
 mod operand;
@@ -55,6 +57,8 @@ mod written;
 pub(crate) mod against_sqlite;
 
 pub(crate) use crate::sql::commits::{Commits, commits};
+pub use crate::sql::copy::CopyDirection;
+pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};

@@ -1,6 +1,7 @@
 //! What a text means for the receipt of a write: whether it needs one, and whether it can run in the transaction that has it.
 
 use crate::sql::commits::{Commits, commits};
+use crate::sql::copy::{CopyDirection, copy_statement};
 use crate::sql::dialect::Dialect;
 use crate::sql::functions::is_plain_read;
 use crate::sql::shape::{Keyword, Statements, shape};
@@ -64,6 +65,16 @@ pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
             _ => Work::Other,
         };
     }
+    if let Some(copy) = copy_statement(sql, dialect).filter(|_| is_one) {
+        let query = copy.inner.filter(|_| copy.table.is_none());
+        // A COPY within a COPY is no query, and must not be followed to any depth.
+        let reads =
+            |query| copy_statement(query, dialect).is_none() && work(query, dialect) == Work::Read;
+        return match copy.direction == CopyDirection::Out && query.is_none_or(reads) {
+            true => Work::Read,
+            false => Work::Atomic,
+        };
+    }
     let has_write = || {
         let verbs = ["insert", "update", "delete", "merge"];
         any_statement(sql, dialect, |one| {
@@ -118,6 +129,9 @@ mod tests {
             ("ROLLBACK", Work::Control, Work::Control),
             ("commit;", Work::Commit, Work::Commit),
             ("END TRANSACTION", Work::Commit, Work::Commit),
+            ("COPY t FROM STDIN", Work::Other, Work::Atomic),
+            ("COPY t (a) TO STDOUT", Work::Other, Work::Read),
+            ("COPY (SELECT f()) TO STDOUT", Work::Other, Work::Atomic),
             ("VACUUM", Work::Other, Work::Other),
             ("SET a TO 1; SHOW a", Work::Script, Work::Session),
         ] {

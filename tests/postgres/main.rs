@@ -1,6 +1,7 @@
 //! PostgreSQL.
 
 mod cancelled;
+mod copy;
 mod direct_tls;
 mod first_statement;
 mod hosts;

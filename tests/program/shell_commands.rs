@@ -8,7 +8,7 @@ use crate::common::TempDir;
 use crate::common::cluster::Cluster;
 use crate::common::picodata::PicodataCluster;
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
-use crate::common::shell::{Shell, end, program, quorate, run};
+use crate::common::shell::{Shell, end, pipe, program, quorate, run};
 
 const CREATE: &str = "create table item (id integer not null, name text, price decimal, sold boolean, primary key (id))";
 
@@ -251,14 +251,21 @@ fn postgresql_has_the_commands_that_people_know() {
         INSERT INTO dumped VALUES (3, 'y');\n\n\\unrestrict HhS91Cl00C\n\n";
     let path = write(directory.path(), "dump.sql", dump);
     let ended = run(&[&url, "--keep-going", "-f", &path]);
-    assert_eq!(ended.err.matches("quorate: ").count(), 1, "{ended:?}");
-    assert!(
-        ended.err.contains("line 5: COPY") && ended.err.contains("--inserts"),
-        "{ended:?}"
-    );
-    let ended = run(&[&url, "copy (select 1) to stdout"]);
-    assert!(ended.err.contains(".export FILE TABLE"), "{ended:?}");
-    assert_eq!(run(&[&url, "select * from dumped"]).good(), "a,b\n3,y\n");
+    assert_eq!(ended.good(), "");
+    let all = "1\tx; drop table dumped;\n2\t'\n3\ty\n";
+    assert_eq!(run(&[&url, "copy dumped to stdout"]).good(), all);
+
+    // A COPY that fails adds no row, and its data is not run. Nor does one whose file was cut off.
+    let dump = "COPY dumped FROM stdin; select 'after' as a;\r\n4\tz\r\nx\t; drop table dumped;\r\n\\.\r\n\
+        COPY dumped FROM stdin;\n5\tz\n";
+    let ended = pipe(&[&url, "--keep-going"], dump);
+    assert_eq!(ended.out, "a\nafter\n");
+    for part in ["line 1: invalid input", "line 5: nothing was copied"] {
+        assert!(ended.err.contains(part), "{ended:?}");
+    }
+    pipe(&[&url, "copy dumped from stdin csv"], "6,z\n").good();
+    let copied = run(&[&url, "copy dumped to stdout"]).good();
+    assert_eq!(copied, format!("{all}6\tz\n"));
 }
 
 #[test]

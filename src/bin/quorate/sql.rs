@@ -3,6 +3,7 @@
 mod administration;
 mod catalog;
 mod commands;
+mod copy;
 mod csv;
 mod export;
 mod fault;

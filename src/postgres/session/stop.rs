@@ -93,7 +93,7 @@ impl PostgresSession {
 
     /// Has the server cancel the running statement, and returns the outcome that the rest of its `response` proves. Gives
     /// the session up if the server does not respond in time.
-    fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
+    pub(super) fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
         let call = Call::until(Deadline::after(STOP_TIMEOUT));
         if self.cancel(&call).is_err() {
             self.give_up();

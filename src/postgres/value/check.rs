@@ -86,7 +86,7 @@ impl Checks {
 }
 
 /// Reports whether a timestamp, or one in a list, is not at the local midnight.
-fn has_time_of_day(value: &ValueRef<'_>) -> bool {
+pub(crate) fn has_time_of_day(value: &ValueRef<'_>) -> bool {
     match value {
         ValueRef::Timestamp(time) => time.time() != NaiveTime::MIN,
         // The text of a time contains no quote.

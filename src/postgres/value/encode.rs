@@ -519,7 +519,7 @@ fn midnight(date: NaiveDate) -> DateTime<FixedOffset> {
 }
 
 /// Appends a date as PostgreSQL parses it, in any year.
-fn write_date(date: NaiveDate, out: &mut Vec<u8>) {
+pub(crate) fn write_date(date: NaiveDate, out: &mut Vec<u8>) {
     let (year, era) = match date.year() {
         year @ 1.. => (year, ""),
         year => (1 - year, " BC"),

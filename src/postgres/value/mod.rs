@@ -2,6 +2,7 @@
 
 pub(crate) mod array;
 pub(crate) mod check;
+pub(crate) mod copy;
 pub(crate) mod decode;
 pub(crate) mod encode;
 pub(crate) mod numeric;

@@ -281,6 +281,8 @@ static void begin(quorate_error **error)
     quorate_transaction_free(transaction);
 }
 
+#include "postgres_calls.h"
+
 static void run(scope on, call *c, quorate_error **error)
 {
     quorate_rows *rows;
@@ -288,7 +290,11 @@ static void run(scope on, call *c, quorate_error **error)
     if (IS(c->verb, "open")) {
         quorate_pool_free(pool);
         pool = NULL;
-        quorate_pool_open(c->text, c->text_len, &pool, error);
+        quorate_config *config;
+        if (quorate_config_new(c->text, c->text_len, &config, error) != OK) return;
+        require(quorate_config_set_notice(config, keep_notice, NULL, NULL, NULL) == OK);
+        quorate_pool_open_config(config, &pool, error);
+        quorate_config_free(config);
     } else if (IS(c->verb, "close")) {
         while (occupied_count) quorate_connection_free(occupied[--occupied_count]);
         quorate_pool_close(pool, c->timeout, error);
@@ -320,7 +326,7 @@ static void run(scope on, call *c, quorate_error **error)
     else if (IS(c->verb, "fork")) ping_in_child(c);
     else if (IS(c->verb, "acquire")) acquire(error);
     else if (IS(c->verb, "begin")) begin(error);
-    else abort();
+    else require(run_on_postgres(on, c, error));
 }
 
 static char *read_line(void)

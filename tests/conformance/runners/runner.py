@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import decimal
 import json
@@ -81,6 +82,29 @@ def batch_result(result: object) -> str:
     return failure(result) if isinstance(result, quorate.Error) else rows(result if isinstance(result, list) else [])
 
 
+def on_postgres(connection: quorate.Connection, verb: str, text: str, words: list[str]) -> str:
+    """Make a call of COPY or LISTEN."""
+    if verb == "listen":
+        connection.listen(text)
+        return "ok"
+    if verb == "notification":
+        return rows(one[:2] for one in connection.notifies(timeout=int(text) / 1000, stop_after=1))
+    cursor, data = connection.cursor(), b""
+    with contextlib.suppress(EOFError), cursor.copy(f"COPY {text} FROM STDIN" if verb == "copyrows" else text) as copy:
+        for row in filter(None, (parameters(row.split()) for row in " ".join(words).split(";"))):
+            if verb == "copyrows":
+                copy.write_row(row)
+            else:
+                copy.write(row[0])
+        if verb == "copyabort":
+            raise EOFError
+        if verb == "copyout":
+            data = b"".join(copy)
+    if verb == "copyout":
+        return rows([(data.decode(), cursor.rowcount)])
+    return "ok" if verb == "copyabort" else f"changed {cursor.rowcount}"
+
+
 def say(reply: str) -> None:
     print(reply, flush=True)
 
@@ -90,6 +114,7 @@ class Runner:
 
     def __init__(self) -> None:
         self.token = ""
+        self.notices: list[quorate.Diagnostic] = []
         self.occupied: list[quorate.Connection] = []
         self.batch: list[tuple[str, Any]] = []
         self.last: quorate.Error | None = None
@@ -124,7 +149,16 @@ class Runner:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
         if verb == "open":
-            self.pool = quorate.Pool(text)
+            self.pool = quorate.Pool(text, on_notice=self.notices.append)
+        elif verb == "notices":
+            found = [(one.severity, one.sqlstate, one.message_primary, one.message_detail or "") for one in self.notices]
+            self.notices.clear()
+            return rows(found)
+        elif verb in ("copyin", "copyabort", "copyrows", "copyout", "listen", "notification"):
+            if connection is not None:
+                return on_postgres(connection, verb, text, words)
+            with self.pool.connection(autocommit=True, timeout=timeout) as own:
+                return on_postgres(own, verb, text, words)
         elif verb == "close":
             while self.occupied:
                 self.occupied.pop().close()

@@ -1,5 +1,7 @@
 //! The runner in Rust. `../protocol.py` describes what it reads and prints.
 
+mod postgres_calls;
+
 use std::io::{Read, Write};
 use std::time::Duration;
 use std::{io, mem, process, thread};
@@ -155,6 +157,9 @@ macro_rules! statement {
 }
 
 fn on_connection(connection: &mut Connection, call: &Call) -> Result<String> {
+    if let Some(reply) = postgres_calls::on_connection(connection, call) {
+        return reply;
+    }
     if call.verb != "many" {
         return statement!(connection, call);
     }
@@ -224,7 +229,9 @@ impl Runner {
 
     fn on_pool(&mut self, call: &Call) -> Result<String> {
         if call.verb == "open" {
-            self.pool = Some(Pool::open(&call.text)?);
+            let mut config = quorate::Config::parse(&call.text)?;
+            config.set_notice(postgres_calls::keep);
+            self.pool = Some(Pool::with_config(config)?);
             return Ok(ok(()));
         }
         let pool = self.pool.clone().expect("an open pool");
@@ -267,7 +274,10 @@ impl Runner {
                 println!("attempt");
                 self.serve(Some(transaction)).1.map_or(Ok(ok(())), Err)
             }),
-            _ => statement!(pool, call),
+            _ => match postgres_calls::on_pool(&pool, call) {
+                Some(reply) => reply,
+                None => statement!(pool, call),
+            },
         }
     }
 }

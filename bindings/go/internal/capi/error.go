@@ -183,6 +183,7 @@ var goTerms = strings.NewReplacer(
 	"run several with quorate_pool_exec, or in a batch", "run several with Exec",
 	"; run several in a batch", "; run them one by one",
 	"check out a connection, and listen and wait on that", "keep one, as quorate.Listen does",
+	"with quorate_connection_copy", "with quorate.CopyIn, CopyOut or CopyFrom",
 	"insert rows with a batch", "insert rows with quorate.ExecMany",
 )
 

@@ -45,6 +45,7 @@ from quorate._values import Json
 from quorate.app import App, RolesFunction
 from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole
 from quorate.connection import Connection
+from quorate.copying import Copy
 from quorate.cursor import Cursor
 from quorate.node import Node
 from quorate.notifications import NoticeFunction, Notify
@@ -80,6 +81,7 @@ __all__ = [
     "Candidate",
     "Cluster",
     "Connection",
+    "Copy",
     "Cursor",
     "DataError",
     "DatabaseError",

@@ -19,6 +19,10 @@ COLUMN_DETAIL_PRECISION = 1
 COLUMN_DETAIL_SCALE = 2
 COLUMN_DETAIL_TYPE_NUMBER = 3
 
+COPY_DIRECTION_ANY = 0
+COPY_DIRECTION_IN = 1
+COPY_DIRECTION_OUT = 2
+
 DIALECT_SQLITE = 0
 DIALECT_POSTGRES = 1
 
@@ -503,6 +507,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
     "quorate_connection_exec_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
     "quorate_connection_exec_many_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_connection_copy_write_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_export_arrow": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), c_size_t, c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_stream_new": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_stream_free": (None, [c_void_p]),
@@ -526,6 +531,14 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_can_roll_back": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_connection_exec_many": (c_int32, [c_void_p, c_void_p, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
+    "quorate_connection_copy": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_int64, c_void_p, POINTER(c_bool), POINTER(c_bool), POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_connection_copy_rows": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_connection_copy_column_type": (c_uint32, [c_void_p, c_size_t]),
+    "quorate_connection_copy_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_connection_copy_write_rows": (c_int32, [c_void_p, POINTER(Value), c_size_t, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_connection_copy_read": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_connection_copy_finish": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_uint64), POINTER(c_void_p)]),
+    "quorate_connection_copy_abort": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_config_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_connection_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_connection_listen": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),

@@ -212,6 +212,7 @@ _WORDS = {
     "use last_insert_id": "use cursor.lastrowid",
     "run several with quorate_pool_exec, or in a batch": "run them one by one, or with pool.send_batch",
     "; run several in a batch": "; run them one by one, or with pool.send_batch",
+    "with quorate_connection_copy": "with cursor.copy",
     "insert rows with a batch": "insert rows with executemany",
 }
 

@@ -20,6 +20,7 @@ from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, Slots
 from quorate.arrow import ArrowRows
+from quorate.copying import Copying
 from quorate.rows import RowFactory, RowMaker, tuple_row
 from quorate.types import DATETIME, NUMBER, STRING, TypeObject
 
@@ -35,7 +36,7 @@ _OF_SEVERAL: dict[type, TypeObject] = {decimal.Decimal: NUMBER, datetime.datetim
 Description = tuple[str, Any, None, None, None, None, None]
 
 
-class Cursor(Owner, ArrowRows, Closing):
+class Cursor(Owner, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
     Rows are fetched when they are requested. If another statement is run on the connection before that, the remaining

@@ -1,5 +1,7 @@
 //! Writes a table, or the rows of a query, to a CSV file.
 
+mod copy;
+
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
@@ -87,7 +89,9 @@ fn select(server: Server, columns: &[Column]) -> String {
                 // dqlite converts the values of a column by its declared type, and changes some of them. An expression
                 // has no declared type.
                 Server::Dqlite => format!("+{name} AS {name}"),
-                Server::Postgres if column.base == "bytea" => format!("{name}::bytea AS {name}"),
+                Server::Postgres if column.base == "bytea" => {
+                    format!("'x''' || pg_catalog.encode({name}, 'hex') || '''' AS {name}")
+                }
                 // Only the server's own text has every value of every type.
                 Server::Postgres => format!("{name}::text AS {name}"),
                 Server::Picodata => name,
@@ -102,7 +106,8 @@ fn select(server: Server, columns: &[Column]) -> String {
     match server {
         // The limits would refuse a table of a few thousand rows.
         Server::Picodata => format!("{query} {UNLIMITED}"),
-        _ => query,
+        Server::Postgres => copy::statement(&query),
+        Server::Dqlite => query,
     }
 }
 
@@ -127,6 +132,9 @@ fn write(
         .with_finish(ProgressFinish::AndClear)
         .with_style(style());
     bar.enable_steady_tick(Duration::from_millis(100));
+    if begins_with(query, &["copy"]) {
+        return copy::write(connection, query, (interrupt, &bar), out, failed);
+    }
     let mut rows = connection.query(query, ())?;
     let names = rows.columns().clone();
     let names: Vec<_> = names.names().collect();

@@ -5,6 +5,8 @@
 //! statement inserts many rows, which takes a fifth of the time. If the server rejects one, all rows are sent again
 //! one by one to find the line.
 
+mod copy;
+
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -90,6 +92,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let bar = ProgressBar::new(count)
         .with_finish(ProgressFinish::AndClear)
         .with_style(style());
+    let copies = server == Server::Postgres && copy::suits(shell, &columns[0].table_in_sql)?;
     let (connection, interrupt) = shell.connection()?;
     let mut import = Import {
         file,
@@ -109,6 +112,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let is_in_transaction = connection.in_transaction();
     let result = interrupt.during(handle, || match server {
         Server::Picodata => import.send(connection),
+        _ if copies && import.copy(connection)? => Ok(()),
         _ if is_in_transaction => import.send(connection),
         _ => import.in_transaction(connection),
     });
@@ -230,6 +234,8 @@ struct Layout {
     titles: usize,
     /// The column of each field. `None` if the header has no name for the field; then no row may have a value there.
     fields: Vec<Option<Field>>,
+    /// The table and its columns, as COPY names them.
+    target: String,
     /// The statement up to its values.
     insert: String,
     server: Server,
@@ -321,6 +327,7 @@ impl Layout {
             delimiter,
             header: header.line,
             titles,
+            target: format!("{} ({})", columns[0].table_in_sql, names.join(", ")),
             insert: format!(
                 "INSERT INTO {} ({}) {overriding}VALUES ",
                 columns[0].table_in_sql,

@@ -120,6 +120,18 @@ impl Output {
         Ok(())
     }
 
+    /// Has `write` write data that is in no format of the shell. What it wrote before an error is kept.
+    pub(crate) fn stream<E: From<io::Error>>(
+        &mut self,
+        write: impl FnOnce(&mut dyn Write) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.out.get_mut().begin(false);
+        let written = write(&mut self.out);
+        self.out.flush()?;
+        self.out.get_mut().end()?;
+        written
+    }
+
     /// Writes text that is not a result.
     pub(crate) fn text(&mut self, text: &str) -> io::Result<()> {
         self.out.get_mut().begin(false);

@@ -1,16 +1,19 @@
 //! Splits text that arrives in pieces into statements and commands, and runs those of arguments, files and pipes.
 
+mod data;
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
 
-use quorate::Database;
+use quorate::{CopyDirection, Database};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::commands;
+use self::data::{DataPlace, run_copy};
 use super::fault::Fault;
-use super::shell::{Shell, begins_with, note};
+use super::shell::Shell;
 use super::text_reader::{self, TextReader};
+use super::{commands, copy};
 use crate::common::{Stop, tell};
 
 /// The maximum depth of files that read others. A file that reads itself has no end.
@@ -42,7 +45,8 @@ pub(crate) fn run(mut shell: Shell, sources: &[Source]) -> Result<(), Stop> {
             let mut input = Input::new(shell.database());
             input.push(text);
             input.end();
-            run_pieces(&mut shell, &mut input, &place)
+            input.is_argument = true;
+            run_pieces(&mut shell, &mut input, &place, &mut || Ok(None))
         }
         Source::File(path) if path == "-" => {
             shell.reads_standard_input = true;
@@ -119,7 +123,7 @@ fn run_stream(shell: &mut Shell, stream: impl Read + AsFd, place: &str) -> Resul
         let text = match reader.next() {
             Ok(text) => text,
             Err(error) => {
-                run_pieces(shell, &mut input, place)?;
+                run_pieces(shell, &mut input, place, &mut || Err(unreadable(&error)))?;
                 if shell.has_ended {
                     return Ok(());
                 }
@@ -144,12 +148,17 @@ fn run_stream(shell: &mut Shell, stream: impl Read + AsFd, place: &str) -> Resul
         {
             continue;
         }
-        run_pieces(shell, &mut input, place)?;
+        let mut more = || reader.next().map_err(|error| unreadable(&error));
+        run_pieces(shell, &mut input, place, &mut more)?;
         incomplete = input.rest_with_blanks().len();
-        if text.is_none() || shell.has_ended {
+        if input.has_ended || shell.has_ended {
             return Ok(());
         }
     }
+}
+
+fn unreadable(error: &io::Error) -> Fault {
+    Fault::Command(format!("the data of the COPY cannot be read: {error}"))
 }
 
 /// Reports whether a read would return at once.
@@ -159,18 +168,17 @@ fn has_more(source: &OwnedFd) -> bool {
 }
 
 /// Runs the complete statements in `input`. Errors begin with `place` and the line.
-fn run_pieces(shell: &mut Shell, input: &mut Input, place: &str) -> Result<(), Fault> {
+fn run_pieces(
+    shell: &mut Shell,
+    input: &mut Input,
+    place: &str,
+    more: More<'_>,
+) -> Result<(), Fault> {
     while !shell.has_ended
         && let Some((piece, line)) = input.next()
     {
         let before = format!("{}: {place}line {line}", shell.error_prefix);
-        let result = piece.run(shell, &before);
-        if result.is_err() && matches!(&piece, Piece::Statement(sql) if is_followed_by_data(sql)) {
-            input.skip_data();
-            note(
-                "the data of this COPY was skipped; with --inserts, pg_dump writes statements that the shell can run",
-            );
-        }
+        let result = piece.run(shell, &before, input, more);
         match result {
             Ok(()) => {}
             Err(Fault::Output(error)) => return Err(Fault::Output(error)),
@@ -181,14 +189,8 @@ fn run_pieces(shell: &mut Shell, input: &mut Input, place: &str) -> Result<(), F
     Ok(())
 }
 
-/// Reports whether a statement is `COPY … FROM stdin`. Its data follows it, as in the files of pg_dump.
-fn is_followed_by_data(sql: &str) -> bool {
-    let words: Vec<_> = sql.split_whitespace().collect();
-    let is_source = |pair: &[&str]| {
-        pair[0].eq_ignore_ascii_case("from") && pair[1].eq_ignore_ascii_case("stdin")
-    };
-    begins_with(sql, &["copy"]) && words.windows(2).any(is_source)
-}
+/// Returns more of the text, for the data of a COPY, or `None` at its end.
+pub(super) type More<'m> = &'m mut dyn FnMut() -> Result<Option<String>, Fault>;
 
 /// A statement or a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -200,10 +202,22 @@ pub(crate) enum Piece {
 }
 
 impl Piece {
-    /// Runs it, and writes its result, or its error after `before`.
-    pub(super) fn run(&self, shell: &mut Shell, before: &str) -> Result<(), Fault> {
+    /// Runs it, and writes its result, or its error after `before`. The data of a COPY is taken from `input`.
+    pub(super) fn run(
+        &self,
+        shell: &mut Shell,
+        before: &str,
+        input: &mut Input,
+        more: More<'_>,
+    ) -> Result<(), Fault> {
         match self {
-            Piece::Statement(sql) => shell.run(sql, before),
+            Piece::Statement(sql) => match shell.database().copy_direction(sql) {
+                Some(CopyDirection::In) => run_copy(shell, sql, before, input, more),
+                Some(CopyDirection::Out) => {
+                    shell.run_copy(sql, before, |shell| copy::print(shell, sql))
+                }
+                None => shell.run(sql, before),
+            },
             Piece::Command(line) => {
                 let result = commands::run(shell, line);
                 shell.report(result.as_ref().err(), None, before);
@@ -223,8 +237,12 @@ pub(crate) struct Input {
     /// The line number at `start`.
     line: usize,
     has_ended: bool,
-    /// Whether the next lines are the data of a COPY that did not run.
-    skips_data: bool,
+    /// Whether the text is an argument of the program.
+    is_argument: bool,
+    /// `Some` within the data of a COPY.
+    data: Option<DataPlace>,
+    /// What follows that COPY in its line. It runs after the data, as in psql.
+    after_copy: String,
 }
 
 impl Input {
@@ -235,7 +253,9 @@ impl Input {
             start: 0,
             line: 1,
             has_ended: false,
-            skips_data: false,
+            is_argument: false,
+            data: None,
+            after_copy: String::new(),
         }
     }
 
@@ -285,11 +305,8 @@ impl Input {
     /// Discards the remaining text.
     pub(crate) fn clear(&mut self) {
         self.take(self.text.len() - self.start);
-    }
-
-    /// Skips the data of `COPY … FROM stdin`: the lines after the current one, up to `\.`.
-    pub(crate) fn skip_data(&mut self) {
-        self.skips_data = true;
+        self.data = None;
+        self.after_copy.clear();
     }
 
     /// Returns the remaining text.
@@ -305,15 +322,8 @@ impl Input {
     /// Returns the next statement or command, and the line in which it begins. Returns `None` if more text is
     /// needed, or if there is none.
     pub(crate) fn next(&mut self) -> Option<(Piece, usize)> {
-        while self.skips_data {
-            let rest = self.rest_with_blanks();
-            let end = match rest.find('\n') {
-                Some(end) => end + 1,
-                None if self.has_ended => rest.len(),
-                None => return None,
-            };
-            let line = self.take(end);
-            self.skips_data = !line.is_empty() && line.trim_end() != "\\.";
+        while self.is_in_data() {
+            self.data()?;
         }
         loop {
             self.skip(|c| c.is_whitespace() || c == ';' || c == '\u{feff}');
@@ -492,7 +502,7 @@ mod tests {
                 input.push(std::str::from_utf8(piece).unwrap());
                 while let Some(next) = input.next() {
                     if found.is_empty() {
-                        input.skip_data();
+                        input.begin_data();
                     }
                     found.push(next);
                 }
@@ -503,7 +513,7 @@ mod tests {
         let mut input = Input::new(Database::Picodata);
         input.push("1;\n2;");
         input.end();
-        input.skip_data();
+        input.begin_data();
         assert_eq!(input.next(), None);
     }
 

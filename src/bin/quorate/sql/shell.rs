@@ -99,8 +99,32 @@ impl Shell {
 
     /// Runs a statement, and writes its result, or its error after `before`.
     pub(super) fn run(&mut self, sql: &str, before: &str) -> Result<(), Fault> {
+        self.run_by(sql, before, |shell| shell.statement(sql))
+    }
+
+    /// Like [`run`](Shell::run), for a COPY, which `copy` runs.
+    pub(super) fn run_copy(
+        &mut self,
+        sql: &str,
+        before: &str,
+        copy: impl FnOnce(&mut Shell) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        self.run_by(sql, before, |shell| {
+            let was_lost = shell.connection.as_ref().is_some_and(is_lost);
+            let result = copy(shell);
+            shell.note_connection_changes(sql, was_lost, result.is_ok());
+            result
+        })
+    }
+
+    fn run_by(
+        &mut self,
+        sql: &str,
+        before: &str,
+        run: impl FnOnce(&mut Shell) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         let start = Instant::now();
-        let result = self.statement(sql);
+        let result = run(self);
         if self.is_timed {
             self.note(&format!("{:.1} ms", start.elapsed().as_secs_f64() * 1000.0));
         }
@@ -197,10 +221,21 @@ impl Shell {
 
     /// Returns the connection, and the interrupt that cancels work on it.
     pub(super) fn connection(&mut self) -> Result<(&mut Connection, &Interrupt), Fault> {
+        let (connection, interrupt, _) = self.connection_and_output()?;
+        Ok((connection, interrupt))
+    }
+
+    pub(super) fn connection_and_output(
+        &mut self,
+    ) -> Result<(&mut Connection, &Interrupt, &mut Output), Fault> {
         self.connect()?;
         let connection = self.connection.as_mut();
         let missing = || Fault::Command("there is no connection".into());
-        Ok((connection.ok_or_else(missing)?, &self.interrupt))
+        Ok((
+            connection.ok_or_else(missing)?,
+            &self.interrupt,
+            &mut self.output,
+        ))
     }
 
     /// Tells the user if a node still runs a cancelled statement. A dqlite node runs one statement at a time, and a

@@ -92,7 +92,15 @@ pub(crate) fn run(mut shell: Shell) -> Result<(), Stop> {
             entry = format!("{}\\gx", entry.trim_end_matches(';'));
             shell.output.format = Format::Expanded;
         }
-        run_pieces(&mut shell, &mut input)?;
+        run_pieces(
+            &mut shell,
+            &mut input,
+            &mut || match editor.readline(">> ") {
+                Ok(line) => Ok(Some(line + "\n")),
+                Err(ReadlineError::Eof) => Ok(Some("\\.\n".into())),
+                Err(_) => Err(super::fault::Fault::Cancelled(quorate::Outcome::NotSent)),
+            },
+        )?;
         if is_expanded {
             shell.output.format = format;
         }
@@ -119,11 +127,15 @@ fn ends_shell(line: &str) -> bool {
 }
 
 /// Runs all complete statements and commands.
-fn run_pieces(shell: &mut Shell, input: &mut Input) -> Result<(), Stop> {
+fn run_pieces(
+    shell: &mut Shell,
+    input: &mut Input,
+    more: super::script::More<'_>,
+) -> Result<(), Stop> {
     while !shell.has_ended
         && let Some((piece, _)) = input.next()
     {
-        match piece.run(shell, "error") {
+        match piece.run(shell, "error", input, more) {
             Ok(()) => {}
             Err(fault) if fault.is_broken_pipe() => return Err(Stop::Reported),
             // The rest of the line was meant to run only after a success.

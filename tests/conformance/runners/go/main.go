@@ -215,8 +215,15 @@ func statement(ctx context.Context, on target, verb, query string, args []any) (
 func call(ctx context.Context, on target, verb, text string, words []string) (reply string, err error) {
 	switch verb {
 	case "open":
-		db, err = sql.Open("quorate", text)
-		return "ok", err
+		connector, err := quorate.NewConnector(text)
+		if err != nil {
+			return "", err
+		}
+		db = sql.OpenDB(connector)
+		return "ok", connector.SetNotice(keepNotice)
+	case "copyin", "copyabort", "copyrows", "copyout", "listen", "notification", "notices":
+		conn, _ := on.(*sql.Conn)
+		return onPostgres(ctx, conn, verb, text, words)
 	case "close":
 		for _, conn := range occupied {
 			must(0, conn.Close())

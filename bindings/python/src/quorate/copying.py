@@ -1,0 +1,213 @@
+"""PostgreSQL's COPY from and to the program, with the calls of psycopg."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import re
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from ctypes import byref, c_bool, c_size_t, c_uint64, c_void_p, string_at
+from pickle import dumps
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+
+from quorate import _declarations as c
+from quorate._errors import DataError, Error, NotSupportedError, ProgrammingError, invoke
+from quorate._interrupt import invoke_interruptible
+from quorate._library import library, shown
+from quorate._values import encode, moment_text
+
+if TYPE_CHECKING:
+    from quorate.connection import Connection
+
+# The types that the library reads from a pickle.
+_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
+_are_plain = _PLAIN.issuperset
+# By the OID of a column, a further type whose values go into the pickle, as their text.
+_AS_TEXT: dict[int, tuple[type, Callable[[Any], str]]] = {
+    1082: (datetime.date, datetime.date.isoformat),
+    1114: (datetime.datetime, datetime.datetime.isoformat),
+    1184: (datetime.datetime, moment_text),
+    1700: (decimal.Decimal, str),
+    2950: (uuid.UUID, str),
+}
+# The most rows in a pickle, and the size in bytes from which on it gets fewer.
+_MAX_ROWS = 1024
+_PICKLE_SIZE = 128 * 1024
+# The end of a statement whose data has the format `text` without options, and the escapes that the server writes in it.
+_DEFAULT_TEXT = re.compile(r"stdout\s*(?:(?:with\s*)?\(\s*format\s+'?text'?\s*\))?[\s;]*\Z", re.IGNORECASE)
+_ESCAPE = re.compile(r"\\(.)")
+_ESCAPED = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
+
+
+class Copy:
+    """A COPY that runs; see `Cursor.copy`. Each call has the timeout of the connection."""
+
+    def __init__(self, connection: Connection, operation: str) -> None:
+        self.connection = connection
+        self._operation, self._has_ended = operation, False
+        text, writes, is_binary, columns = operation.encode(), c_bool(), c_bool(), c_size_t()
+        turn, outputs = connection._turn, (byref(writes), byref(is_binary), byref(columns))
+        start, direction = library.quorate_connection_copy, c.COPY_DIRECTION_ANY
+        invoke_interruptible(start, connection._handle, text, len(text), direction, connection._timeout(), turn.handle, *outputs)
+        self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
+        types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
+        self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
+        self._rows: list[Sequence[Any]] = []
+        self._limit, self._count = 1, 0
+        self._lines: Iterator[str] = iter(())
+        self._error: Error | None = None
+
+    def write(self, buffer: bytes | bytearray | memoryview | str) -> None:
+        """Write data in the format of the COPY. It need not end with a row."""
+        data = buffer.encode() if isinstance(buffer, str) else buffer if type(buffer) is bytes else bytes(memoryview(buffer))
+        self._flush()
+        self._call(library.quorate_connection_copy_write, data, len(data))
+
+    def write_row(self, row: Sequence[Any]) -> None:
+        """Write a row, whose values are converted like parameters of the columns' types. The format must be `binary`, or
+        `text` without options. The error of a row may come from a later call, or from the end of the block."""
+        if type(row) is not tuple:
+            if isinstance(row, (str, bytes, Mapping)):
+                raise ProgrammingError(f"a row must be a tuple or a list, not {shown(row)}")
+            row = tuple(row)
+        if self._as_text and len(row) == self._columns:
+            values = list(row)
+            for index, kind, text in self._as_text:
+                if type(values[index]) is kind:
+                    values[index] = text(values[index])
+            row = tuple(values)
+        if _are_plain(map(type, row)):
+            self._rows.append(row)
+            if len(self._rows) >= self._limit:
+                self._flush()
+        else:
+            # The program may change such a value once this call has returned.
+            self._flush()
+            self._write_values(row)
+
+    def set_types(self, types: Sequence[int | str]) -> None:
+        """Check that there is a type for each column. Values are always converted to the types that their columns have.
+        NotSupportedError for a COPY TO."""
+        if not self._writes:
+            raise NotSupportedError("the rows of a COPY TO are texts; for values of other types, run the query itself")
+        if len(types) != self._columns:
+            raise ProgrammingError(f"{len(types)} types were given, but the COPY has {self._columns} columns")
+
+    def read(self) -> memoryview:
+        """Return the next block of data, which has one or more whole rows. It is empty at the end."""
+        data, length = c_void_p(), c_size_t()
+        self._call(library.quorate_connection_copy_read, outputs=(byref(data), byref(length)))
+        return memoryview(string_at(data, length.value))
+
+    def __iter__(self) -> Iterator[memoryview]:
+        while block := self.read():
+            yield block
+
+    def read_row(self) -> tuple[str | None, ...] | None:
+        """Return the texts of the next row, or None at the end. The format must be `text` without options."""
+        while (line := next(self._lines, None)) is None:
+            if not _DEFAULT_TEXT.search(self._operation) or self._is_binary:
+                raise NotSupportedError("rows are read from the format text, without options; use `read`, or run the query")
+            if not (block := self.read()):
+                return None
+            self._lines = iter(str(block[:-1], "utf-8").split("\n"))
+        fields = line.split("\t") if self._columns else []
+        return tuple(map(_unescaped, fields) if "\\" in line else fields)
+
+    def rows(self) -> Iterator[tuple[str | None, ...]]:
+        """Return the remaining rows; see `read_row`."""
+        return iter(self.read_row, None)
+
+    def _call(self, function: Any, *arguments: Any, outputs: tuple[Any, ...] = ()) -> None:
+        if self._has_ended:
+            raise self._error or ProgrammingError("the COPY has ended with its block")
+        connection = self.connection
+        # The time that the program takes for its data does not count.
+        connection._turn.began = monotonic()
+        invoke_interruptible(function, connection._check(), *arguments, connection._timeout(), connection._turn.handle, *outputs)
+
+    def _flush(self) -> None:
+        if not self._rows:
+            return
+        rows, self._rows, is_written = self._rows, [], c_bool()
+        pickled = dumps(rows, 4)
+        self._call(library.quorate_connection_copy_write_pickle, pickled, len(pickled), outputs=(byref(is_written),))
+        self._limit = max(1, min(2 * self._limit, _MAX_ROWS, len(rows) * _PICKLE_SIZE // len(pickled)))
+        if is_written:
+            self._count += len(rows)
+        else:
+            for row in rows:
+                self._write_values(row)
+
+    def _write_values(self, row: Sequence[Any]) -> None:
+        self._count += 1
+        try:
+            values = encode(row, "", is_dqlite=False)
+        except (DataError, ProgrammingError) as error:
+            error.args = (f"row {self._count}: {str(error).replace('parameter ', 'column ', 1)}",)
+            self._error = error
+            self._abort()
+            raise
+        self._call(library.quorate_connection_copy_write_rows, values, len(values), 1)
+
+    def _finish(self) -> int:
+        count = c_uint64()
+        self._flush()
+        self._call(library.quorate_connection_copy_finish, outputs=(byref(count),))
+        return count.value
+
+    def _abort(self) -> None:
+        """End the COPY, unless it has been finished."""
+        self._has_ended, self._limit = True, 1
+        if not self.connection.closed:
+            invoke(library.quorate_connection_copy_abort, self.connection._handle)
+
+
+def _unescaped(field: str) -> str | None:
+    return None if field == "\\N" else _ESCAPE.sub(lambda found: _ESCAPED.get(found[1], found[1]), field)
+
+
+class Copying:
+    """The part of a cursor that runs COPY."""
+
+    connection: Connection
+    _rowcount: int
+
+    if TYPE_CHECKING:
+
+        def _check(self) -> Any: ...
+        def _forget(self) -> None: ...
+
+    @contextmanager
+    def copy(self, statement: str) -> Iterator[Copy]:
+        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the length of a `with` block.
+
+            with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
+                copy.write_row((1, "brick"))
+
+        The end of the block applies all rows and sets `rowcount`. An exception that leaves it applies none, and fails an
+        open transaction. Meanwhile the connection runs nothing else. NotSupportedError on dqlite and Picodata.
+        """
+        self._check()
+        if not isinstance(statement, str):
+            raise TypeError(f"a statement must be a str, not {shown(statement)}")
+        self._forget()
+        connection = self.connection
+        with connection._inside():
+            connection._keep_open_rows()
+            alone = connection._prepare(statement)
+            try:
+                copy = Copy(connection, statement)
+            except Error as error:
+                if alone:
+                    connection._end_failed_transaction(statement, error)
+                raise
+            try:
+                connection._may_write = True
+                yield copy
+                self._rowcount = copy._finish()
+            finally:
+                copy._abort()
