@@ -195,8 +195,8 @@ int main(void)
 
     /* Moves the directory to another address by force. */
     uint64_t term = 0, index = 0;
-    quorate_status status = quorate_node_last_entry(TEXT(first), &term, &index, NULL);
-    CHECK(status == QUORATE_STATUS_UNSUPPORTED || (status == QUORATE_STATUS_OK && term > 0 && index > 0));
+    OK(quorate_node_last_entry(TEXT(first), &term, &index, &error));
+    CHECK(term > 0 && index > 0);
     OK(quorate_nodes_new(&nodes, &error));
     EXPECT(CONFIG, quorate_node_reconfigure(TEXT(first), nodes, &error));
     OK(quorate_nodes_add(nodes, 0x2dc171858c3155be, TEXT(addresses[1]), 0, &error));

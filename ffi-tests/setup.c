@@ -33,6 +33,19 @@ int main(int argc, char **argv)
     OK(quorate_cluster_set_weight(cluster, TEXT(argv[1]), 3, DEFAULT, &error));
     OK(quorate_cluster_describe(cluster, TEXT(argv[1]), DEFAULT, &domain, &weight, &error));
     CHECK(weight == 3);
+
+    uint64_t leader_id = 0;
+    quorate_cluster *follower;
+    OK(quorate_cluster_view(cluster, TEXT(argv[1]), DEFAULT, &leader_id, &leader, &nodes, &error));
+    CHECK(leader_id > 0 && strcmp(quorate_buffer_data(leader, NULL), argv[leader_id]) == 0);
+    CHECK(quorate_nodes_len(nodes) == (size_t)argc - 1);
+    quorate_buffer_free(leader);
+    quorate_nodes_free(nodes);
+    if (argc > 2) {
+        OK(quorate_cluster_only(cluster, TEXT(argv[leader_id == 1 ? 2 : 1]), &follower, &error));
+        EXPECT(NOT_LEADER, quorate_cluster_remove(follower, 99, DEFAULT, &error));
+        quorate_cluster_free(follower);
+    }
     quorate_cluster_free(cluster);
     return 0;
 }

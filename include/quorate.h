@@ -1900,6 +1900,7 @@ quorate_status quorate_config_new(const char *url,
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
+ * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
  * - `address`: `host:port` at which other nodes reach the node of the directory; it is saved in the directory
@@ -4292,6 +4293,37 @@ quorate_status quorate_cluster_new(const struct quorate_config *config,
                                    struct quorate_error **out_error);
 
 /**
+ * Makes a client that sends the requests for the leader to the node at `address`, once, and keeps its connection to it.
+ * This is for a node that others know by an address that this process cannot use. The leader, the nodes and a dump are
+ * then what that node knows, and a change returns `QUORATE_STATUS_NOT_LEADER` unless it leads. Only
+ * `quorate_cluster_restore` still looks for the leader. Makes no connection yet. Both clients must be freed.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_cluster_only(const struct quorate_cluster *cluster,
+                                    const char *address,
+                                    size_t address_len,
+                                    struct quorate_cluster **out_cluster,
+                                    struct quorate_error **out_error);
+
+/**
+ * Gets the leader and the nodes of the cluster, as the node at `address` knows them. Only this node is asked, and it
+ * answers even if there is no leader: the id is 0 then, and the address is empty. `cancel` may be NULL. The buffer and
+ * the list must be freed.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_cluster_view(const struct quorate_cluster *cluster,
+                                    const char *address,
+                                    size_t address_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    uint64_t *out_leader_id,
+                                    struct quorate_buffer **out_leader,
+                                    struct quorate_nodes **out_nodes,
+                                    struct quorate_error **out_error);
+
+/**
  * Gets the address of the leader. `cancel` may be NULL. After `QUORATE_STATUS_NO_LEADER` the error has the reply of
  * each node.
  */
@@ -4460,7 +4492,8 @@ void quorate_cluster_free(struct quorate_cluster *cluster);
 
 /**
  * Describes the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an abstract Unix socket
- * inside this process). It keeps its data in `directory`, which is created if it is missing.
+ * inside this process). With the option `bind_address`, that may be any text that their dial functions know. It keeps
+ * its data in `directory`, which is created if it is missing.
  *
  * Start a node with the same id, address and directory every time. Otherwise starting it returns
  * `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 begins a cluster; for a node that joins one,
@@ -4616,8 +4649,7 @@ quorate_status quorate_node_generate_id(const char *address,
  * 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
  *    terms, the greatest index.
  * 3. Call this function once, on that directory, with the nodes that will remain.
- * 4. Copy the directory to each of the other nodes in place of their own, without `quorate-node.yaml` and
- *    `info.yaml`.
+ * 4. Copy the directory to each of the other nodes in place of their own. An app keeps its own `info.yaml`.
  * 5. Start the nodes.
  *
  * Since 0.2.0.
@@ -4628,8 +4660,8 @@ quorate_status quorate_node_reconfigure(const char *directory,
                                         struct quorate_error **out_error);
 
 /**
- * Gets the term and the index of the last log entry in a data directory whose node is not running. Reading it may
- * rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0.
+ * Gets the term and the index of the last log entry in a data directory whose node is not running. Both are 0 if
+ * there is no log.
  *
  * Since 0.2.0.
  */
@@ -4677,6 +4709,8 @@ quorate_status quorate_app_config_new(const char *directory,
  * - `voters` (default 3): how many voters the cluster should have, an odd number from 3 on; the same for all its
  *   apps
  * - `standbys` (default 3): how many stand-bys the cluster should have; the same for all its apps
+ * - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a copy of the
+ *   data; otherwise it stays a spare until a third one joins, as in go-dqlite
  * - `roles_interval` (default 30s): how often the leader checks whether roles have to change
  * - `weight` (default 0): among several candidates for a role, the one with the lowest weight gets it
  * - `failure_domain` (default 0): the number of the node's failure domain; voters are spread over the failure

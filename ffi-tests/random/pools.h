@@ -145,6 +145,15 @@ static void use_cluster(void)
         if (unsteady()) may(LOST);
         may(S(DATABASE));
         if (WORKS(quorate_cluster_dump_from, cluster, TEXT(text), TEXT(database), BOUNDS, &dump)) look_at_dump(dump);
+        quorate_cluster *one = NULL;
+        quorate_buffer *named = NULL;
+        CHECK(WORKS(quorate_cluster_only, cluster, TEXT(text), &one));
+        if (unsteady()) may(LOST);
+        if (WORKS(quorate_cluster_view, one, TEXT(text), BOUNDS, &id, &named, &nodes)) {
+            FREE(quorate_buffer_free, named);
+            FREE(quorate_nodes_free, nodes);
+        }
+        FREE(quorate_cluster_free, one);
         FREE(quorate_buffer_free, leader);
     }
     if (unsteady()) may(LOST);

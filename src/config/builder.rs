@@ -91,6 +91,7 @@ setters! {
     transaction_mode: TransactionMode,
     group_commit: &str,
     max_message: u32,
+    refresh: bool,
     refresh_interval: Duration,
     address: &str,
     join: &str,

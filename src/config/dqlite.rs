@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::entry::{
-    Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count, word,
-    words,
+    Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count,
+    switch, word, words,
 };
 use crate::config::text::fault_of_new_name;
 use crate::config::{GroupCommit, bad};
@@ -26,6 +26,8 @@ pub(crate) struct DqliteConfig {
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
     pub(crate) max_message: u32,
+    /// Whether the list of nodes is read from the leader.
+    pub(crate) refresh: bool,
     pub(crate) store_path: Option<String>,
     /// The directory with the data of this process's own node.
     pub(crate) directory: Option<String>,
@@ -79,6 +81,7 @@ impl fmt::Debug for DqliteConfig {
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
             .field("max_message", &self.max_message)
+            .field("refresh", &self.refresh)
             .field("store", &self.store_path)
             .field("directory", &self.directory)
             .field("address", &self.address)
@@ -162,6 +165,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     ),
     field!("group_commit", dqlite.group_commit, group_commit),
     field!("max_message", dqlite.max_message, message_size),
+    field!("refresh", dqlite.refresh, switch),
     field!("refresh_interval", refresh_interval, positive),
     entry(
         "store",

@@ -209,6 +209,7 @@ impl Config {
                 transaction_mode: TransactionMode::Immediate,
                 group_commit: GroupCommit::Pool,
                 max_message: 64 * 1024 * 1024,
+                refresh: true,
                 store_path: None,
                 directory: None,
                 address: None,

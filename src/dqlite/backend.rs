@@ -21,6 +21,8 @@ pub(crate) struct DqliteBackend {
     prober: Prober,
     lookup: Lookup,
     store: Arc<dyn NodeStore>,
+    /// Whether the list of nodes is read from the leader.
+    refreshes: bool,
     /// The leader, until an error puts it in doubt.
     leader: Mutex<Option<Arc<str>>>,
     cluster: Arc<Cluster>,
@@ -53,6 +55,7 @@ impl DqliteBackend {
             ),
             prober,
             store,
+            refreshes: config.dqlite.refresh,
             leader: Mutex::default(),
             cluster,
             looking: SingleFlight::default(),
@@ -178,6 +181,9 @@ impl Backend for DqliteBackend {
     }
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
+        if !self.refreshes {
+            return Ok(());
+        }
         let nodes = self.nodes(ask, call)?;
         let stored = self.store.get_within(call.deadline);
         if nodes.is_empty() || stored.is_ok_and(|stored| stored == nodes) {

@@ -359,11 +359,15 @@ impl Channel {
 
     /// Asks the node for the address of the leader, which is empty if the node knows none.
     pub(crate) fn leader(&mut self, call: &Call<'_>) -> Result<String> {
+        self.leader_with_id(call).map(|(_, address)| address)
+    }
+
+    /// Asks the node for the id and the address of the leader. They are 0 and empty if the node knows none.
+    pub(crate) fn leader_with_id(&mut self, call: &Call<'_>) -> Result<(u64, String)> {
         self.request(&Request::Leader, call).map_err(as_not_sent)?;
         match self.response().map_err(as_not_sent)? {
-            Response::Node { address, .. } | Response::NodeLegacy { address } => {
-                Ok(address.to_owned())
-            }
+            Response::Node { id, address } => Ok((id, address.to_owned())),
+            Response::NodeLegacy { address } => Ok((0, address.to_owned())),
             _ => Err(as_not_sent(self.unexpected("NODE"))),
         }
     }

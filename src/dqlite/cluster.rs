@@ -7,13 +7,16 @@ use std::time::Duration;
 use crate::config::{Config, Database};
 use crate::dqlite::backend::DqliteBackend;
 use crate::dqlite::channel::{Channel, as_not_sent};
+use crate::dqlite::probe::knows_no_leader;
 use crate::dqlite::wire::DESCRIBE_FORMAT;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, NodeCause, Result};
+use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::cancel::{CancelHandle, Running};
 use crate::net::deadline::Deadline;
+use crate::net::socket::Idle;
 use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::cluster::Cluster;
@@ -26,14 +29,23 @@ use crate::process::Own;
 /// Each call finds the leader, as a pool does, and uses a connection of its own. It blocks until it is done, or until
 /// the deadline of [`within`](ClusterClient::within) or the configured timeout. Any thread may use a client, and
 /// clones share what is known of the leader. A change that was refused because the node is not the leader is retried
-/// on the leader; a change whose outcome is unknown is not retried.
+/// on the leader; a change whose outcome is unknown is not retried. A client of [`only`](ClusterClient::only) one node
+/// looks for no leader.
 #[derive(Clone)]
 pub struct ClusterClient {
     backend: Arc<Own<DqliteBackend>>,
     new_backend: NewBackend,
     config: Arc<Config>,
+    only: Option<Arc<OneNode>>,
     pub(crate) deadline: Option<Deadline>,
     pub(crate) cancel: Option<CancelHandle>,
+}
+
+/// The node that gets the requests for the leader.
+struct OneNode {
+    address: String,
+    /// The connection of the last call, while no call uses it.
+    idle: Own<Mutex<Option<Channel>>>,
 }
 
 /// Makes the backend for a configuration.
@@ -54,6 +66,8 @@ pub struct NodeView {
     /// The address of the leader, or `None` if the node knows none. A node may name a leader that has died until
     /// another one is elected.
     pub leader: Option<String>,
+    /// The id of that leader, or 0 if there is none.
+    pub leader_id: u64,
     /// The nodes of the cluster, according to the node's own log.
     pub nodes: Vec<NodeInfo>,
 }
@@ -92,6 +106,7 @@ impl ClusterClient {
             backend: Arc::new(Own::new(new_backend(&config, Cluster::of(&config))?)),
             new_backend,
             config: Arc::new(config),
+            only: None,
             deadline: None,
             cancel: None,
         })
@@ -111,6 +126,22 @@ impl ClusterClient {
     pub fn cancel_with(&self, handle: &CancelHandle) -> Self {
         ClusterClient {
             cancel: Some(handle.clone()),
+            ..self.clone()
+        }
+    }
+
+    /// Returns a client that sends the requests for the leader to the node at `address`, once, and keeps its connection
+    /// to it. This is for a node that others know by an address that this process cannot use, such as one behind a proxy.
+    ///
+    /// [`leader`](Self::leader), [`nodes`](Self::nodes) and [`dump`](Self::dump) return what that node knows. A change
+    /// fails with [`ErrorKind::NotLeader`] unless it leads. Only `restore` still looks for the leader.
+    #[must_use = "only the client that is returned is limited to the node"]
+    pub fn only(&self, address: &str) -> Self {
+        ClusterClient {
+            only: Some(Arc::new(OneNode {
+                address: address.to_owned(),
+                idle: Own::new(Mutex::default()),
+            })),
             ..self.clone()
         }
     }
@@ -163,6 +194,13 @@ impl ClusterClient {
     ///
     /// [`ErrorKind::NoLeader`](crate::ErrorKind::NoLeader) with the answer of each node.
     pub fn leader(&self) -> Result<String> {
+        if let Some(node) = &self.only {
+            return self.on_node(&node.address, |channel, call| {
+                Some(channel.leader(call)?)
+                    .filter(|leader| !leader.is_empty())
+                    .ok_or_else(knows_no_leader)
+            });
+        }
         self.retry(|backend, call| {
             let (leader, _) = backend.leader_channel(NO_POOL, call)?;
             Ok(leader.to_string())
@@ -176,6 +214,9 @@ impl ClusterClient {
     ///
     /// The error of asking the leader, if no other node returns a list either.
     pub fn nodes(&self) -> Result<Vec<NodeInfo>> {
+        if let Some(node) = &self.only {
+            return self.on_node(&node.address, Channel::nodes);
+        }
         let client = self.within(self.call().deadline);
         let ask_leader = |client: &Self| client.retry(|backend, call| backend.nodes(NO_POOL, call));
         let answer_timeout = client.at_most(LEADER_TIMEOUT);
@@ -195,17 +236,14 @@ impl ClusterClient {
     ///
     /// The error that kept the node from answering.
     pub fn view(&self, address: &str) -> Result<NodeView> {
-        let _running = self.enter();
-        let call = self.call();
-        let view = || {
-            let mut channel = self.backend()?.prober().dial(address, &call)?;
-            let leader = channel.leader(&call)?;
+        self.on_node(address, |channel, call| {
+            let (leader_id, leader) = channel.leader_with_id(call)?;
             Ok(NodeView {
                 leader: Some(leader).filter(|leader| !leader.is_empty()),
-                nodes: channel.nodes(&call)?,
+                leader_id,
+                nodes: channel.nodes(call)?,
             })
-        };
-        view().map_err(|error: Error| error.with_node(address))
+        })
     }
 
     /// Returns the first list of nodes that one of the nodes in `asked` has.
@@ -286,17 +324,20 @@ impl ClusterClient {
         let request = Request::Describe {
             format: DESCRIBE_FORMAT,
         };
-        let mut channel = self.ask(address, &request).map_err(as_not_sent)?;
-        match channel.response().map_err(as_not_sent)? {
-            Response::Metadata {
-                failure_domain,
-                weight,
-            } => Ok(NodeMetadata {
-                failure_domain,
-                weight,
-            }),
-            _ => Err(as_not_sent(channel.unexpected("METADATA")).with_node(address)),
-        }
+        let described = self.on_node(address, |channel, call| {
+            channel.request(&request, call)?;
+            match channel.response()? {
+                Response::Metadata {
+                    failure_domain,
+                    weight,
+                } => Ok(NodeMetadata {
+                    failure_domain,
+                    weight,
+                }),
+                _ => Err(channel.unexpected("METADATA")),
+            }
+        });
+        described.map_err(as_not_sent)
     }
 
     /// Sets the weight of the node at `address`.
@@ -305,11 +346,10 @@ impl ClusterClient {
     ///
     /// The error that kept the node from answering.
     pub fn set_weight(&self, address: &str, weight: u64) -> Result<()> {
-        let mut channel = self.ask(address, &Request::Weight { weight })?;
-        if channel.is_acknowledgement() {
-            return Ok(());
-        }
-        Err(channel.unexpected("EMPTY").with_node(address))
+        self.on_node(address, |channel, call| {
+            channel.request(&Request::Weight { weight }, call)?;
+            acknowledged(channel)
+        })
     }
 
     /// Returns the files of the database `name`, as the leader stores them: the database and its write-ahead log.
@@ -320,6 +360,9 @@ impl ClusterClient {
     ///
     /// The error from the leader. Newer servers refuse a name that does not exist; older ones return empty files.
     pub fn dump(&self, name: &str) -> Result<Vec<DatabaseFile>> {
+        if let Some(node) = &self.only {
+            return self.dump_from(&node.address, name);
+        }
         self.retry(|backend, call| {
             let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
             catch_up(&mut channel, &self.config.name, call)
@@ -339,37 +382,54 @@ impl ClusterClient {
     /// The error that kept the node from answering. Newer servers refuse a name that they do not know; older ones
     /// return empty files.
     pub fn dump_from(&self, address: &str, name: &str) -> Result<Vec<DatabaseFile>> {
-        let mut channel = self
-            .ask(address, &Request::Dump { name })
-            .map_err(as_not_sent)?;
-        files(&mut channel).map_err(|error| as_not_sent(error).with_node(address))
+        let dumped = self.on_node(address, |channel, call| {
+            channel.request(&Request::Dump { name }, call)?;
+            files(channel)
+        });
+        dumped.map_err(as_not_sent)
     }
 
-    fn ask(&self, address: &str, request: &Request<'_>) -> Result<Channel> {
+    /// Runs an operation on a connection to the node at `address`, whatever its state.
+    fn on_node<R>(
+        &self,
+        address: &str,
+        operation: impl FnOnce(&mut Channel, &Call<'_>) -> Result<R>,
+    ) -> Result<R> {
         let _running = self.enter();
         let call = self.call();
-        let ask = || {
-            let mut channel = self.backend()?.prober().dial(address, &call)?;
-            channel.request(request, &call)?;
-            Ok(channel)
+        let kept = self.only.as_ref();
+        let kept = kept.filter(|node| node.address == address && node.idle.is_ours());
+        let run = || {
+            call.check()?;
+            let idle = kept.and_then(|node| node.idle.lock().take());
+            let open = idle.and_then(|mut idle| matches!(idle.idle(), Idle::Ready).then_some(idle));
+            let mut channel = match open {
+                Some(channel) => channel,
+                None => self.backend()?.prober().dial(address, &call)?,
+            };
+            let done = operation(&mut channel, &call);
+            if let Some(node) = kept.filter(|_| !channel.is_broken()) {
+                *node.idle.lock() = Some(channel);
+            }
+            done
         };
-        ask().map_err(|error: Error| error.with_node(address))
+        run().map_err(|error: Error| error.with_node(address))
     }
 
     /// Asks the leader for a change that it acknowledges with EMPTY. `refused` is the context of the error for any
     /// other answer.
     fn change(&self, request: &Request<'_>, refused: fmt::Arguments<'_>) -> Result<()> {
-        self.retry(|backend, call| {
-            let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
-            channel
-                .request(request, call)
-                .map_err(|error| error.with_node(&*leader))?;
-            if channel.is_acknowledgement() {
-                return Ok(());
-            }
-            let error = channel.unexpected("EMPTY").with_node(&*leader);
-            Err(error.context(refused))
-        })
+        let change = |channel: &mut Channel, call: &Call<'_>| {
+            channel.request(request, call)?;
+            acknowledged(channel).map_err(|error| error.context(refused))
+        };
+        match &self.only {
+            Some(node) => self.on_node(&node.address, change),
+            None => self.retry(|backend, call| {
+                let (leader, mut channel) = backend.leader_channel(NO_POOL, call)?;
+                change(&mut channel, call).map_err(|error| error.with_node(&*leader))
+            }),
+        }
     }
 
     /// Runs an operation, and retries it after a transient error if it cannot have been applied.
@@ -409,6 +469,14 @@ fn catch_up(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<()> {
     match channel.is_rows() {
         true => Ok(()),
         false => Err(channel.unexpected("ROWS")),
+    }
+}
+
+/// Fails unless the last response is EMPTY.
+fn acknowledged(channel: &mut Channel) -> Result<()> {
+    match channel.is_acknowledgement() {
+        true => Ok(()),
+        false => Err(channel.unexpected("EMPTY")),
     }
 }
 

@@ -212,7 +212,7 @@ impl Prober {
     }
 }
 
-fn knows_no_leader() -> Error {
+pub(super) fn knows_no_leader() -> Error {
     Error::new(ErrorKind::NoLeader, "it knows no leader")
 }
 

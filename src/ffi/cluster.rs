@@ -60,6 +60,53 @@ pub unsafe extern "C" fn quorate_cluster_new(
     })
 }
 
+/// Makes a client that sends the requests for the leader to the node at `address`, once, and keeps its connection to it.
+/// This is for a node that others know by an address that this process cannot use. The leader, the nodes and a dump are
+/// then what that node knows, and a change returns `QUORATE_STATUS_NOT_LEADER` unless it leads. Only
+/// `quorate_cluster_restore` still looks for the leader. Makes no connection yet. Both clients must be freed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cluster_only(
+    cluster: *const quorate_cluster,
+    address: *const c_char,
+    address_len: usize,
+    out_cluster: *mut *mut quorate_cluster,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_cluster, "out_cluster"), || {
+        let client = &borrow(cluster, "cluster")?.client;
+        let client = client.only(text(address, address_len, "address")?);
+        Ok(give(quorate_cluster { client }))
+    })
+}
+
+/// Gets the leader and the nodes of the cluster, as the node at `address` knows them. Only this node is asked, and it
+/// answers even if there is no leader: the id is 0 then, and the address is empty. `cancel` may be NULL. The buffer and
+/// the list must be freed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cluster_view(
+    cluster: *const quorate_cluster,
+    address: *const c_char,
+    address_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_leader_id: *mut u64,
+    out_leader: *mut *mut quorate_buffer,
+    out_nodes: *mut *mut quorate_nodes,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    let outputs = (
+        Out(out_leader_id, "out_leader_id"),
+        Out(out_leader, "out_leader"),
+        Out(out_nodes, "out_nodes"),
+    );
+    boundary(out_error, outputs, || {
+        let client = borrow(cluster, "cluster")?.within(timeout_ms, cancel)?;
+        let view = client.view(text(address, address_len, "address")?)?;
+        let leader = quorate_buffer::give(&view.leader.unwrap_or_default());
+        Ok((view.leader_id, leader, give(quorate_nodes::of(view.nodes))))
+    })
+}
+
 /// Gets the address of the leader. `cancel` may be NULL. After `QUORATE_STATUS_NO_LEADER` the error has the reply of
 /// each node.
 #[unsafe(no_mangle)]

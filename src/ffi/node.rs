@@ -50,7 +50,8 @@ impl quorate_node {
 }
 
 /// Describes the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an abstract Unix socket
-/// inside this process). It keeps its data in `directory`, which is created if it is missing.
+/// inside this process). With the option `bind_address`, that may be any text that their dial functions know. It keeps
+/// its data in `directory`, which is created if it is missing.
 ///
 /// Start a node with the same id, address and directory every time. Otherwise starting it returns
 /// `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 begins a cluster; for a node that joins one,
@@ -282,8 +283,7 @@ pub unsafe extern "C" fn quorate_node_generate_id(
 /// 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
 ///    terms, the greatest index.
 /// 3. Call this function once, on that directory, with the nodes that will remain.
-/// 4. Copy the directory to each of the other nodes in place of their own, without `quorate-node.yaml` and
-///    `info.yaml`.
+/// 4. Copy the directory to each of the other nodes in place of their own. An app keeps its own `info.yaml`.
 /// 5. Start the nodes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_reconfigure(
@@ -298,8 +298,8 @@ pub unsafe extern "C" fn quorate_node_reconfigure(
     })
 }
 
-/// Gets the term and the index of the last log entry in a data directory whose node is not running. Reading it may
-/// rename files of the log. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.17.0.
+/// Gets the term and the index of the last log entry in a data directory whose node is not running. Both are 0 if
+/// there is no log.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_last_entry(
     directory: *const c_char,

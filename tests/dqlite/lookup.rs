@@ -51,6 +51,21 @@ fn addresses(nodes: &[NodeInfo]) -> Vec<String> {
 }
 
 #[test]
+fn without_refresh_no_nodes_are_learned() {
+    let cluster = Cluster::start(1);
+    let directory = TempDir::new();
+    let path = directory.path().join("servers.yaml");
+    let options = format!("refresh=off&refresh_interval=1ms&store={}", path.display());
+    let pool = Pool::open(&url(&[cluster.address(0)], &options)).unwrap();
+    assert_eq!(one(&pool).unwrap(), 1);
+    let before = pool.stats().refreshes;
+    wait_for("the list would have been read", SOON, || {
+        (pool.stats().refreshes > before + 2).then_some(())
+    });
+    assert!(!path.exists());
+}
+
+#[test]
 fn nodes_are_learned_and_forgotten_in_every_kind_of_store() {
     let mut cluster = Cluster::start(3);
     let seed = followers(&cluster)[0];

@@ -9,7 +9,9 @@ use crate::common::cluster::Cluster;
 use crate::common::raw::Raw;
 use crate::common::{TempDir, loopback};
 use quorate::ErrorKind;
-use quorate::dqlite::node::{Node, NodeBuilder};
+use quorate::dqlite::ClusterClient;
+use quorate::dqlite::node::{Node, NodeBuilder, inspect, last_entry, reconfigure};
+use quorate::dqlite::store::{NodeInfo, NodeRole};
 
 struct Place {
     directory: TempDir,
@@ -147,4 +149,75 @@ fn members_of_a_cluster_start_again_without_their_notes() {
         cluster.restart(index);
     }
     cluster.leader();
+}
+
+fn voter(id: u64, address: &str) -> NodeInfo {
+    NodeInfo {
+        id,
+        address: address.into(),
+        role: NodeRole::Voter,
+    }
+}
+
+#[test]
+fn a_directory_with_new_members_starts_as_any_of_them() {
+    let other = format!("{}:9001", loopback());
+    for keeps_first in [true, false] {
+        let place = Place::new();
+        place.run(place.node(1, &place.address));
+        let mut members = vec![voter(2, &other)];
+        members.extend(keeps_first.then(|| voter(1, &place.address)));
+        reconfigure(place.path(), &members).unwrap();
+        place.node(2, &other).start().unwrap().stop().unwrap();
+        // From then on it belongs to that one.
+        let error = place.node(1, &place.address).start().unwrap_err();
+        assert!(error.message().contains("belongs to node 2"), "{error}");
+    }
+}
+
+#[test]
+fn a_copy_belongs_to_the_member_that_its_info_file_names() {
+    let (place, other) = (Place::new(), format!("{}:9001", loopback()));
+    place.run(place.node(1, &place.address));
+    reconfigure(place.path(), &[voter(1, &place.address), voter(2, &other)]).unwrap();
+    place
+        .node(1, &place.address)
+        .start()
+        .unwrap()
+        .stop()
+        .unwrap();
+    let give_to = |id: u64| {
+        let info = format!("Address: {other}\nID: {id}\nRole: 0\n");
+        fs::write(place.path().join("info.yaml"), info).unwrap();
+    };
+    give_to(3);
+    place.refuses(3, &other, 1);
+    give_to(2);
+    place.node(2, &other).start().unwrap().stop().unwrap();
+}
+
+#[test]
+fn a_node_with_a_bind_address_may_have_any_address() {
+    let place = Place::new();
+    assert!(place.node(1, "1").start().is_err());
+    assert!(place.node(1, "").bind_address("@").start().is_err());
+    place.run(place.node(1, "1").bind_address(&place.address));
+    let node = place.node(1, "1").bind_address("@").start().unwrap();
+    let warns = |(_, text): &(_, String)| text.contains("dial function");
+    assert!(node.messages().iter().any(warns));
+    let client = ClusterClient::open("dqlite://unused:1/app").unwrap();
+    let nodes = client.only(node.bind_address()).nodes().unwrap();
+    assert_eq!(nodes, [voter(1, "1")]);
+}
+
+#[test]
+fn the_last_entry_is_read_with_every_libdqlite() {
+    let place = Place::new();
+    fs::create_dir(place.path()).unwrap();
+    let none = last_entry(place.path()).unwrap();
+    assert_eq!((none.term, none.index), (0, 0));
+    place.run(place.node(1, &place.address));
+    let last = last_entry(place.path()).unwrap();
+    assert!(last.index > 50, "{last:?}");
+    assert_eq!(last, inspect(place.path()).unwrap().last_entry);
 }

@@ -103,6 +103,18 @@ def test_the_leadership_is_transferred(cluster: quorate.Cluster) -> None:
     wait_for(lambda: cluster.leader() != other.address)
 
 
+def test_one_node_is_asked_alone(cluster: quorate.Cluster, addresses: list[str]) -> None:
+    leader = cluster.leader()
+    follower = next(address for address in addresses if address != leader)
+    wait_for(lambda: cluster.view(follower).leader == (addresses.index(leader) + 1, leader, NodeRole.VOTER))
+    with cluster.only(follower) as one:
+        assert one.leader() == leader
+        assert one.nodes() == cluster.view(follower).nodes
+        with pytest.raises(quorate.OperationalError) as caught:
+            one.remove(99)
+        assert (caught.value.kind, caught.value.node) == ("not_leader", follower)
+
+
 def test_a_node_is_described_and_its_weight_set(cluster: quorate.Cluster, addresses: list[str]) -> None:
     before = cluster.describe(addresses[1])
     assert before.failure_domain == 0

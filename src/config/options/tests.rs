@@ -244,6 +244,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("group_commit", "on"),
     ("exactly_once", "on"),
     ("max_message", "8192"),
+    ("refresh", "off"),
     ("refresh_interval", "1s"),
     ("store", "/var/lib/é?.yaml"),
     ("attempt_timeout", "1s"),

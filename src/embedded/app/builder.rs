@@ -39,6 +39,7 @@ pub struct AppBuilder {
     listens_first: bool,
     voters: usize,
     standbys: usize,
+    early_standby: bool,
     roles_interval: Duration,
     roles_hook: Option<Arc<RolesHook>>,
     weight: Option<u64>,
@@ -62,6 +63,7 @@ impl AppBuilder {
             listens_first: false,
             voters: 3,
             standbys: 3,
+            early_standby: true,
             roles_interval: Duration::from_secs(30),
             roles_hook: None,
             weight: None,
@@ -111,6 +113,13 @@ impl AppBuilder {
     /// apps of a cluster must be given the same number.
     pub fn standbys(mut self, standbys: usize) -> Self {
         self.standbys = standbys;
+        self
+    }
+
+    /// Sets whether the second node of a cluster becomes a stand-by, so that it has a copy of the data. By default it
+    /// does. Otherwise it stays a spare until a third one joins, as in go-dqlite.
+    pub fn early_standby(mut self, enabled: bool) -> Self {
+        self.early_standby = enabled;
         self
     }
 
@@ -194,6 +203,7 @@ impl AppBuilder {
             }
             "voters" => self.voters = written.number()?,
             "standbys" => self.standbys = written.number()?,
+            "early_standby" => self.early_standby = written.boolean()?,
             "roles_interval" => self.roles_interval = written.duration()?,
             "weight" => self.weight = Some(written.number()?),
             "moved" => {
@@ -306,6 +316,7 @@ impl AppBuilder {
             joins: identity.joins,
             voters: self.voters,
             standbys: self.standbys,
+            early_standby: self.early_standby,
             interval: self.roles_interval,
             hook: self.roles_hook,
             weight: self.weight,

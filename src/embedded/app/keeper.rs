@@ -53,6 +53,8 @@ pub(super) struct Task {
     pub(super) joins: bool,
     pub(super) voters: usize,
     pub(super) standbys: usize,
+    /// Whether the second node of a cluster becomes a stand-by.
+    pub(super) early_standby: bool,
     pub(super) interval: Duration,
     pub(super) hook: Option<Arc<RolesHook>>,
     pub(super) weight: Option<u64>,
@@ -259,9 +261,14 @@ impl Run {
         loop {
             let pause = match self.step(stage) {
                 Ok(()) if stage == Stage::Start => {
-                    stage = Stage::Copy;
                     self.progress.change(|state| state.is_ready = true);
-                    self.task.interval.min(COPY_PAUSE)
+                    if self.task.early_standby {
+                        stage = Stage::Copy;
+                        self.task.interval.min(COPY_PAUSE)
+                    } else {
+                        stage = Stage::Keep;
+                        self.task.interval
+                    }
                 }
                 Ok(()) => {
                     stage = Stage::Keep;

@@ -28,6 +28,17 @@ pub(crate) fn private_address() -> Result<String> {
     Ok(format!("{PRIVATE}{:016x}", fastrand::u64(..)))
 }
 
+/// Fails if `address` cannot name a node, even for a dial function.
+pub(super) fn check_text(address: &str) -> Result<()> {
+    if address.is_empty() || address.contains(char::is_control) {
+        return Err(Error::new(
+            ErrorKind::Config,
+            format!("bad node address {address:?}: it is empty, or has a control character"),
+        ));
+    }
+    Ok(())
+}
+
 /// A parsed address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {

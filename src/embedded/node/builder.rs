@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use crate::embedded::node::address::Address;
+use crate::embedded::node::address::{Address, check_text};
 use crate::embedded::node::bounded::start_within;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::election::{self, Follower};
@@ -100,6 +100,8 @@ impl NodeBuilder {
     /// Listens on this address instead of the one at which others reach the node: `host:port`, or `@name` for an
     /// abstract Unix socket, which accepts connections only from this process. With a bare `@`, the kernel chooses
     /// the name, and [`Node::bind_address`] returns it.
+    ///
+    /// The node's own address may then be any text, such as `1`. Others need a dial function that knows it.
     pub fn bind_address(mut self, address: &str) -> Self {
         self.bind_address = Some(address.into());
         self
@@ -318,7 +320,10 @@ impl NodeBuilder {
                 "a node id of 0 is not allowed: give 1 to the node that begins a cluster",
             ));
         }
-        self.check_address(&self.address)?;
+        match self.bind_address {
+            Some(_) => check_text(&self.address)?,
+            None => self.check_address(&self.address)?,
+        }
         if self.address == "@" {
             return Err(Error::new(
                 ErrorKind::Config,
@@ -334,16 +339,10 @@ impl NodeBuilder {
     /// Fails if `address` is not the address of a node. The program's dial function may know others than this
     /// library.
     pub(crate) fn check_address(&self, address: &str) -> Result<()> {
-        if self.dial.is_none() {
-            return Address::parse(address).map(drop);
+        match self.dial {
+            Some(_) => check_text(address),
+            None => Address::parse(address).map(drop),
         }
-        if address.is_empty() || address.contains(char::is_control) {
-            return Err(Error::new(
-                ErrorKind::Config,
-                format!("bad node address {address:?}: it is empty, or has a control character"),
-            ));
-        }
-        Ok(())
     }
 
     /// Starts the node in a directory that the caller has prepared.
@@ -376,6 +375,9 @@ impl NodeBuilder {
         }
         if transport.outer().is_none() {
             startup.note_open_port(&transport.inner());
+        }
+        if self.dial.is_none() {
+            startup.note_address(&self.address);
         }
         startup.found(&own)?;
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
@@ -440,7 +442,8 @@ impl NodeBuilder {
     ) -> Result<()> {
         let is_default = || {
             // No other machine reaches an abstract socket.
-            let is_in_network = self.dial.is_none() && !self.address.starts_with('@');
+            let is_tcp = matches!(Address::parse(&self.address), Ok(Address::Tcp { .. }));
+            let is_in_network = self.dial.is_none() && is_tcp;
             is_in_network && self.network_latency.is_none() && election::is_marked(directory.path())
         };
         match raw.memory().filter(|_| library.has_clock) {

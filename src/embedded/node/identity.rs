@@ -9,8 +9,8 @@ use std::path::Path;
 use crate::embedded::node::address::Address;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::files::{has_log, is_empty_file, refuse};
-use crate::embedded::node::storage::listing;
 use crate::embedded::node::storage::survey::Damage;
+use crate::embedded::node::storage::{listing, repair};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
 use crate::node_store::{NodeInfo, NodeStore};
@@ -39,6 +39,10 @@ pub(super) fn check(directory: &Directory, id: u64, address: &str, moved: bool) 
     let Some(owner) = owner(path, id)? else {
         return Ok(());
     };
+    let is_owner = owner.id == id && (moved || is_same_address(&owner.address, address));
+    if is_owner || was_given_to(path, id, address)? {
+        return Ok(());
+    }
     let mut records = [OWN, GO_DQLITE].into_iter();
     let source = records
         .find(|name| path.join(name).exists())
@@ -49,19 +53,22 @@ pub(super) fn check(directory: &Directory, id: u64, address: &str, moved: bool) 
         owner.id,
         owner.address
     );
-    let refused = |cure: String| Err(Error::new(ErrorKind::Config, format!("{its}; {cure}")));
-    if owner.id != id {
-        return refused(format!(
+    let cure = match owner.id == id {
+        true => "if the node has moved there, set its option moved (quorate node --moved)".into(),
+        false => format!(
             "start it as node {}, or give node {id} a directory of its own",
             owner.id
-        ));
-    }
-    if !moved && !is_same_address(&owner.address, address) {
-        return refused(
-            "if the node has moved there, set its option moved (quorate node --moved)".into(),
-        );
-    }
-    Ok(())
+        ),
+    };
+    Err(Error::new(ErrorKind::Config, format!("{its}; {cure}")))
+}
+
+/// Reports whether `info.yaml` and the log both have node `id` at `address`. Programs for go-dqlite give a copy of a
+/// directory to another member by replacing that file, and do not know the record of this library.
+fn was_given_to(directory: &Path, id: u64, address: &str) -> Result<bool> {
+    let is_it = |node: &NodeInfo| node.id == id && node.address == address;
+    let named = one_node(&directory.join(GO_DQLITE)).is_ok_and(|node| node.iter().any(is_it));
+    Ok(named && members(directory)?.iter().any(is_it))
 }
 
 /// Records that the data in `directory` belongs to node `id` at `address`.
@@ -70,12 +77,14 @@ pub(super) fn note(directory: &Directory, id: u64, address: &str) -> Result<()> 
 }
 
 /// Updates the records in `directory` for `nodes`, the new members of its cluster: the list of members, and the
-/// address of the directory's own node.
+/// address of the directory's own node. Unless that is the only member, the directory is about to be copied to others,
+/// and so has no owner until its next start.
 pub(super) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
     let own = |recorded: NodeInfo| nodes.iter().find(|node| node.id == recorded.id);
     let path = directory.path();
-    if let Some(own) = recorded(path)?.and_then(own) {
-        note(directory, own.id, &own.address)?;
+    match recorded(path)?.and_then(own) {
+        Some(own) if nodes.len() == 1 => note(directory, own.id, &own.address)?,
+        _ => repair::remove(path, OWN)?,
     }
     let cluster = path.join(CLUSTER);
     // A file that has text but no nodes is not a list of an app.
@@ -189,8 +198,8 @@ pub(super) fn damaged_records(directory: &Path, members: &[NodeInfo]) -> Vec<Dam
         };
         match (is_member(&own), is_member(&theirs)) {
             (true, false) => damage.push(Damage::new(GO_DQLITE, "names another node than the log")),
-            // Only the address differs if a start at a new address has failed.
-            (false, true) if own.id != theirs.id => {
+            // Only the address is another one if a start at a new address has failed, or another tool has set the members.
+            (false, true) if members.iter().all(|member| member.id != own.id) => {
                 damage.push(Damage::new(OWN, "names another node than the log"));
             }
             _ => {}

@@ -41,9 +41,6 @@ pub(super) type Switch = unsafe extern "C" fn(*mut RawHandle) -> c_int;
 /// `dqlite_node_recover_ext`: the members of the new configuration and their number.
 pub(super) type RecoverFunction =
     unsafe extern "C" fn(*mut RawHandle, *mut RawMember, c_int) -> c_int;
-/// `dqlite_node_describe_last_entry`: the places for the index and the term.
-pub(super) type LastEntryFunction =
-    unsafe extern "C" fn(*mut RawHandle, *mut u64, *mut u64) -> c_int;
 
 /// `dqlite_node_info_ext`.
 #[repr(C)]
@@ -97,7 +94,6 @@ pub(super) struct Functions {
     pub(super) enable_disk_mode: Optional<Switch>,
     pub(super) handover: Optional<unsafe extern "C" fn(*mut RawHandle) -> c_int>,
     pub(super) recover: Optional<RecoverFunction>,
-    pub(super) describe_last_entry: Optional<LastEntryFunction>,
 }
 
 /// The opened libdqlite. There is one for the whole process, and it is never closed: the threads of its nodes, and
@@ -337,7 +333,6 @@ impl Functions {
                 enable_disk_mode: optional(library, "dqlite_node_enable_disk_mode", "1.13.0"),
                 handover: optional(library, "dqlite_node_handover", "1.15.0"),
                 recover: optional(library, "dqlite_node_recover_ext", "1.11"),
-                describe_last_entry: optional(library, "dqlite_node_describe_last_entry", "1.17.0"),
             })
         }
     }

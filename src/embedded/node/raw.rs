@@ -28,7 +28,7 @@ use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
 use crate::embedded::node::columns::Exact;
 use crate::embedded::node::library::{
-    LastEntryFunction, Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
+    Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
 };
 use crate::embedded::node::memory::{SnapshotParams, first_allocation};
 use crate::embedded::node::periodic::Periodic;
@@ -418,16 +418,6 @@ impl RawNode {
             // copies them.
             unsafe { recover(handle, raw.as_mut_ptr(), count) }
         })
-    }
-
-    /// Returns the index and the term of the last entry of the log.
-    pub(super) fn last_entry(&mut self, describe: LastEntryFunction) -> Result<(u64, u64)> {
-        let (mut index, mut term) = (0, 0);
-        self.call("read the log", |_, handle| {
-            // SAFETY: the handle is alive and not started, and both numbers are valid for writes.
-            unsafe { describe(handle, &raw mut index, &raw mut term) }
-        })?;
-        Ok((index, term))
     }
 }
 

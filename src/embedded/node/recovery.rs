@@ -68,8 +68,7 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
 /// 1. stop all nodes of the cluster;
 /// 2. find the directory with the greatest [`last_entry`];
 /// 3. call this once, on that directory, with the nodes that the cluster will have;
-/// 4. copy the directory to each of the other nodes in place of their own, without `quorate-node.yaml` and
-///    `info.yaml`;
+/// 4. copy the directory to each of the other nodes in place of their own; an app keeps its own `info.yaml`;
 /// 5. start the nodes.
 ///
 /// # Errors
@@ -130,22 +129,15 @@ fn trim(directory: &Path, survey: &Survey) -> Result<()> {
     Ok(())
 }
 
-/// Returns the last entry of the log in the data directory of a node that does not run. Reading it may rename files
-/// of the log. [`inspect`](salvage::inspect) tells the same with every version of libdqlite.
+/// Returns the last entry of the log in the data directory of a node that does not run. Both numbers are 0 if there is
+/// no log, as for a spare.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Unsupported`] before libdqlite 1.17.0. [`ErrorKind::Node`] if the directory is in use or damaged, or has no log.
+/// [`ErrorKind::Node`] if the directory is missing, in use or damaged.
 pub fn last_entry(directory: impl AsRef<Path>) -> Result<LastEntry> {
     let directory = existing(directory.as_ref())?;
-    let library = Library::open(None)?;
-    // This is checked before a node is created, because libdqlite leaks parts of the node.
-    let describe = library.need(
-        &library.functions.describe_last_entry,
-        "the last entry of a log",
-    )?;
-    trim(directory.path(), &undamaged(directory.path())?)?;
-    let (index, term) = idle_node(&directory)?.last_entry(describe)?;
+    let (term, index) = undamaged(directory.path())?.last_entry();
     Ok(LastEntry { term, index })
 }
 

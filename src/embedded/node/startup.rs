@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::embedded::node::address::Bindable;
+use crate::embedded::node::address::{Address, Bindable};
 use crate::embedded::node::history::{self, Gate};
 use crate::embedded::node::running::Running;
 use crate::embedded::node::storage::listing::{END, record_end};
@@ -96,6 +96,17 @@ impl Startup {
              what TLS needs"
         );
         self.messages.insert(0, (level, message));
+    }
+
+    /// Notes if this library cannot connect to the node's `address`, which may be mistyped.
+    pub(super) fn note_address(&mut self, address: &str) {
+        if let Err(error) = Address::parse(address) {
+            let message = format!(
+                "only those who have a dial function for its address can use this node: {}",
+                error.message()
+            );
+            self.messages.push((LogLevel::Warn, message));
+        }
     }
 
     /// Returns the function with which the node connects to others. `own` is that of the program or of TLS.

@@ -43,7 +43,7 @@ from quorate._library import library as _shared
 from quorate._settings import IsolationLevel
 from quorate._values import Json
 from quorate.app import App, RolesFunction
-from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole
+from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole, NodeView
 from quorate.connection import Connection
 from quorate.copying import Copy
 from quorate.cursor import Cursor
@@ -103,6 +103,7 @@ __all__ = [
     "NodeInfo",
     "NodeMetadata",
     "NodeRole",
+    "NodeView",
     "NotSupportedError",
     "NoticeFunction",
     "Notify",

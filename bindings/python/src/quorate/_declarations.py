@@ -570,6 +570,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_store_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_store_free": (None, [c_void_p]),
     "quorate_cluster_new": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_cluster_only": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_cluster_view": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_uint64), POINTER(c_void_p), POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cluster_leader": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cluster_nodes": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cluster_add": (c_int32, [c_void_p, c_uint64, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),

@@ -52,6 +52,15 @@ class NodeMetadata(NamedTuple):
     """The weight of the node when roles are assigned. Lower ones are preferred."""
 
 
+class NodeView(NamedTuple):
+    """One node's view of its cluster."""
+
+    leader: NodeInfo | None
+    """None if the node knows no leader. It may name one that has died until another one is elected."""
+    nodes: list[NodeInfo]
+    """The nodes of the cluster, according to the node's own log."""
+
+
 class Cluster(Owner, Closing):
     """Administers a dqlite cluster. Several threads may use it at once.
 
@@ -100,6 +109,27 @@ class Cluster(Owner, Closing):
         nodes = NodesHandle()
         self._call(library.quorate_cluster_nodes, (), timeout, byref(nodes))
         return nodes_of(nodes)
+
+    def view(self, address: str, *, timeout: float | None = None) -> NodeView:
+        """Return the leader and the nodes, as the node at `address` knows them. Only this node is asked, and it answers
+        even if there is no leader."""
+        text, number, buffer, nodes, length = address.encode(), c_uint64(), BufferHandle(), NodesHandle(), c_size_t()
+        self._call(library.quorate_cluster_view, (text, len(text)), timeout, byref(number), byref(buffer), byref(nodes))
+        leader = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value)
+        return NodeView(NodeInfo(number.value, leader, NodeRole.VOTER) if leader else None, nodes_of(nodes))
+
+    def only(self, address: str) -> Cluster:
+        """Return a Cluster that sends the requests for the leader to the node at `address`, once. This is for a node that
+        others know by an address that this process cannot use, such as one behind a proxy.
+
+        `leader`, `nodes` and `dump` return what that node knows. A change raises an OperationalError of kind `not_leader`
+        unless it leads. Only `restore` still looks for the leader.
+        """
+        text, one = address.encode(), object.__new__(Cluster)
+        one._handle, one._process, one.url = ClusterHandle(), self._process, self.url
+        invoke(library.quorate_cluster_only, self._usable(), text, len(text), byref(one._handle))
+        end.close_at_exit(one)
+        return one
 
     def add(self, id: int, address: str, *, timeout: float | None = None) -> None:
         """Add a node as a spare: it holds no data until it is given another role.
@@ -181,12 +211,15 @@ class Cluster(Owner, Closing):
     _close_early = close
 
     def _call(self, function: Any, arguments: tuple[Any, ...], timeout: float | None, *places: Any) -> None:
+        invoke_interruptible(function, self._usable(), *arguments, milliseconds(timeout), cancel_handle(), *places)
+
+    def _usable(self) -> ClusterHandle:
         if os.getpid() != self._process:
             raise unusable("forked", "the cluster was opened before the process was forked; open a new one in the child")
         handle = self._handle
         if handle is None:
             raise unusable("closed", "the cluster was closed")
-        invoke_interruptible(function, handle, *arguments, milliseconds(timeout), cancel_handle(), *places)
+        return handle
 
 
 def unusable(kind: str, text: str) -> InterfaceError:

@@ -146,10 +146,7 @@ class Node(Owner, Closing):
     @staticmethod
     def last_entry(directory: str | os.PathLike[str]) -> tuple[int, int]:
         """Return the term and index of the last log entry of a directory whose node does not run. The greater, the
-        newer.
-
-        NotSupportedError with libdqlite before 1.17.
-        """
+        newer. Both are 0 if there is no log."""
         term, index, path = c_uint64(), c_uint64(), os.fsencode(directory)
         invoke(library.quorate_node_last_entry, path, len(path), byref(term), byref(index))
         return term.value, index.value
@@ -162,8 +159,7 @@ class Node(Owner, Closing):
         1. Stop all nodes of the cluster.
         2. Find the directory with the greatest `last_entry`.
         3. Call this method once, on that directory, with the nodes that shall remain.
-        4. Copy the directory to each of the other nodes, in place of their own, without `quorate-node.yaml` and
-           `info.yaml`.
+        4. Copy the directory to each of the other nodes, in place of their own. An app keeps its own `info.yaml`.
         5. Start these nodes.
         """
         members, path = NodesHandle(), os.fsencode(directory)
