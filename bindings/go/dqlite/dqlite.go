@@ -16,8 +16,8 @@
 //
 // The package differs from go-dqlite on purpose:
 //
-//   - driver.ErrBadConn, which makes database/sql run a statement again, is reported only if the statement was
-//     not sent.
+//   - driver.ErrBadConn, which makes database/sql run a statement again, is reported only if nothing of the statement,
+//     and of its transaction, was applied.
 //   - In every error, including a DriverError, errors.As finds a *quorate.Error that tells what became of the
 //     statement.
 //   - A wrong number of parameters is an error.

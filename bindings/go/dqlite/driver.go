@@ -52,6 +52,11 @@ func (o *driverOptions) set(option, value string) {
 	o.values = append(o.values, [2]string{option, value})
 }
 
+// WithOption sets an option of a Driver by the name that it has in a connection string, such as `transaction_mode`.
+func WithOption(name, value string) DriverOption {
+	return func(o *driverOptions) { o.set(name, value) }
+}
+
 // WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0,
 // only the time limit of the call applies.
 func WithConnectionTimeout(timeout time.Duration) DriverOption {
@@ -147,32 +152,40 @@ func NewDriver(store ServerStore, options ...DriverOption) (*Driver, error) {
 	}
 	d.timeout = d.options.limit
 	// This reports a wrong option now, and not with the first connection.
-	if _, err := d.config("check", d.timeout); err != nil {
+	if _, err := d.config(locateFile("check"), d.timeout); err != nil {
 		return nil, err
 	}
 	return d, nil
 }
 
-// config returns the configuration of the pool of a database. timeout is that of calls whose context has no deadline.
-// The host of the URL is a placeholder for the store.
-func (d *Driver) config(name string, timeout time.Duration) (*capi.Config, error) {
-	if timeout < 0 {
-		timeout = 0
-	}
+// locate returns the URL for a data source name: a database, which options may follow after a `?`.
+func locate(name string) (string, error) {
 	// A name that was read from a file may end with a line break.
 	file, options, _ := strings.Cut(strings.TrimSpace(name), "?")
 	if file == "" || strings.ContainsAny(file, "/\\") {
-		return nil, capi.Errorf(capi.KindConfig,
+		return "", capi.Errorf(capi.KindConfig,
 			"the database name is %q; it has to be a file name without a directory", file)
 	}
 	// Characters that join options belong after the question mark. Here they would become part of the name.
 	if at := strings.IndexAny(file, "&#;="); at >= 0 {
-		return nil, capi.Errorf(capi.KindConfig,
+		return "", capi.Errorf(capi.KindConfig,
 			"the database name has %q in it; options begin with `?` and are joined by `&`", file[at:at+1])
 	}
-	location := "dqlite://store:1/" + url.PathEscape(file)
-	if options != "" {
-		location += "?" + options
+	if options == "" {
+		return locateFile(file), nil
+	}
+	return locateFile(file) + "?" + options, nil
+}
+
+// locateFile returns the URL of a database. Its host is a placeholder for the store.
+func locateFile(file string) string {
+	return "dqlite://store:1/" + strings.ReplaceAll(url.QueryEscape(file), "+", "%20")
+}
+
+// config returns the configuration of the pool at the URL location. timeout is that of calls whose context has no deadline.
+func (d *Driver) config(location string, timeout time.Duration) (*capi.Config, error) {
+	if timeout < 0 {
+		timeout = 0
 	}
 	config, err := capi.NewConfig(location)
 	if err != nil {
@@ -202,7 +215,11 @@ func (d *Driver) config(name string, timeout time.Duration) (*capi.Config, error
 // Open opens a connection to the database name, a file name without a directory. Options of the library may follow
 // the name after a `?`. database/sql uses OpenConnector instead.
 func (d *Driver) Open(name string) (driver.Conn, error) {
-	c := &Connector{driver: d, name: name}
+	location, err := locate(name)
+	if err != nil {
+		return nil, err
+	}
+	c := &Connector{driver: d, name: name, location: location}
 	// The pool closes after the connection is closed.
 	defer c.Close()
 	return c.Connect(context.Background())
@@ -210,10 +227,23 @@ func (d *Driver) Open(name string) (driver.Conn, error) {
 
 // OpenConnector returns a connector for the database name.
 func (d *Driver) OpenConnector(name string) (driver.Connector, error) {
-	if _, err := d.config(name, 0); err != nil {
+	location, err := locate(name)
+	if err != nil {
 		return nil, err
 	}
-	return &Connector{driver: d, name: name}, nil
+	return d.connector(name, location)
+}
+
+// OpenDatabase is OpenConnector for a name without options: a `?` is a part of the name, as in go-dqlite.
+func (d *Driver) OpenDatabase(name string) (driver.Connector, error) {
+	return d.connector(name, locateFile(name))
+}
+
+func (d *Driver) connector(name, location string) (driver.Connector, error) {
+	if _, err := d.config(location, 0); err != nil {
+		return nil, err
+	}
+	return &Connector{driver: d, name: name, location: location}, nil
 }
 
 // SetContextTimeout sets the timeout of calls whose context has no deadline, for connections that are opened from now
@@ -248,8 +278,8 @@ func (d *Driver) Close() error {
 
 // Connector opens connections to one database, from a pool of its own. It is safe for concurrent use.
 type Connector struct {
-	driver *Driver
-	name   string
+	driver         *Driver
+	name, location string
 
 	// The fields below are guarded by the driver's mu. timeout is that of pool, which is nil until it is opened.
 	pool    *capi.Pool
@@ -325,7 +355,7 @@ func (c *Connector) open() (*capi.Pool, error) {
 	if c.pool != nil && c.timeout == d.timeout {
 		return c.pool, nil
 	}
-	config, err := d.config(c.name, d.timeout)
+	config, err := d.config(c.location, d.timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,11 @@
 package dqlite
 
 import (
+	"database/sql/driver"
 	"encoding/json"
 	"errors"
 
+	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
@@ -17,8 +19,13 @@ type DriverError struct {
 	whole error
 }
 
-// Error returns the server's message.
-func (e DriverError) Error() string { return e.Message }
+// Error returns the server's message, followed by the text of driver.ErrBadConn if the error matches that.
+func (e DriverError) Error() string {
+	if errors.Is(e.whole, driver.ErrBadConn) {
+		return e.Message + ": " + driver.ErrBadConn.Error()
+	}
+	return e.Message
+}
 
 // Unwrap returns the *quorate.Error, which tells what became of the statement and which node was contacted.
 func (e DriverError) Unwrap() error { return e.whole }
@@ -31,8 +38,10 @@ func (e DriverError) MarshalJSON() ([]byte, error) {
 	}{e.Code, e.Code, e.Message})
 }
 
-// driverError converts an error that has a code to a DriverError.
+// driverError converts an error that has a code to a DriverError. Programs for go-dqlite retry on driver.ErrBadConn and on
+// its text, so an error has both if that is safe.
 func driverError(err error) error {
+	err = capi.AsBadConn(err)
 	var whole *quorate.Error
 	if !errors.As(err, &whole) || !whole.HasCode {
 		return err

@@ -39,9 +39,15 @@ type SnapshotParams struct {
 type Option = DriverOption
 
 // WithBindAddress sets the address at which the node listens, if that is not its own: `host:port`, or `@name` for an
-// abstract Unix socket, which only this process can reach.
+// abstract Unix socket, which only this process can reach. Its own address may then be any text, such as "1".
 func WithBindAddress(address string) Option {
 	return func(o *driverOptions) { o.node.Set("bind_address", address) }
+}
+
+// WithNodeOption sets an option of a Node by the name that it has in the library, such as `moved` or `fast_election`.
+// quorate.h lists them, at quorate_node_config_set.
+func WithNodeOption(name, value string) Option {
+	return func(o *driverOptions) { o.node.Set(name, value) }
 }
 
 // WithNetworkLatency sets the average one-way latency to the other nodes, from 1 ms to 1 hour. The times of
@@ -231,7 +237,7 @@ func ReconfigureMembership(dir string, cluster []NodeInfo) error {
 //  2. Find the directory with the newest log: for every other one,
 //     ReadLastEntryInfo(other).Before(ReadLastEntryInfo(dir)) is true, or the two are equal.
 //  3. Call this function once, on that directory, with the nodes that shall remain.
-//  4. Copy the directory to each of the other nodes, in place of their own, without quorate-node.yaml and info.yaml.
+//  4. Copy the directory to each of the other nodes, in place of their own. An app keeps its own info.yaml.
 //  5. Start these nodes.
 func ReconfigureMembershipExt(dir string, cluster []NodeInfo) error {
 	return capi.ReconfigureNode(dir, cluster)
@@ -250,8 +256,8 @@ func (i LastEntryInfo) Before(other LastEntryInfo) bool {
 	return i.Index < other.Index
 }
 
-// ReadLastEntryInfo returns the last log entry in the directory dir, whose node must not be running. It may rename
-// files of the log. It needs libdqlite 1.17.0.
+// ReadLastEntryInfo returns the last log entry in the directory dir, whose node must not be running. It is all
+// zeros if there is no log.
 func ReadLastEntryInfo(dir string) (LastEntryInfo, error) {
 	term, index, err := capi.LastEntry(dir)
 	return LastEntryInfo{Term: term, Index: index}, err

@@ -124,9 +124,6 @@ func (s *Server) Bootstrap(servers []ServerInfo) error {
 // isFirst reports whether the server id creates a cluster when it starts with an empty directory.
 func isFirst(id uint64) bool { return id == BootstrapID || id == 1 }
 
-// nodeFile records which node a directory belongs to.
-const nodeFile = "quorate-node.yaml"
-
 // writeInitialLog writes the first log of a cluster of several servers, which is the same in each of their directories: a
 // server with an empty one has no vote. libdqlite writes it only for a single server, whose members are then
 // replaced.
@@ -150,10 +147,7 @@ func (s *Server) writeInitialLog() error {
 	if err := alone.Stop(); err != nil {
 		return err
 	}
-	if err := ReconfigureMembershipExt(s.dir, s.founders); err != nil {
-		return err
-	}
-	return os.Remove(filepath.Join(s.dir, nodeFile))
+	return ReconfigureMembershipExt(s.dir, s.founders)
 }
 
 // Start starts the server. It listens at the address of listener, which Start closes first: the node opens its own

@@ -12,7 +12,7 @@ import (
 //
 // errors.Is(err, context.Canceled) and errors.Is(err, context.DeadlineExceeded) report whether the context ended the
 // call. errors.Is(err, driver.ErrBadConn) reports whether the connection is no longer usable and the statement was
-// not sent.
+// not sent. In the packages for dqlite, it also does for a transaction that has lost its leader before anything was applied.
 //
 // Programs written for other drivers find the server's error too: errors.As fills a *pgconn.PgError, a *pq.Error, a
 // sqlite3.Error, and any interface with a method SQLState. pgconn.Timeout and pgconn.SafeToRetry work.
@@ -69,6 +69,8 @@ type Error struct {
 
 	text  string
 	ended error
+	// isBadConn makes an error match driver.ErrBadConn although its statement was sent.
+	isBadConn bool
 }
 
 // Cause is the error of one node, if several were tried.
@@ -132,7 +134,7 @@ func (e *Error) Unwrap() error { return e.ended }
 func (e *Error) Is(target error) bool {
 	switch target {
 	case driver.ErrBadConn:
-		return e.Outcome == NotSent && (e.Kind == KindDisconnected || e.Kind == KindNotLeader || e.Kind == KindClosed)
+		return e.isBadConn || e.Outcome == NotSent && (e.Kind == KindDisconnected || e.Kind == KindNotLeader || e.Kind == KindClosed)
 	case capi.ErrNoLeader:
 		return e.Kind == KindNoLeader
 	case capi.ErrNoRows:

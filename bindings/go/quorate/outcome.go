@@ -9,6 +9,22 @@ import (
 
 func init() {
 	capi.WithOutcome = withOutcome
+	capi.AsBadConn = asBadConn
+}
+
+func asBadConn(err error) error {
+	whole, ok := err.(*Error)
+	if !ok {
+		return err
+	}
+	isLost := whole.Retryable && (whole.Kind == KindNotLeader || whole.Kind == KindDisconnected)
+	if !isLost && !whole.Is(driver.ErrBadConn) {
+		return err
+	}
+	bad := *whole
+	bad.isBadConn = true
+	bad.text += ": " + driver.ErrBadConn.Error()
+	return &bad
 }
 
 // corrected is an error that arose after a statement had run. errors.As finds an *Error with the outcome of that

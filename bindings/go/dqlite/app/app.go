@@ -148,6 +148,9 @@ func (a *App) ID() uint64 { return a.id }
 // Address returns the address at which clients and the other nodes reach the node.
 func (a *App) Address() string { return a.address }
 
+// LocalAddress returns the address at which this process reaches the node without TLS.
+func (a *App) LocalAddress() string { return a.local }
+
 // Driver returns the name of the driver for sql.Open, whose data source name is then the name of a database of the
 // cluster.
 func (a *App) Driver() string { return a.driver }
@@ -200,7 +203,7 @@ func (a *App) Leader(ctx context.Context, options ...client.Option) (*client.Cli
 // FindLeader finds the leader and returns a client that administers the cluster.
 func (a *App) FindLeader(ctx context.Context) (*client.Client, error) { return a.Leader(ctx) }
 
-// Client returns a client of this node: its methods Describe, Weight and Dump contact the node itself.
+// Client returns a client of this node: see client.New.
 func (a *App) Client(ctx context.Context) (*client.Client, error) {
 	return client.New(ctx, a.local, a.clientOptions()...)
 }

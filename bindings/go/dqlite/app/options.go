@@ -49,6 +49,10 @@ func set(name string, value interface{}) Option {
 	return func(o *options) { o.node.Set(name, value) }
 }
 
+// WithOption sets an option of the app or its node by the name that it has in the library, such as `early_standby`. quorate.h
+// lists them, at quorate_app_config_set.
+func WithOption(name, value string) Option { return set(name, value) }
+
 // WithContext makes New return when ctx ends. ctx does not bound the app itself. A node that is still reading its log
 // then is stopped as soon as it has finished, and uses its directory until then.
 func WithContext(ctx context.Context) Option {

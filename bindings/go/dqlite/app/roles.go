@@ -29,9 +29,9 @@ type RolesChanges struct {
 
 // Assume returns the role that the node id should take after it has started, or -1 if it should keep its own.
 func (c *RolesChanges) Assume(id uint64) client.NodeRole {
-	own, known := c.node(id)
+	own := c.Get(id)
 	switch {
-	case !known, len(c.State) < MinVoters, own.Role != client.Spare:
+	case own == nil, len(c.State) < MinVoters, own.Role != client.Spare:
 		return noRole
 	case len(c.online(client.Voter)) < c.Config.Voters:
 		return client.Voter
@@ -44,15 +44,15 @@ func (c *RolesChanges) Assume(id uint64) client.NodeRole {
 // Handover returns the role of the node id, which is about to stop, and the nodes that could take it over, the best
 // first. The role is -1 if there is none.
 func (c *RolesChanges) Handover(id uint64) (client.NodeRole, []client.NodeInfo) {
-	own, known := c.node(id)
-	if !known || own.Role == client.Spare {
+	own := c.Get(id)
+	if own == nil || own.Role == client.Spare {
 		return noRole, nil
 	}
 	candidates := c.online(client.Spare)
 	if own.Role == client.Voter {
 		candidates = append(c.online(client.StandBy), candidates...)
 	}
-	return change(own.Role, c.byPreference(candidates, c.domains(without(c.online(own.Role), id))))
+	return change(own.Role, c.byPreference(candidates, c.FailureDomains(without(c.online(own.Role), id))))
 }
 
 // Adjust returns the next change that the leader should make, whose id is leader: a role, and the nodes of which one
@@ -63,7 +63,7 @@ func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo
 	if len(c.State) < MinVoters {
 		return change(client.Spare, without(append(voters, lostVoters...), leader))
 	}
-	covered := c.domains(voters)
+	covered := c.FailureDomains(voters)
 	idle := append(append([]client.NodeInfo(nil), standbys...), spares...)
 
 	// A domain has no voter, while another one has several. Add a voter there; the next change removes one elsewhere.
@@ -82,11 +82,11 @@ func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo
 	case len(voters) < c.Config.Voters:
 		return change(client.Voter, c.byPreference(idle, covered))
 	case len(voters) > c.Config.Voters:
-		return change(client.Spare, c.toDemote(without(voters, leader)))
+		return change(client.Spare, c.SortVoterCandidatesToDemote(without(voters, leader)))
 	case len(lostVoters) > 0:
 		return change(client.Spare, lostVoters)
 	case len(standbys) < c.Config.StandBys:
-		return change(client.StandBy, c.byPreference(spares, c.domains(standbys)))
+		return change(client.StandBy, c.byPreference(spares, c.FailureDomains(standbys)))
 	case len(standbys) > c.Config.StandBys:
 		return change(client.Spare, without(standbys, leader))
 	}
@@ -110,23 +110,33 @@ func without(nodes []client.NodeInfo, id uint64) []client.NodeInfo {
 	return others
 }
 
-func (c *RolesChanges) node(id uint64) (node client.NodeInfo, known bool) {
+// Size returns the number of nodes.
+func (c *RolesChanges) Size() int { return len(c.State) }
+
+// Get returns the node id, or nil if the cluster has none.
+func (c *RolesChanges) Get(id uint64) *client.NodeInfo {
 	for node := range c.State {
 		if node.ID == id {
-			return node, true
+			return &node
 		}
 	}
-	return node, false
+	return nil
 }
 
-func (c *RolesChanges) online(role client.NodeRole) []client.NodeInfo  { return c.list(role, true) }
-func (c *RolesChanges) offline(role client.NodeRole) []client.NodeInfo { return c.list(role, false) }
+// Metadata returns the metadata of a node, or nil if it is offline or unknown.
+func (c *RolesChanges) Metadata(node client.NodeInfo) *client.NodeMetadata { return c.State[node] }
 
-// list returns nodes in the order of their ids, so that the same state has the same result.
-func (c *RolesChanges) list(role client.NodeRole, isOnline bool) []client.NodeInfo {
-	var nodes []client.NodeInfo
+func (c *RolesChanges) online(role client.NodeRole) []client.NodeInfo { return c.List(role, true, nil) }
+func (c *RolesChanges) offline(role client.NodeRole) []client.NodeInfo {
+	return c.List(role, false, nil)
+}
+
+// List returns the nodes with a role that are online, or those that are not, in the order of their ids. Unless domains is nil,
+// it returns only those that are known to be in one of these failure domains.
+func (c *RolesChanges) List(role client.NodeRole, online bool, domains map[uint64]bool) []client.NodeInfo {
+	nodes := []client.NodeInfo{}
 	for node, metadata := range c.State {
-		if node.Role == role && (metadata != nil) == isOnline {
+		if node.Role == role && (metadata != nil) == online && (domains == nil || c.isIn(node, domains)) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -134,8 +144,13 @@ func (c *RolesChanges) list(role client.NodeRole, isOnline bool) []client.NodeIn
 	return nodes
 }
 
-// domains returns the failure domains of nodes.
-func (c *RolesChanges) domains(nodes []client.NodeInfo) map[uint64]bool {
+func (c *RolesChanges) isIn(node client.NodeInfo, domains map[uint64]bool) bool {
+	metadata := c.State[node]
+	return metadata != nil && domains[metadata.FailureDomain]
+}
+
+// FailureDomains returns the failure domains of those of nodes that are online.
+func (c *RolesChanges) FailureDomains(nodes []client.NodeInfo) map[uint64]bool {
 	domains := make(map[uint64]bool)
 	for _, node := range nodes {
 		if metadata := c.State[node]; metadata != nil {
@@ -145,37 +160,60 @@ func (c *RolesChanges) domains(nodes []client.NodeInfo) map[uint64]bool {
 	return domains
 }
 
-func (c *RolesChanges) weight(node client.NodeInfo) uint64 {
-	if metadata := c.State[node]; metadata != nil {
-		return metadata.Weight
+// AllFailureDomains returns the failure domains of all nodes that are online.
+func (c *RolesChanges) AllFailureDomains() map[uint64]bool {
+	all := make([]client.NodeInfo, 0, len(c.State))
+	for node := range c.State {
+		all = append(all, node)
 	}
-	return math.MaxUint64
+	return c.FailureDomains(all)
 }
 
-// byPreference sorts nodes: those outside of the covered domains first, then those with the lowest weight.
-func (c *RolesChanges) byPreference(nodes []client.NodeInfo, covered map[uint64]bool) []client.NodeInfo {
-	isCovered := func(node client.NodeInfo) bool {
-		metadata := c.State[node]
-		return metadata != nil && covered[metadata.FailureDomain]
+// DomainsSubtract returns the entries of from whose keys subtract does not have.
+func (c *RolesChanges) DomainsSubtract(from map[uint64]bool, subtract map[uint64]bool) map[uint64]bool {
+	rest := make(map[uint64]bool, len(from))
+	for domain, value := range from {
+		rest[domain] = value
 	}
-	sort.SliceStable(nodes, func(i, j int) bool {
-		if one, other := isCovered(nodes[i]), isCovered(nodes[j]); one != other {
+	for domain := range subtract {
+		delete(rest, domain)
+	}
+	return rest
+}
+
+// metadata returns the metadata of a node. For one that is offline, both numbers are the greatest.
+func (c *RolesChanges) metadata(node client.NodeInfo) client.NodeMetadata {
+	if metadata := c.State[node]; metadata != nil {
+		return *metadata
+	}
+	return client.NodeMetadata{FailureDomain: math.MaxUint64, Weight: math.MaxUint64}
+}
+
+// SortCandidates sorts the candidates for a role: those outside of domains first, then those with the lowest weight.
+func (c *RolesChanges) SortCandidates(candidates []client.NodeInfo, domains map[uint64]bool) {
+	sort.SliceStable(candidates, func(i, j int) bool {
+		if one, other := c.isIn(candidates[i], domains), c.isIn(candidates[j], domains); one != other {
 			return other
 		}
-		return c.weight(nodes[i]) < c.weight(nodes[j])
+		return c.metadata(candidates[i]).Weight < c.metadata(candidates[j]).Weight
 	})
+}
+
+func (c *RolesChanges) byPreference(nodes []client.NodeInfo, covered map[uint64]bool) []client.NodeInfo {
+	c.SortCandidates(nodes, covered)
 	return nodes
 }
 
-// toDemote sorts nodes, which are online: those of the fullest failure domain first, then those with the greatest
-// weight.
-func (c *RolesChanges) toDemote(nodes []client.NodeInfo) []client.NodeInfo {
+// SortVoterCandidatesToDemote returns a sorted copy of candidates: those of the failure domain with most of them first, then
+// those with the greatest weight.
+func (c *RolesChanges) SortVoterCandidatesToDemote(candidates []client.NodeInfo) []client.NodeInfo {
+	nodes := append([]client.NodeInfo{}, candidates...)
 	neighbours := make(map[uint64]int)
 	for _, node := range nodes {
-		neighbours[c.State[node].FailureDomain]++
+		neighbours[c.metadata(node).FailureDomain]++
 	}
 	sort.SliceStable(nodes, func(i, j int) bool {
-		one, other := c.State[nodes[i]], c.State[nodes[j]]
+		one, other := c.metadata(nodes[i]), c.metadata(nodes[j])
 		if neighbours[one.FailureDomain] != neighbours[other.FailureDomain] {
 			return neighbours[one.FailureDomain] > neighbours[other.FailureDomain]
 		}

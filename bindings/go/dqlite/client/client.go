@@ -8,19 +8,21 @@
 //
 // Every error is a *quorate.Error. A call whose context has no deadline has a timeout of 30 seconds.
 //
-// The package differs from go-dqlite on purpose: a client is not bound to the node that it first contacted. Requests
-// for the leader are sent to the current leader, and are retried there if they were refused because the leadership
-// had moved. A change whose outcome is unknown is not retried. Each call has its own connection, so the calls of
-// several goroutines do not wait for each other.
+// The package differs from go-dqlite on purpose: a client is not bound to the node that it first contacted, unless it
+// comes from NewOnly. Changes are sent to the current leader, and are retried there if they were refused because the
+// leadership had moved. A change whose outcome is unknown is not retried. The calls of several goroutines do not wait
+// for each other.
 package client
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/cluster"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
 // ErrNoAvailableLeader matches, with errors.Is, the error of a call for which no leader was found in time. The error
@@ -52,11 +54,14 @@ type File = capi.File
 
 // Client administers a cluster. It is safe for concurrent use.
 type Client struct {
-	cluster *capi.Cluster
+	// first gets each request: the current leader, or only the node at address.
+	first *capi.Cluster
+	// second gets the changes that first has not taken, and may be nil.
+	second *capi.Cluster
 	// address is the address of the node that Describe and Weight contact.
 	address string
-	// dumpsLeader reports whether Dump contacts the current leader, and not the node at address.
-	dumpsLeader bool
+	// isOfLeader reports whether first is the current leader.
+	isOfLeader bool
 }
 
 type options struct {
@@ -92,6 +97,11 @@ func WithMaxMessage(size uint32) Option {
 	}
 }
 
+// WithOption sets an option by the name that it has in a connection string, such as `timeout`.
+func WithOption(name, value string) Option {
+	return func(o *options) { o.values = append(o.values, [2]string{name, value}) }
+}
+
 // FindLeader looks for the leader among the nodes in store until it is found or ctx ends. The client that it returns
 // contacts the current leader; Describe and Weight contact the node that was the leader when it was found.
 func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Client, error) {
@@ -99,38 +109,62 @@ func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Clien
 	if err != nil {
 		return nil, err
 	}
-	c, err := newClient(native, options)
+	leader, err := newCluster(native, options)
 	if err != nil {
 		return nil, err
 	}
-	c.dumpsLeader = true
-	if c.address, err = c.cluster.Leader(ctx); err != nil {
-		c.cluster.Close()
+	address, err := leader.Leader(ctx)
+	if err != nil {
+		leader.Close()
+		return nil, err
+	}
+	return &Client{first: leader, address: address, isOfLeader: true}, nil
+}
+
+// New returns a client of the node at address, which must reply. Leader, Cluster, Describe, Weight and Dump contact only that
+// node. A change is sent to it, too, and then to the leader that it names if it does not lead itself.
+func New(ctx context.Context, address string, options ...Option) (*Client, error) {
+	c, err := newOfNode(address, options)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.Describe(ctx); err != nil {
+		_ = c.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
-// New returns a client of the node at address, which must reply. Describe, Weight and Dump contact that node, whether
-// or not it is the leader; the other methods contact the leader that it names.
-func New(ctx context.Context, address string, options ...Option) (*Client, error) {
+// NewOnly returns a client that contacts no node but the one at address, except in Restore. A change fails with
+// quorate.KindNotLeader unless that node leads. The first call connects.
+func NewOnly(address string, options ...Option) (*Client, error) {
+	c, err := newOfNode(address, options)
+	if err != nil {
+		return nil, err
+	}
+	c.second.Close()
+	c.second = nil
+	return c, nil
+}
+
+func newOfNode(address string, options []Option) (*Client, error) {
 	native, err := capi.MemoryStore([]NodeInfo{{Address: address}})
 	if err != nil {
 		return nil, err
 	}
-	c, err := newClient(native, options)
+	leader, err := newCluster(native, options)
 	if err != nil {
 		return nil, err
 	}
-	c.address = address
-	if _, err := c.Describe(ctx); err != nil {
-		c.cluster.Close()
+	node, err := leader.Only(address)
+	if err != nil {
+		leader.Close()
 		return nil, err
 	}
-	return c, nil
+	return &Client{first: node, second: leader, address: address}, nil
 }
 
-func newClient(store *capi.Store, list []Option) (*Client, error) {
+func newCluster(store *capi.Store, list []Option) (*capi.Cluster, error) {
 	var o options
 	for _, option := range list {
 		option(&o)
@@ -139,20 +173,27 @@ func newClient(store *capi.Store, list []Option) (*Client, error) {
 	if o.log != nil {
 		native.Log = cluster.LogTo(o.log)
 	}
-	c, err := cluster.NewClient(store, native)
-	if err != nil {
-		return nil, err
-	}
-	return &Client{cluster: c}, nil
+	return cluster.NewClient(store, native)
 }
 
-// Leader returns the leader. Its ID is 0 if the leader does not list itself.
+// Address returns the address of the client's node: the one that was given, or the leader that FindLeader found.
+func (c *Client) Address() string { return c.address }
+
+// Leader returns the leader. A client from FindLeader waits until there is one. Any other client returns at once the one
+// that its node names, or a NodeInfo of zeros if that knows none. A spare never knows it.
 func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
-	nodes, err := c.cluster.Nodes(ctx)
+	if !c.isOfLeader {
+		leader, err := c.first.LeaderOf(ctx, c.address)
+		if err != nil {
+			return nil, err
+		}
+		return &leader, nil
+	}
+	nodes, err := c.first.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	address, err := c.cluster.Leader(ctx)
+	address, err := c.first.Leader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -164,56 +205,68 @@ func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
 	return &NodeInfo{Address: address}, nil
 }
 
-// Cluster returns the nodes, as the leader lists them. If there is no leader for 3 seconds, it returns the list of
-// any node that replies.
+// Cluster returns the nodes, as the client's node lists them. A client from FindLeader returns the list of the leader or, if
+// there is none for 3 seconds, that of any node that replies.
 func (c *Client) Cluster(ctx context.Context) ([]NodeInfo, error) {
-	return c.cluster.Nodes(ctx)
+	return c.first.Nodes(ctx)
+}
+
+// change requests a change of the cluster, and does so again from the leader if the client's node has not taken it.
+func (c *Client) change(request func(*capi.Cluster) error) error {
+	err := request(c.first)
+	var failure *quorate.Error
+	if c.second == nil || !errors.As(err, &failure) || !failure.Retryable {
+		return err
+	}
+	switch failure.Kind {
+	case quorate.KindNotLeader, quorate.KindConnect, quorate.KindDisconnected:
+		return request(c.second)
+	}
+	return err
 }
 
 // Add adds a node and gives it the role in node.Role. A node that is to become a voter must be running: it becomes
 // one when it has caught up. If the role cannot be assigned, the node stays in the cluster as a spare.
 func (c *Client) Add(ctx context.Context, node NodeInfo) error {
-	if err := c.cluster.Add(ctx, node.ID, node.Address); err != nil || node.Role == Spare {
+	err := c.change(func(to *capi.Cluster) error { return to.Add(ctx, node.ID, node.Address) })
+	if err != nil || node.Role == Spare {
 		return err
 	}
-	return c.cluster.Assign(ctx, node.ID, node.Role)
+	return c.Assign(ctx, node.ID, node.Role)
 }
 
 // Assign assigns a role to a node. It returns an error if the node already has that role or is unknown. If the new
 // role is Voter, it waits until the node has caught up.
 func (c *Client) Assign(ctx context.Context, id uint64, role NodeRole) error {
-	return c.cluster.Assign(ctx, id, role)
+	return c.change(func(to *capi.Cluster) error { return to.Assign(ctx, id, role) })
 }
 
 // Transfer transfers the leadership to the voter id, or to any voter if id is 0.
 func (c *Client) Transfer(ctx context.Context, id uint64) error {
-	return c.cluster.Transfer(ctx, id)
+	return c.change(func(to *capi.Cluster) error { return to.Transfer(ctx, id) })
 }
 
 // Remove removes a node from the cluster. The node itself is not notified; it should be stopped.
 func (c *Client) Remove(ctx context.Context, id uint64) error {
-	return c.cluster.Remove(ctx, id)
+	return c.change(func(to *capi.Cluster) error { return to.Remove(ctx, id) })
 }
 
 // Dump returns a copy of the database name: its file, and the write-ahead log in a file whose name ends in -wal. A
-// client from FindLeader copies it from the leader, and one from New from its node, which may lag behind and have an
+// client from FindLeader copies it from the leader, and any other one from its node, which may lag behind and have an
 // older state. The whole copy is held in memory.
 func (c *Client) Dump(ctx context.Context, name string) ([]File, error) {
-	if c.dumpsLeader {
-		return c.cluster.Dump(ctx, name)
-	}
-	return c.cluster.DumpFrom(ctx, c.address, name)
+	return c.first.Dump(ctx, name)
 }
 
 // Restore writes the SQLite database in the file path to the database name, which must be new or empty. It writes all
 // of it or nothing, and returns the number of rows.
 func (c *Client) Restore(ctx context.Context, path, name string) (uint64, error) {
-	return c.cluster.Restore(ctx, path, name)
+	return c.first.Restore(ctx, path, name)
 }
 
 // Describe returns what the client's node reports about itself.
 func (c *Client) Describe(ctx context.Context) (*NodeMetadata, error) {
-	metadata, err := c.cluster.Describe(ctx, c.address)
+	metadata, err := c.first.Describe(ctx, c.address)
 	if err != nil {
 		return nil, err
 	}
@@ -222,11 +275,14 @@ func (c *Client) Describe(ctx context.Context) (*NodeMetadata, error) {
 
 // Weight sets the weight of the client's node. Nodes with a lower weight are preferred when roles are assigned.
 func (c *Client) Weight(ctx context.Context, weight uint64) error {
-	return c.cluster.SetWeight(ctx, c.address, weight)
+	return c.first.SetWeight(ctx, c.address, weight)
 }
 
 // Close closes the client: later calls fail, and calls in progress continue. Close may be called more than once.
 func (c *Client) Close() error {
-	c.cluster.Close()
+	c.first.Close()
+	if c.second != nil {
+		c.second.Close()
+	}
 	return nil
 }

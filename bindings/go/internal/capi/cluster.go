@@ -34,6 +34,23 @@ func NewCluster(config *Config) (*Cluster, error) {
 	return c, nil
 }
 
+// Only returns a client that sends the requests for the leader to the node at address, and keeps its connection to it.
+func (c *Cluster) Only(address string) (*Cluster, error) {
+	if err := c.enter(); err != nil {
+		return nil, err
+	}
+	defer c.leave()
+	one := &Cluster{}
+	err := call(unbounded, address, func(native **C.quorate_error) C.quorate_status {
+		return C.quorate_cluster_only(c.handle, stringData(address), C.size_t(len(address)), &one.handle, native)
+	})
+	if err != nil {
+		return nil, err
+	}
+	runtime.SetFinalizer(one, (*Cluster).free)
+	return one, nil
+}
+
 func (c *Cluster) free() { C.quorate_cluster_free(c.handle) }
 
 // Close refuses further calls. Calls in progress continue, and the client is freed after the last of them.
@@ -110,6 +127,23 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	return readNodes(list), nil
 }
 
+// LeaderOf returns the leader that the node at address names, or a Node of zeros if it knows none.
+func (c *Cluster) LeaderOf(ctx context.Context, address string) (Node, error) {
+	var id C.uint64_t
+	var buffer *C.quorate_buffer
+	var list *C.quorate_nodes
+	defer runtime.KeepAlive(address)
+	err := c.call(ctx, func(b *bounds, native **C.quorate_error) C.quorate_status {
+		return C.quorate_cluster_view(c.handle, stringData(address), C.size_t(len(address)), b.timeout, b.handle(), &id,
+			&buffer, &list, native)
+	})
+	if err != nil {
+		return Node{}, err
+	}
+	C.quorate_nodes_free(list)
+	return Node{ID: uint64(id), Address: takeBuffer(buffer)}, nil
+}
+
 // Add adds a node as a spare.
 func (c *Cluster) Add(ctx context.Context, id uint64, address string) error {
 	defer runtime.KeepAlive(address)
@@ -179,21 +213,6 @@ func (c *Cluster) Dump(ctx context.Context, name string) ([]File, error) {
 	err := c.call(ctx, func(b *bounds, native **C.quorate_error) C.quorate_status {
 		return C.quorate_cluster_dump(c.handle, stringData(name), C.size_t(len(name)), b.timeout, b.handle(), &dump,
 			native)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return takeFiles(dump)
-}
-
-// DumpFrom returns the files of the database name, as the node at address has them.
-func (c *Cluster) DumpFrom(ctx context.Context, address, name string) ([]File, error) {
-	var dump *C.quorate_dump
-	defer runtime.KeepAlive(name)
-	defer runtime.KeepAlive(address)
-	err := c.call(ctx, func(b *bounds, native **C.quorate_error) C.quorate_status {
-		return C.quorate_cluster_dump_from(c.handle, stringData(address), C.size_t(len(address)), stringData(name),
-			C.size_t(len(name)), b.timeout, b.handle(), &dump, native)
 	})
 	if err != nil {
 		return nil, err

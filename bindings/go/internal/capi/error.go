@@ -122,6 +122,10 @@ var Publish = func(f *Failure) error { return f }
 // outcome stays. It is set like Publish.
 var WithOutcome = func(err error, _ Outcome) error { return err }
 
+// AsBadConn returns err so that it matches driver.ErrBadConn and has its text, if the leader or the connection was lost and
+// nothing was applied. It returns other errors as they are. It is set like Publish.
+var AsBadConn = func(err error) error { return err }
+
 // ErrNoLeader matches errors, with errors.Is, if no node of a cluster is the leader or no leader could be reached.
 var ErrNoLeader = errors.New("no available leader")
 
