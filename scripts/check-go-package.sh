@@ -3,6 +3,7 @@
 # no Rust.
 set -eu
 cd "$(dirname "$0")/.."
+root=$PWD
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -21,6 +22,28 @@ go mod tidy 2>/dev/null
 PKG_CONFIG=/nonexistent CARGO=/nonexistent go build -o program .
 ./program "dqlite://$work/data/main"
 
+# A program for go-dqlite needs one line. So does each further replacement, and all link together with our own packages.
+mkdir "$work/mover"
+cp "$root/bindings/go/replace/go-dqlite/testdata/app/main.go" "$work/mover"
+cd "$work/mover"
+go mod init mover 2>/dev/null
+packed=$(cd ../quorate-go-*/ && pwd)
+move() {
+    go mod tidy 2>tidy.log || { cat tidy.log >&2; exit 1; }
+    PKG_CONFIG=/nonexistent go build -o mover .
+    ./mover "$(mktemp -d "$work/app-XXXXXX")"
+}
+go mod edit -replace "github.com/canonical/go-dqlite/v3=$packed/go-dqlite"
+move
+go mod edit -replace "github.com/quorate/quorate/bindings/go=$packed"
+printf 'package main\nimport _ "github.com/quorate/quorate/bindings/go/dqlite/app"\n' >imports.go
+for module in "$packed"/replace/*; do
+    path=$(sed -n 's/^module //p' "$module/go.mod")
+    go mod edit -replace "$path=$packed/${module##*/}"
+    printf 'import _ "%s"\n' "$path" >>imports.go
+done
+move
+
 # What is missing is the one thing that is said.
 says() {
     expected=$1
@@ -35,7 +58,7 @@ says() {
     esac
 }
 # In another place, since Go would take what it has built before.
-cp -R "$OLDPWD/bindings/go" "$work/source"
+cp -R "$root/bindings/go" "$work/source"
 cd "$work/source"
 says 'quorate needs cgo' CGO_ENABLED=0
 says "Package quorate was not found" PKG_CONFIG_LIBDIR=/nonexistent PKG_CONFIG_PATH=

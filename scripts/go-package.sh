@@ -7,6 +7,9 @@
 # macOS a libquorate_darwin_ARCHITECTURE.a.
 #
 # On other platforms the packed module asks pkg-config, as the one in the repository does.
+#
+# Each module in replace/ is packed a second time, at the top, with a private copy of our packages. Go ignores the replace lines
+# of a dependency, so a program would otherwise need one for our module too.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -15,7 +18,7 @@ name=quorate-go-$version
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/$name" "$2"
-tar -C bindings/go --exclude='*_test.go' --exclude=test.sh --exclude=check.sh --exclude=./compat --exclude=./libraries \
+tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude=test.sh --exclude=check.sh --exclude=./compat --exclude=./libraries \
     --exclude=./internal/examples --exclude=./internal/readme --exclude=./internal/testcluster -c . | tar -x -C "$work/$name"
 cp LICENSE-* "$work/$name"
 
@@ -55,6 +58,28 @@ sed -i "s/^\/\/go:build \(.*\)/\/\/go:build \1$platforms/" "$capi/link.go" "$cap
     echo '#endif'
     cat include/quorate.h
 } >"$capi/quorate.h"
+
+ours=github.com/quorate/quorate/bindings/go
+mv "$work/$name" "$work/packages"
+cp -al "$work/packages" "$work/$name"
+for module in "$work"/packages/replace/*; do
+    alone=$work/$name/${module##*/}
+    copy=$alone/internal/quorate
+    # The libraries are in the archive once, as hard links. sed replaces a file, and so leaves its other names as they are.
+    cp -al "$module" "$alone"
+    mkdir -p "$alone/internal"
+    cp -al "$work/packages" "$copy"
+    find "$copy" -mindepth 2 -name go.mod -printf '%h\0' | xargs -0 rm -rf
+    rm -r "$copy/replace" "$copy/go.mod" "$copy/README.md"
+    mv "$copy"/LICENSE-* "$alone"
+    path=$(sed -n 's/^module //p' "$alone/go.mod")
+    sed -i "\|$ours |d" "$alone/go.mod"
+    # One program may have several copies. Each has its own names in C and in database/sql.
+    own=$(printf %s "${module##*/}" | tr -c 'a-z' _)
+    find "$alone" \( -name '*.go' -o -name '*.[ch]' \) ! -name quorate.h -exec sed -i \
+        -e "s|\"$ours/|\"$path/internal/quorate/|" -e "s/\bquorateGo/quorateGo_${own}_/g" -e "s/\bqg_/qg_${own}_/g" \
+        -e "s/sql.Register(\"quorate\"/sql.Register(\"quorate-in-$own\"/" -e "s/\"quorate-app-/\"quorate-in-$own-app-/" {} +
+done
 
 tar -C "$work" --owner=0 --group=0 --sort=name -czf "$2/$name.tar.gz" "$name"
 echo "$2/$name.tar.gz"

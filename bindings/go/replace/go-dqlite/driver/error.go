@@ -1,0 +1,89 @@
+package driver
+
+import (
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/canonical/go-dqlite/v3/client"
+	"github.com/canonical/go-dqlite/v3/internal/adapt"
+	core "github.com/quorate/quorate/bindings/go/dqlite/driver"
+	"github.com/quorate/quorate/bindings/go/quorate"
+)
+
+// Error is an error of SQLite: its extended result code, and its message.
+type Error struct {
+	Code    int
+	Message string
+}
+
+// Error returns the message.
+func (e Error) Error() string { return e.Message }
+
+// Codes of SQLite and dqlite.
+const (
+	ErrBusy                = core.ErrBusy
+	ErrBusyRecovery        = core.ErrBusyRecovery
+	ErrBusySnapshot        = core.ErrBusySnapshot
+	ErrIoErrNotLeader      = core.ErrIoErrNotLeader
+	ErrIoErrLeadershipLost = core.ErrIoErrLeadershipLost
+)
+
+// ErrNoAvailableLeader is the cause of the error of a call for which no leader was found.
+var ErrNoAvailableLeader = adapt.ErrNoAvailableLeader
+
+// noLeader logs why no leader was found, and returns go-dqlite's error for that.
+func (d *Driver) noLeader(why error) error {
+	d.log(client.LogWarn, "%v", why)
+	return adapt.Wrap(ErrNoAvailableLeader, "failed to create dqlite connection")
+}
+
+// sqliteError converts an error that has a code of SQLite.
+func sqliteError(err error) error {
+	failure := adapt.Failure(err)
+	if failure == nil || !failure.HasCode {
+		return err
+	}
+	message := failure.Message
+	if failure.Kind == quorate.KindBusy {
+		// In a transaction the library adds advice, and programs compare the text.
+		message, _, _ = strings.Cut(message, "; ")
+	}
+	return Error{Code: int(failure.Code), Message: message}
+}
+
+// fail converts the error of a call, which may be nil. Unlike go-dqlite, it never returns driver.ErrBadConn, on which
+// database/sql and programs retry, if that could apply something twice.
+func (c *Conn) fail(err error) error {
+	if err == nil || err == io.EOF {
+		return err
+	}
+	failure := adapt.Failure(err)
+	if failure == nil {
+		return err
+	}
+	if failure.HasCode && failure.Kind != quorate.KindNotLeader {
+		return sqliteError(err)
+	}
+	if kind := failure.Kind; kind != quorate.KindMisuse && kind != quorate.KindConversion && kind != quorate.KindUnsupported {
+		c.mayBeLost = true
+	}
+	// For go-dqlite, a connection is also bad once a deadline has passed on it.
+	isBad := errors.Is(failure, driver.ErrBadConn) || failure.Kind == quorate.KindTimeout && failure.Retryable
+	switch {
+	case isBad && c.isPooledInTransaction:
+		// database/sql would run the statement again on another connection, outside of its transaction.
+		return fmt.Errorf("%v: %s", driver.ErrBadConn, failure.Message)
+	case isBad:
+		c.driver.log(client.LogDebug, "%v", failure)
+		return driver.ErrBadConn
+	case failure.Kind == quorate.KindNoLeader:
+		return c.driver.noLeader(failure)
+	case failure.Unwrap() != nil:
+		// The context has ended the call.
+		return failure.Unwrap()
+	}
+	return failure
+}
