@@ -291,6 +291,8 @@ deb)
     ;;
 go)
     need_go
+    # go-dqlite needs it, in the test that compares its replacement with it.
+    pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
     ;;
 rust)
     need_compiler

@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
 	"github.com/quorate/quorate/bindings/go/internal/capi"
@@ -60,8 +61,8 @@ type Client struct {
 	second *capi.Cluster
 	// address is the address of the node that Describe and Weight contact.
 	address string
-	// isOfLeader reports whether first is the current leader.
-	isOfLeader bool
+	// leader is nil while the node at address is asked about the cluster. Otherwise it is first or second.
+	leader atomic.Pointer[capi.Cluster]
 }
 
 type options struct {
@@ -118,11 +119,14 @@ func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Clien
 		leader.Close()
 		return nil, err
 	}
-	return &Client{first: leader, address: address, isOfLeader: true}, nil
+	c := &Client{first: leader, address: address}
+	c.leader.Store(leader)
+	return c, nil
 }
 
 // New returns a client of the node at address, which must reply. Leader, Cluster, Describe, Weight and Dump contact only that
-// node. A change is sent to it, too, and then to the leader that it names if it does not lead itself.
+// node. A change is sent to it, too, and then to the leader that it names if it does not lead itself. Once that has made
+// a change, Leader and Cluster ask the leader, because the node may not know of the change yet.
 func New(ctx context.Context, address string, options ...Option) (*Client, error) {
 	c, err := newOfNode(address, options)
 	if err != nil {
@@ -182,18 +186,19 @@ func (c *Client) Address() string { return c.address }
 // Leader returns the leader. A client from FindLeader waits until there is one. Any other client returns at once the one
 // that its node names, or a NodeInfo of zeros if that knows none. A spare never knows it.
 func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
-	if !c.isOfLeader {
-		leader, err := c.first.LeaderOf(ctx, c.address)
+	leader := c.leader.Load()
+	if leader == nil {
+		named, err := c.first.LeaderOf(ctx, c.address)
 		if err != nil {
 			return nil, err
 		}
-		return &leader, nil
+		return &named, nil
 	}
-	nodes, err := c.first.Nodes(ctx)
+	nodes, err := leader.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	address, err := c.first.Leader(ctx)
+	address, err := leader.Leader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -208,6 +213,9 @@ func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
 // Cluster returns the nodes, as the client's node lists them. A client from FindLeader returns the list of the leader or, if
 // there is none for 3 seconds, that of any node that replies.
 func (c *Client) Cluster(ctx context.Context) ([]NodeInfo, error) {
+	if leader := c.leader.Load(); leader != nil {
+		return leader.Nodes(ctx)
+	}
 	return c.first.Nodes(ctx)
 }
 
@@ -220,7 +228,9 @@ func (c *Client) change(request func(*capi.Cluster) error) error {
 	}
 	switch failure.Kind {
 	case quorate.KindNotLeader, quorate.KindConnect, quorate.KindDisconnected:
-		return request(c.second)
+		if err = request(c.second); err == nil {
+			c.leader.Store(c.second)
+		}
 	}
 	return err
 }
