@@ -1,5 +1,5 @@
-//! Creates sessions from the options: everything that is done once for a pool, the verification of the peer's
-//! certificate, and the reading of certificates and keys again when their files change.
+//! Creates sessions from the options: everything that is done once for a pool, and the reading of certificates and keys again
+//! when their files change.
 
 use std::net::Ipv6Addr;
 use std::os::unix::fs::MetadataExt;
@@ -7,22 +7,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
-};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, InconsistentKeys,
-    RootCertStore, SignatureScheme, SupportedProtocolVersion,
-};
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVersion};
+use zeroize::Zeroizing;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
+use crate::net::tls::algorithms::{provider, signing_key};
+use crate::net::tls::certificate::PublicKey;
 use crate::net::tls::pem::Source;
 use crate::net::tls::session::TlsSession;
+use crate::net::tls::verifier::{ServerVerifier, Trust};
 use crate::net::tls::{Roots, TlsConfig, TlsMode, TlsVersion};
 
 /// Creates the TLS session of each connection. A clone is cheap and shares everything. Any thread may use it.
@@ -107,13 +104,12 @@ fn config_error(text: impl Into<String>) -> Error {
 }
 
 fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
-    let provider = Arc::new(ring::default_provider());
-    let verifier = Verifier {
+    let verifier = ServerVerifier {
         trust: trust(options)?,
         check_name: options.mode() == TlsMode::VerifyFull,
-        algorithms: provider.signature_verification_algorithms,
+        accepts_common_name: options.accepts_common_name,
     };
-    let mut config = client_config(options, provider, verifier)?;
+    let mut config = client_config(options, verifier)?;
     // Each connection verifies the peer again. The connections of a pool live long, and a server that asks
     // for client certificates without a session id context refuses a resumed session.
     config.resumption = Resumption::disabled();
@@ -207,12 +203,8 @@ pub(super) fn versions(
     }
 }
 
-fn client_config(
-    options: &TlsConfig,
-    provider: Arc<CryptoProvider>,
-    verifier: Verifier,
-) -> Result<ClientConfig> {
-    let builder = ClientConfig::builder_with_provider(provider)
+fn client_config(options: &TlsConfig, verifier: ServerVerifier) -> Result<ClientConfig> {
+    let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(versions(options)?)
         .map_err(|error| Error::new(ErrorKind::Internal, error.to_string()))?
         .dangerous()
@@ -236,27 +228,27 @@ fn client_config(
         }
         (Some(cert), Some(key)) => (cert, key),
     };
-    let chain = cert.certificates("client certificate")?;
-    builder
-        .with_client_auth_cert(chain, key.private_key()?)
-        .map_err(|error| identity_fault(error, cert, key))
+    Ok(builder.with_client_cert_resolver(identity(cert, key, "client certificate")?))
 }
 
-/// Returns the error of a certificate and a key that cannot be used together.
-pub(super) fn identity_fault(error: rustls::Error, cert: &Source, key: &Source) -> Error {
-    match error {
-        rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => key.error(
+/// Reads a chain of certificates and the key of its first one. `what` names the chain in errors.
+pub(super) fn identity(cert: &Source, key: &Source, what: &str) -> Result<Arc<SingleCertAndKey>> {
+    let chain = cert.certificates(what)?;
+    let signer = signing_key(&Zeroizing::new(key.private_key()?)).map_err(|_| {
+        key.error(
+            "client key",
+            "is not of a supported type: use rsa (2048 to 8192 bits), ecdsa p-256, p-384 or p-521, or ed25519",
+        )
+    })?;
+    let public = chain.first().and_then(|first| PublicKey::of(first));
+    let public = public.ok_or_else(|| cert.error(what, "is not a readable x.509 certificate"))?;
+    if signer.public_key().is_some_and(|own| *own != *public.info) {
+        return Err(key.error(
             "client key",
             "does not belong to the first client certificate: give the pair that was issued together",
-        ),
-        rustls::Error::InvalidCertificate(_) => cert
-            .error("client certificate", "is not a readable x.509 certificate")
-            .with_source(error),
-        _ => key.error(
-            "client key",
-            "is not of a supported type: use rsa (2048 to 8192 bits), ecdsa p-256 or p-384, or ed25519",
-        ),
+        ));
     }
+    Ok(Arc::new(CertifiedKey::new(chain, signer).into()))
 }
 
 fn parse_name(name: &str, what: &str) -> Result<ServerName<'static>> {
@@ -275,102 +267,6 @@ fn without_zone(host: &str) -> &str {
     match host.split_once('%') {
         Some((address, _)) if address.parse::<Ipv6Addr>().is_ok() => address,
         _ => host,
-    }
-}
-
-/// The certificates in which a chain may end.
-#[derive(Debug)]
-pub(super) struct Trust {
-    pub(super) roots: Arc<RootCertStore>,
-    /// Certificates that a peer may present as its own, because they were configured individually.
-    pub(super) own: Vec<CertificateDer<'static>>,
-}
-
-/// Verifies a certificate as the mode requires. Every mode verifies that the peer holds
-/// the key of its certificate.
-#[derive(Debug)]
-pub(super) struct Verifier {
-    /// If `None`, any certificate is accepted.
-    pub(super) trust: Option<Trust>,
-    pub(super) check_name: bool,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl Trust {
-    /// Reports whether the certificate was configured individually.
-    pub(super) fn is_own(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.own.iter().any(|own| own == certificate)
-    }
-
-    fn verify(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        parsed: &ParsedCertificate<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-        algorithms: &WebPkiSupportedAlgorithms,
-    ) -> Result<(), rustls::Error> {
-        let verified = verify_server_cert_signed_by_trust_anchor(
-            parsed,
-            &self.roots,
-            intermediates,
-            now,
-            algorithms.all,
-        );
-        match verified {
-            // webpki rejects a server's certificate that is marked as a CA. `openssl req -x509` marks the
-            // self-signed certificate that small clusters share in this way, and OpenSSL and Go accept it if it
-            // is itself trusted. This error has no variant of its own; the errors about dates, which are
-            // checked earlier, have one.
-            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_)))
-                if self.is_own(end_entity) =>
-            {
-                Ok(())
-            }
-            other => other,
-        }
-    }
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Some(trust) = &self.trust {
-            let parsed = ParsedCertificate::try_from(end_entity)?;
-            trust.verify(end_entity, &parsed, intermediates, now, &self.algorithms)?;
-            if self.check_name {
-                verify_server_name(&parsed, server_name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, cert, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, cert, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }
 

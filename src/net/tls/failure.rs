@@ -115,6 +115,13 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
             "the peer's certificate is not for servers: issue it with the extended key usage serverAuth"
                 .to_owned()
         }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "the peer's certificate is signed with an algorithm that is not supported: issue it with SHA-256 or better (for \
+             rsa-pss, with a salt of that length), by a ca whose key is rsa (2048 to 8192 bits), ecdsa p-256, p-384 or \
+             p-521, or ed25519"
+                .to_owned()
+        }
         CertificateError::Other(cause) => format!(
             "the peer's certificate is refused ({cause}): if it is signed by itself, set the ca (sslrootcert) \
              to it"
@@ -146,7 +153,7 @@ fn received(alert: AlertDescription, name: &ServerName<'_>, has_client_cert: boo
         // TLS 1.2 has no separate alert for a missing certificate.
         AlertDescription::BadCertificate => demand(),
         AlertDescription::HandshakeFailure if !has_client_cert => {
-            "the peer refuses the handshake: it accepts none of the cipher suites, or demands a client \
+            "the peer refuses the handshake: it accepts none of the cipher suites, has a key of an unsupported type, or demands a client \
              certificate (set sslcert and sslkey)"
                 .to_owned()
         }

@@ -1,4 +1,4 @@
-//! TLS for both databases, on rustls with the ring provider.
+//! TLS for both databases, on rustls.
 //!
 //! [`TlsConfig`] holds the options, under libpq's names. [`TlsConfig::build`] reads the files and returns a
 //! [`TlsConnector`], which is kept for the lifetime of a pool. [`TlsConnector::session`] returns one
@@ -9,10 +9,13 @@
 //! library keeps its own rustls settings.
 
 mod acceptor;
+mod algorithms;
+pub(crate) mod certificate;
 mod connector;
 mod failure;
 mod pem;
 mod session;
+mod verifier;
 
 #[cfg(test)]
 mod testing;
@@ -53,8 +56,8 @@ pub enum TlsMode {
     /// the certificate is not compared: any holder of a certificate from that CA can pose as the peer.
     VerifyCa,
     /// Encrypts, verifies the chain, and verifies that the certificate is for the requested host, or
-    /// for [`TlsConfig::server_name`] if that is set. Only the subject alternative names are compared;
-    /// a common name is ignored.
+    /// for [`TlsConfig::server_name`] if that is set. The subject alternative names are compared. For PostgreSQL
+    /// and Picodata, the common name is too if there is no such name of the host's kind, as in libpq.
     VerifyFull,
 }
 
@@ -156,6 +159,8 @@ pub struct TlsConfig {
     pub(crate) sends_name: bool,
     /// Whether the client's certificate is sent, if there is one.
     pub(crate) sends_cert: bool,
+    /// Whether the common name of the peer's certificate may stand in for its alternative names.
+    pub(crate) accepts_common_name: bool,
     /// The protocol that the peer must agree to speak (ALPN).
     pub(crate) protocol: Option<&'static str>,
 }
@@ -173,6 +178,7 @@ impl TlsConfig {
             max_version: TlsVersion::V1_3,
             sends_name: true,
             sends_cert: true,
+            accepts_common_name: false,
             protocol: None,
         }
     }
@@ -242,7 +248,7 @@ impl TlsConfig {
     }
 
     /// Sets the file of the client's private key (`sslkey`): PKCS#8, PKCS#1 or SEC1, not encrypted. The key may be
-    /// RSA (2048 to 8192 bits), ECDSA P-256 or P-384, or Ed25519.
+    /// RSA (2048 to 8192 bits), ECDSA P-256, P-384 or P-521, or Ed25519.
     ///
     /// As in libpq, a file that the group or others can read is refused, except one that belongs to root
     /// and has mode 0640 or less.
@@ -262,6 +268,12 @@ impl TlsConfig {
     pub fn server_name(&mut self, name: impl Into<String>) -> &mut Self {
         self.server_name = Some(name.into());
         self
+    }
+
+    /// Reports whether the mode needs a CA, and none is set.
+    pub(crate) fn lacks_ca(&self) -> bool {
+        let verifies = matches!(self.mode(), TlsMode::VerifyCa | TlsMode::VerifyFull);
+        verifies && matches!(self.roots, Roots::Unset)
     }
 
     /// Returns the value of `sslrootcert`, or `None` if it is not set or was replaced by PEM text.
