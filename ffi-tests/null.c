@@ -79,6 +79,12 @@ static size_t valid_balance(void *user_data, const quorate_candidate *candidates
     return 0;
 }
 
+static int32_t valid_credentials(void *user_data, const quorate_credentials *credentials)
+{
+    (void)user_data, (void)credentials;
+    return 0;
+}
+
 static int32_t valid_get(void *user_data, quorate_nodes *nodes)
 {
     (void)user_data, (void)nodes;

@@ -1138,6 +1138,61 @@ typedef size_t (*quorate_balance_fn)(void *user_data,
                                      size_t candidates_len);
 
 /**
+ * The login of a new connection, with buffers for the callback to write texts in, each with a NUL after it.
+ *
+ * All is valid during the call. A user or a password that fills its buffer counts as cut off, and is an error. Later versions add
+ * members at the end.
+ */
+typedef struct quorate_credentials {
+    /**
+     * The number of bytes that the running library has filled.
+     */
+    size_t size;
+    /**
+     * The server: `host:port`, or the path of a Unix socket. It has no NUL after it.
+     */
+    struct quorate_bytes address;
+    /**
+     * The milliseconds after which nobody waits for the callback, or `QUORATE_TIMEOUT_NONE`.
+     */
+    int64_t timeout_ms;
+    /**
+     * The user. It contains that of the configuration.
+     */
+    char *user;
+    /**
+     * The size of `user` in bytes.
+     */
+    size_t user_size;
+    /**
+     * The password. If it stays empty, that of the configuration or of its passfile is used.
+     */
+    char *password;
+    /**
+     * The size of `password` in bytes.
+     */
+    size_t password_size;
+    /**
+     * Why the callback has failed, for the message of the error. It must contain no secret.
+     */
+    char *reason;
+    /**
+     * The size of `reason` in bytes.
+     */
+    size_t reason_size;
+} quorate_credentials;
+
+/**
+ * Writes the password of a new connection into `credentials`, and another user if it likes. Returns 0, or anything else to fail the
+ * call that needs the connection with `QUORATE_STATUS_AUTHENTICATION`.
+ *
+ * Called on a short-lived thread of the library. The call that needs the connection waits no longer than its own timeout and the
+ * option `dial_timeout`, whatever the callback does.
+ */
+typedef int32_t (*quorate_credentials_fn)(void *user_data,
+                                          const struct quorate_credentials *credentials);
+
+/**
  * A point in time.
  */
 typedef struct quorate_timestamp {
@@ -1937,7 +1992,7 @@ quorate_status quorate_config_new(const char *url,
  *
  * - `user` (default the system's user): the user
  * - `password`: the password; without one, the passfile is searched
- * - `passfile` (default `~/.pgpass`): a file with lines `host:port:database:user:password`; ignored if others than its owner can read it
+ * - `passfile` (default `~/.pgpass`): a file with lines `host:port:database:user:password`; read for each new connection, and ignored if others than its owner can read it
  * - `dbname` (default the user): the database; Picodata accepts any name
  * - `application_name`, `fallback_application_name`: a name that the server may show
  * - `options`: options for the server; for Picodata `name=value,name=value`
@@ -2064,6 +2119,26 @@ quorate_status quorate_config_set_balance(const struct quorate_config *config,
                                           void *user_data,
                                           quorate_destroy_fn destroy,
                                           struct quorate_error **out_error);
+
+/* ===========
+ * Credentials
+ * ===========
+ *
+ * A callback can supply the user and the password of each new connection to PostgreSQL or Picodata: a cloud's token, or a secret
+ * that changes while the pool lives.
+ */
+
+/**
+ * Sets the callback that supplies the user and the password of each new connection. dqlite has no users, so its pool does not open
+ * with one. `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_config_set_credentials(const struct quorate_config *config,
+                                              quorate_credentials_fn credentials,
+                                              void *user_data,
+                                              quorate_destroy_fn destroy,
+                                              struct quorate_error **out_error);
 
 /* =====
  * Pools

@@ -398,6 +398,12 @@ pub fn postgres_session(data: &[u8]) {
     }
 }
 
+/// Reads bytes as a server's certificate, and as its messages in SCRAM.
+pub fn login(data: &[u8]) {
+    crate::net::tls::certificate::fuzz(data);
+    crate::postgres::login::scram::fuzz(data);
+}
+
 /// Treats bytes as everything that a dqlite node sends.
 pub fn dqlite_session(data: &[u8]) {
     let (socket, _peer) = socket(data);

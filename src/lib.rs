@@ -120,6 +120,7 @@ mod value;
 pub use crate::api::pool::Pool;
 pub use crate::api::sharding_key::ShardingKey;
 pub use crate::config::builder::PoolBuilder;
+pub use crate::config::postgres::Credentials;
 pub use crate::config::{Config, Database};
 pub use crate::connection::batch::{Batch, BatchResults, BatchRows};
 pub use crate::connection::copy_streams::{CopyIn, CopyOut};

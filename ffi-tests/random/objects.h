@@ -237,6 +237,8 @@ static void set_functions(quorate_config *config)
     if (one_in(3)) CHECK(WORKS(quorate_config_set_dial, config, dial, new_token(), destroy_token));
     must(S(NULL_POINTER));
     TRY(quorate_config_set_log, config, NULL, new_token(), destroy_token);
+    must(S(NULL_POINTER));
+    TRY(quorate_config_set_credentials, config, NULL, new_token(), destroy_token);
 }
 
 /* Makes a pool find the cluster through a store instead of the hosts. */

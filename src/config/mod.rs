@@ -22,7 +22,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::postgres::{Balance, PostgresConfig, Scheme};
+use crate::config::postgres::{Balance, Credentials, CredentialsFn, PostgresConfig, Scheme};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Event, LogLevel, Logger, Notice};
 use crate::net::deadline::Deadline;
@@ -287,6 +287,33 @@ impl Config {
         self
     }
 
+    /// Sets the function that supplies the password, or the user and the password, of each new connection to PostgreSQL or
+    /// Picodata: a cloud's token, or a secret that changes while the pool lives.
+    ///
+    /// It is called on a short-lived thread of the library, by several at once, and must not use the pool. The call that needs the
+    /// connection waits no longer than its own deadline and the option `dial_timeout`, whatever the function does. An error of the
+    /// function fails that call with [`ErrorKind::Authentication`], and is its source; its text must contain no secret.
+    ///
+    /// ```no_run
+    /// # fn main() -> quorate::Result<()> {
+    /// let mut config = quorate::Config::parse("postgres://app@db1/app")?;
+    /// config.set_credentials(|login| {
+    ///     login.set_password(std::fs::read_to_string("/run/secrets/token")?.trim_end());
+    ///     Ok(())
+    /// });
+    /// # Ok(()) }
+    /// ```
+    pub fn set_credentials(
+        &mut self,
+        supply: impl Fn(&mut Credentials) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
+        + Send
+        + Sync
+        + 'static,
+    ) -> &mut Self {
+        self.postgres.credentials = Some(CredentialsFn(Arc::new(supply)));
+        self
+    }
+
     /// Sets the function that receives the library's messages, which otherwise go to the `log` facade.
     ///
     /// It is called on the thread that logs the message: the thread of a call, the pool's own thread, or a
@@ -410,6 +437,9 @@ impl Config {
             )));
         }
         match self.database {
+            Database::Dqlite if self.postgres.credentials.is_some() => Err(bad(
+                "dqlite has no users and no passwords, so it takes no credentials function: use certificates",
+            )),
             Database::Dqlite => {
                 dqlite::check_name(&self.name)?;
                 self.dqlite.check_node()

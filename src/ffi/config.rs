@@ -229,7 +229,7 @@ pub unsafe extern "C" fn quorate_config_set_dial(
     })
 }
 
-fn milliseconds(deadline: Deadline) -> i64 {
+pub(super) fn milliseconds(deadline: Deadline) -> i64 {
     deadline.remaining().map_or(QUORATE_TIMEOUT_NONE, |left| {
         i64::try_from(left.as_millis()).unwrap_or(QUORATE_TIMEOUT_NONE)
     })

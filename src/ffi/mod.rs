@@ -64,6 +64,7 @@ mod cluster;
 mod config;
 mod connection;
 mod copy;
+mod credentials;
 mod error;
 mod node;
 mod nodes;

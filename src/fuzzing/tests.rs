@@ -72,6 +72,7 @@ targets!(
     connection_string,
     dqlite_session,
     host_message,
+    login,
     node_log,
     node_store,
     parameter_sets,

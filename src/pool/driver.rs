@@ -99,7 +99,7 @@ pub(crate) type AskIdle<'a> = &'a dyn Fn(&str, &Call<'_>) -> Option<Result<()>>;
 /// Returns the error of a call that ended while other threads were trying whether a server admits the user. It says
 /// nothing about the server that the call would have gone to.
 pub(crate) fn login_pending() -> Error {
-    let text = "other threads are still checking whether a server accepts the login";
+    let text = "the login still waits for its password, or for other threads that check whether a server accepts it";
     Error::new(ErrorKind::PoolTimeout, text)
 }
 

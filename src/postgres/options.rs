@@ -10,6 +10,7 @@ use crate::logging::Logger;
 use crate::net::dial::Dialer;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
+use crate::postgres::login::scram::SaltedPasswords;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
 use crate::sql::{ParameterList, Placeholders};
@@ -30,6 +31,7 @@ pub(crate) struct ConnectOptions {
     pub(crate) connect_timeout: Duration,
     pub(crate) user: String,
     pub(crate) password: Option<Secret>,
+    pub(crate) salted_passwords: SaltedPasswords,
     /// The name of the user if `None`.
     pub(crate) database: Option<String>,
     pub(crate) application_name: Option<String>,
@@ -90,6 +92,7 @@ impl ConnectOptions {
             connect_timeout,
             user: user.into(),
             password: None,
+            salted_passwords: SaltedPasswords::default(),
             database: None,
             application_name: None,
             options: None,

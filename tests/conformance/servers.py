@@ -165,6 +165,7 @@ class StandIn(Server):
         url = self.reply("ready")
         hosts = url.partition("@")[2].partition("/")[0]
         self.url, self.addresses = url.replace(hosts, "{hosts}"), hosts.split(",")
+        self.variables["user"], self.variables["password"] = url.partition("://")[2].partition("@")[0].split(":")
 
     def reply(self, first_word: str) -> str:
         assert self.process.stdout

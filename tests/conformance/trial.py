@@ -117,7 +117,7 @@ class Trial:
         if step.verb == "retried":
             return [Reply("true" if self.attempts > 1 else "false")]
         if step.verb == "open":
-            return self.open(client, text)
+            return self.open(client, text, self.fill(step.values))
         if step.verb == "connect":
             replies = self.open(client, text)
             return replies if replies[0].is_error else self.call(client, replace(step, verb="ping"), "")
@@ -142,7 +142,7 @@ class Trial:
             client.in_scope = step.verb in BEGIN_SCOPE and not replies[0].is_error
         return replies
 
-    def open(self, client: Client, text: str) -> list[Reply]:
+    def open(self, client: Client, text: str, credentials: str = "") -> list[Reply]:
         """Open `[URL?]OPTIONS`, `@HOSTS?OPTIONS` or `@HOSTS`, in place of the pool that is open."""
         self.close(client)
         url, _, query = text.partition("?") if re.match(r"@|\w+://", text) else ("", "", text)
@@ -150,7 +150,8 @@ class Trial:
             url = self.fill(self.meeting.server.url.replace("{hosts}", url[1:] or "{hosts}"))
         options = {"placeholders": "question"}
         options.update(re.findall(r"(\w+)=([^&]*)", query))
-        client.runner.send("open", url + "?" + "&".join(f"{name}={quote(value)}" for name, value in options.items()))
+        query = "&".join(f"{name}={quote(value)}" for name, value in options.items())
+        client.runner.send("open", f"{url}?{query}", credentials)
         replies = client.runner.read()
         client.is_open = not replies[0].is_error
         return replies

@@ -11,6 +11,7 @@ const SOURCES: &[&str] = &[
     "status",
     "error",
     "config",
+    "credentials",
     "pool",
     "connection",
     "sharding",

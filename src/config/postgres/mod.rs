@@ -1,15 +1,17 @@
 //! The settings of a connection to Picodata or PostgreSQL, and their sources.
 //!
 //! A connection string is parsed into a list of settings ([`url`]). Missing settings are taken from the service file
-//! and then from the [`environment`], and [`settings`] builds the configuration from them. The passfile is read when a
-//! pool is opened, because its [`password`] depends on the instance.
+//! and then from the [`environment`], and [`settings`] builds the configuration from them. The passfile is read for each
+//! new connection: its [`password`] depends on the instance, and may change.
 //!
 //! The rules are those of libpq's manual (PostgreSQL 17, "Connection Strings", "The Password File", "The Connection
 //! Service File", "Environment Variables"), except where the driver's documentation says otherwise.
 
+mod credentials;
 pub(super) mod environment;
 pub(super) mod options;
 mod password;
+mod secret;
 pub(super) mod settings;
 mod startup;
 pub(super) mod url;
@@ -22,11 +24,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use crate::config::postgres::password::{Passwords, Secret};
+pub use crate::config::postgres::credentials::Credentials;
+pub(crate) use crate::config::postgres::credentials::CredentialsFn;
+pub(crate) use crate::config::postgres::password::Passwords;
+pub(crate) use crate::config::postgres::secret::Secret;
 
 use crate::config::{Config, bad};
 use crate::error::Result;
-use crate::logging::Logger;
+use crate::net::tls::TlsConfig;
 use crate::topology::{
     BalanceStrategy, Filter, LeastBusy, LowestLatency, RandomChoice, RoleFilter, RoundRobin,
 };
@@ -278,6 +283,9 @@ pub(crate) struct PostgresConfig {
     pub(crate) passfile: Option<PathBuf>,
     /// The passfile in the home directory, used if none was configured.
     pub(crate) default_passfile: Option<PathBuf>,
+    /// The file of CAs in the home directory, used if `sslmode` needs one and none was configured.
+    pub(crate) default_ca: Option<PathBuf>,
+    pub(crate) credentials: Option<CredentialsFn>,
     pub(crate) application_name: Option<String>,
     /// The start-up parameter `options`.
     pub(crate) options: Option<String>,
@@ -319,6 +327,8 @@ impl Default for PostgresConfig {
             password: None,
             passfile: None,
             default_passfile: None,
+            default_ca: None,
+            credentials: None,
             application_name: None,
             options: None,
             allow_cleartext_password: false,
@@ -365,18 +375,17 @@ impl PostgresConfig {
         Ok(())
     }
 
-    /// Returns the passwords: the one that was configured, or those of the passfile.
-    ///
-    /// `database` is the name of the database. This reads one small local file and never fails: a passfile that is
-    /// missing or open to others counts as empty.
-    pub(crate) fn passwords(&self, database: &str, hosts: &[String], logger: &Logger) -> Passwords {
-        match (
-            &self.password,
-            self.passfile.as_ref().or(self.default_passfile.as_ref()),
-        ) {
-            (Some(password), _) => Passwords::given(password.clone()),
-            (None, Some(path)) => Passwords::read(path, database, &self.user, hosts, logger),
-            (None, None) => Passwords::default(),
+    /// Returns the TLS options with libpq's rules for the CA's file and for the name of a server.
+    pub(crate) fn tls(&self, given: &TlsConfig) -> TlsConfig {
+        let mut tls = given.clone();
+        tls.accepts_common_name = true;
+        if let Some(path) = self
+            .default_ca
+            .as_ref()
+            .filter(|path| given.lacks_ca() && path.exists())
+        {
+            tls.ca_file(path);
         }
+        tls
     }
 }

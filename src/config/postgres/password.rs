@@ -1,6 +1,5 @@
-//! Passwords: a type that never shows them, and the passfile with its lines `host:port:database:user:password`.
+//! The passfile, with its lines `host:port:database:user:password`.
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -9,34 +8,15 @@ use std::path::Path;
 use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
+use crate::config::postgres::secret::Secret;
 use crate::config::text::is_blank;
-use crate::logging::Logger;
 use crate::net::address::bare;
-
-/// A password, which is cleared from memory when dropped. `Debug` shows only that there is one, and there is no
-/// `Display`.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Secret(Zeroizing<String>);
-
-impl Secret {
-    pub(crate) fn new(text: impl Into<String>) -> Self {
-        Secret(Zeroizing::new(text.into()))
-    }
-
-    /// Returns the text itself, to send it to the server.
-    pub(crate) fn expose(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
-}
 
 /// How much of a passfile is read, in bytes.
 const MAX_FILE: u64 = 1 << 20;
+
+/// The directories in which builds of libpq look for a socket by default. `localhost` in a passfile stands for them too.
+const DEFAULT_SOCKETS: [&str; 3] = ["/var/run/postgresql", "/run/postgresql", "/tmp"];
 
 /// The passwords of one user for one database, by instance.
 #[derive(Debug, Clone, Default)]
@@ -65,33 +45,21 @@ impl Passwords {
         }
     }
 
-    /// Reads a passfile. As in libpq, a missing file counts as empty. So does one that is not a regular file, or that
-    /// the group or others can access; a warning is logged for it.
+    /// Reads a passfile. Returns `None` if it is missing.
+    ///
+    /// # Errors
+    ///
+    /// Why the file is ignored: as in libpq, one that is not a regular file, or that the group or others can access.
     pub(crate) fn read(
         path: &Path,
         database: &str,
         user: &str,
         hosts: &[String],
-        logger: &Logger,
-    ) -> Self {
+    ) -> Result<Option<Self>, String> {
         match open(path) {
-            Ok(Ok(text)) => Passwords::parse(&text, database, user, hosts),
-            Ok(Err(fault)) => {
-                logger.warn(format_args!(
-                    "the password file {} is ignored: {fault}",
-                    path.display()
-                ));
-                Passwords::default()
-            }
-            Err(error) => {
-                if error.kind() != io::ErrorKind::NotFound {
-                    logger.warn(format_args!(
-                        "the password file {} is ignored: {error}",
-                        path.display()
-                    ));
-                }
-                Passwords::default()
-            }
+            Ok(text) => Ok(Some(Passwords::parse(&text?, database, user, hosts))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error.to_string()),
         }
     }
 
@@ -128,9 +96,18 @@ impl Passwords {
                 .as_ref()
                 .is_none_or(|wanted| wanted.eq_ignore_ascii_case(given))
         };
-        self.lines
-            .iter()
-            .find(|line| is(&line.host, host) && is(&line.port, port))
+        let on = |host| {
+            self.lines
+                .iter()
+                .find(|line| is(&line.host, host) && is(&line.port, port))
+        };
+        on(host)
+            .or_else(|| {
+                DEFAULT_SOCKETS
+                    .contains(&host)
+                    .then(|| on("localhost"))
+                    .flatten()
+            })
             .map(|line| &line.password)
             .or(self.general.as_ref())
     }
@@ -261,6 +238,16 @@ db5:4327:shop:app:five:ignored\n\
     }
 
     #[test]
+    fn localhost_stands_for_the_default_socket() {
+        let of = |address| password("localhost:5432:*:*:x", address);
+        assert_eq!(
+            of("/var/run/postgresql/.s.PGSQL.5432").as_deref(),
+            Some("x")
+        );
+        assert_eq!(of("/srv/.s.PGSQL.5432"), None);
+    }
+
+    #[test]
     fn an_escaped_star_is_a_star() {
         assert_eq!(password("\\*:1:*:*:x", "a:1"), None);
         assert_eq!(password("*:1:*:*:x", "a:1").as_deref(), Some("x"));
@@ -292,14 +279,12 @@ db5:4327:shop:app:five:ignored\n\
             (0o644, false),
         ] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            let passwords = Passwords::read(&path, "shop", "app", &[], &Logger::default());
-            assert_eq!(passwords.of("db1:4327").is_some(), read, "{mode:o}");
+            let passwords = Passwords::read(&path, "shop", "app", &[]);
+            assert_eq!(passwords.is_ok(), read, "{mode:o}");
         }
-        let none = Passwords::read(directory.path(), "shop", "app", &[], &Logger::default());
-        assert!(none.of("db1:4327").is_none(), "a directory");
-        let missing = directory.path().join("none");
-        let none = Passwords::read(&missing, "shop", "app", &[], &Logger::default());
-        assert!(none.of("db1:4327").is_none());
+        let read = |path: &Path| Passwords::read(path, "shop", "app", &[]);
+        assert!(read(directory.path()).is_err());
+        assert!(read(&directory.path().join("none")).unwrap().is_none());
         let pipe = directory.path().join("pipe");
         rustix::fs::mknodat(
             rustix::fs::CWD,
@@ -309,8 +294,7 @@ db5:4327:shop:app:five:ignored\n\
             0,
         )
         .unwrap();
-        let none = Passwords::read(&pipe, "shop", "app", &[], &Logger::default());
-        assert!(none.of("db1:4327").is_none(), "a named pipe");
+        assert!(read(&pipe).is_err());
     }
 
     #[test]

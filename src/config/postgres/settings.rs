@@ -115,6 +115,7 @@ pub(crate) fn resolve(
     let mut config = Config::new(Database::Picodata, hosts(scheme, &settings)?, String::new());
     config.postgres.scheme = scheme;
     config.postgres.default_passfile = environment.home_file(".pgpass");
+    config.postgres.default_ca = environment.home_file(".postgresql/root.crt");
     for setting in settings.iter() {
         // An empty setting counts as not set, as in the environment.
         let skipped = LOCATION_KEYWORDS.contains(&setting.name.as_str())

@@ -10,7 +10,6 @@ use std::time::Duration;
 use crate::config::postgres::{AuthMethod, AuthMethods, LoadBalanceHosts, TargetSessionAttrs};
 use crate::config::{Config, Database};
 use crate::error::{ErrorKind, Result};
-use crate::logging::Logger;
 use crate::net::tls::TlsMode;
 use crate::sql::Placeholders;
 use crate::topology::{BalanceStrategy, Candidate, Instance, InstanceState, RoleFilter};
@@ -395,12 +394,6 @@ fn nothing_that_is_shown_holds_a_secret() {
         config.to_string(),
         format!("{config:?}"),
         format!("{copy:#?}"),
-        format!(
-            "{:?}",
-            config
-                .postgres
-                .passwords(config.name(), config.hosts(), &Logger::default())
-        ),
     ] {
         assert!(!shown.contains("s3cr3t"), "{shown}");
     }

@@ -9,7 +9,10 @@
 //! | 2 | a pool that was opened later |
 //! | 3 | nothing |
 //!
-//! `Pool::reset` clears the refusals, and other credentials start with none. If many threads connected at once after
+//! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
+//! once; on Picodata, no more than three are refused in a row.
+//!
+//! If many threads connected at once after
 //! a password change, all of them would be refused. So one thread at a time has a server check the password, unless a
 //! login succeeded a moment ago. The others connect in the meantime, and wait no longer than that server takes to
 //! respond: see [`PasswordTurn`].
@@ -44,6 +47,20 @@ const SHORT_PASSWORD_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time limit for taking a lock that is never held for long.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
+/// How Picodata's refusal of a password begins (`AuthError` in its `pgproto/error.rs`). PostgreSQL's begins with the method.
+const REFUSAL_OF_PICODATA: &str = "authentication failed for user '";
+
+/// A hash of credentials. It has a random key, so that it reveals nothing about a password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub(crate) struct Fingerprint(u64);
+
+impl Fingerprint {
+    pub(crate) fn of(credentials: impl Hash) -> Self {
+        static HASHER: OnceLock<RandomState> = OnceLock::new();
+        Fingerprint(HASHER.get_or_init(RandomState::new).hash_one(credentials))
+    }
+}
+
 /// What is known about one user with one password at the servers of one configuration.
 #[derive(Default)]
 pub(crate) struct Admission {
@@ -61,13 +78,17 @@ struct State {
 }
 
 struct Refusal {
+    /// The credentials that were refused last, `count` times.
+    credentials: Fingerprint,
     count: u32,
+    /// The refusals of any credentials since the last login, by a server that locks users out.
+    towards_lockout: u32,
     when: Instant,
     error: Error,
 }
 
 /// Admissions by a hash of the credentials, each with the id of the process that it belongs to.
-type Known = HashMap<u64, (u32, Arc<Admission>)>;
+type Known = HashMap<Fingerprint, (u32, Arc<Admission>)>;
 
 static KNOWN: Mutex<Option<Known>> = Mutex::new(None);
 
@@ -77,9 +98,7 @@ impl Admission {
     ///
     /// A forked child starts with the refusals of its parent.
     pub(crate) fn of(credentials: impl Hash) -> Arc<Admission> {
-        // The hash has a random key, so that it reveals nothing about a password.
-        static HASHER: OnceLock<RandomState> = OnceLock::new();
-        let credentials = HASHER.get_or_init(RandomState::new).hash_one(credentials);
+        let credentials = Fingerprint::of(credentials);
         let Some(mut known) = lock_soon(&KNOWN) else {
             return Arc::default();
         };
@@ -116,27 +135,45 @@ impl Admission {
     }
 
     /// Returns the server's error if it has refused the user, unless a pool that was opened at
-    /// this time may try again.
+    /// this time may try again. `credentials` returns those that it would send, and is called only after a refusal.
     #[inline]
-    pub(crate) fn check(&self, opened: Instant) -> Result<()> {
+    pub(crate) fn check(
+        &self,
+        opened: Instant,
+        credentials: impl FnOnce() -> Fingerprint,
+    ) -> Result<()> {
         if !self.is_refused.load(Ordering::Acquire) {
             return Ok(());
         }
-        self.check_refusal(opened)
+        self.check_refusal(opened, credentials())
     }
 
-    /// Returns the server's error if it has refused the user, and there was no login or reset since.
-    pub(crate) fn check_any_refusal(&self) -> Result<()> {
+    /// Returns the server's error if it has refused the user, and there was no login or reset since, and no change of the
+    /// credentials. `credentials` returns `None` if they are not known.
+    pub(crate) fn check_any_refusal(
+        &self,
+        credentials: impl FnOnce() -> Option<Fingerprint>,
+    ) -> Result<()> {
+        if !self.is_refused.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let credentials = credentials();
         match &self.state.lock().refused {
-            Some(refusal) => Err(refusal.told()),
-            None => Ok(()),
+            Some(refusal) if !credentials.is_some_and(|now| refusal.lets_try(now)) => {
+                Err(refusal.told())
+            }
+            _ => Ok(()),
         }
     }
 
     #[cold]
-    fn check_refusal(&self, opened: Instant) -> Result<()> {
+    fn check_refusal(&self, opened: Instant, credentials: Fingerprint) -> Result<()> {
         let state = self.state.lock();
-        let Some(refusal) = state.refused.as_ref().filter(|refusal| refusal.count > 0) else {
+        let Some(refusal) = state
+            .refused
+            .as_ref()
+            .filter(|refusal| refusal.count > 0 && !refusal.lets_try(credentials))
+        else {
             return Ok(());
         };
         let is_newer = opened > refusal.when;
@@ -152,6 +189,7 @@ impl Admission {
         PasswordTurn {
             admission: self,
             opened,
+            credentials: Fingerprint::default(),
             attempt,
             turn: None,
             was_not_sent: false,
@@ -167,14 +205,21 @@ impl Admission {
     }
 
     /// Records that the user was refused. Returns the error for the caller.
-    fn refused(&self, error: Error) -> Error {
+    fn refused(&self, error: Error, credentials: Fingerprint) -> Error {
         let mut state = self.state.lock();
         state.admitted = None;
         // Only the refusals of a server count, and not, for instance, that it would be sent a password in clear text.
         let is_counted = error.sqlstate().is_some();
-        let before = state.refused.as_ref().map_or(0, |refusal| refusal.count);
+        let may_lock = is_counted && error.message().contains(REFUSAL_OF_PICODATA);
+        let before = state.refused.as_ref();
+        let of_same = before.filter(|refusal| refusal.credentials == credentials);
+        let count = of_same.map_or(0, |refusal| refusal.count) + u32::from(is_counted);
+        let towards_lockout =
+            before.map_or(0, |refusal| refusal.towards_lockout) + u32::from(may_lock);
         let refusal = state.refused.insert(Refusal {
-            count: before + u32::from(is_counted),
+            credentials,
+            count,
+            towards_lockout,
             when: system::now(),
             error,
         });
@@ -194,6 +239,7 @@ impl Admission {
 pub(crate) struct PasswordTurn<'a> {
     admission: &'a Admission,
     opened: Instant,
+    credentials: Fingerprint,
     attempt: Attempt<'a>,
     turn: Option<Turn<'a, ()>>,
     /// Whether the password was not sent, because a server refused it in the meantime.
@@ -201,6 +247,14 @@ pub(crate) struct PasswordTurn<'a> {
 }
 
 impl PasswordTurn<'_> {
+    /// Names the credentials of the login, for a pool whose credentials may change.
+    pub(crate) fn of(self, credentials: Fingerprint) -> Self {
+        PasswordTurn {
+            credentials,
+            ..self
+        }
+    }
+
     /// Waits until no other thread has the turn, or a login has succeeded.
     ///
     /// # Errors
@@ -219,7 +273,7 @@ impl PasswordTurn<'_> {
         })?);
         // Until now, this thread was waiting for another one.
         (self.attempt.begins)();
-        let checked = admission.check(self.opened);
+        let checked = admission.check(self.opened, || self.credentials);
         checked.inspect_err(|_| self.was_not_sent = true)
     }
 
@@ -252,7 +306,7 @@ impl PasswordTurn<'_> {
                 Ok(done)
             }
             Err(error) if error.kind() == ErrorKind::Authentication && !self.was_not_sent => {
-                Err(self.admission.refused(error))
+                Err(self.admission.refused(error, self.credentials))
             }
             Err(error) => Err(error),
         }
@@ -260,6 +314,11 @@ impl PasswordTurn<'_> {
 }
 
 impl Refusal {
+    /// Reports whether the refusal does not concern these credentials.
+    fn lets_try(&self, credentials: Fingerprint) -> bool {
+        credentials != self.credentials && self.towards_lockout < MAX_REFUSALS_OVERALL
+    }
+
     /// Reports whether the server must not be asked again. `is_newer` says that the pool was
     /// opened after the refusal.
     fn is_final(&self, is_newer: bool) -> bool {
@@ -267,7 +326,7 @@ impl Refusal {
             true => MAX_REFUSALS_OVERALL,
             false => MAX_REFUSALS_PER_POOL,
         };
-        self.count >= most
+        self.count >= most || self.towards_lockout >= MAX_REFUSALS_OVERALL
     }
 
     /// Returns the server's error, with a note if it is final.
@@ -279,7 +338,7 @@ impl Refusal {
         error.context(format_args!(
             "refused {} times and not tried again, since the server may lock the user out: open a pool with the right \
              password, or call reset once the server has it",
-            self.count
+            self.count.max(self.towards_lockout)
         ))
     }
 }
@@ -306,6 +365,10 @@ mod tests {
     use crate::net::deadline::Deadline;
     use std::sync::atomic::AtomicU32;
 
+    fn same() -> Fingerprint {
+        Fingerprint::default()
+    }
+
     fn refusal() -> Error {
         Error::new(ErrorKind::Authentication, "wrong password")
             .with_sqlstate("28P01")
@@ -323,33 +386,37 @@ mod tests {
     fn several_pools_together_try_a_password_three_times() {
         let admission = Admission::default();
         let opened = Instant::now() - 3 * PAUSE;
-        admission.check(opened).unwrap();
-        let error = admission.refused(refusal());
+        admission.check(opened, same).unwrap();
+        let error = admission.refused(refusal(), same());
         assert_eq!(error.message(), "wrong password");
-        assert!(admission.check(opened).is_err() && admission.check_any_refusal().is_err());
+        assert!(
+            admission.check(opened, same).is_err() && admission.check_any_refusal(|| None).is_err()
+        );
         // A minute later, a call may try again, and nothing else.
         wait(&admission, PAUSE);
-        admission.check(opened).unwrap();
-        assert!(admission.check_any_refusal().is_err());
-        let error = admission.refused(refusal());
-        for error in [error, admission.check(opened).unwrap_err()] {
+        admission.check(opened, same).unwrap();
+        assert!(admission.check_any_refusal(|| None).is_err());
+        let error = admission.refused(refusal(), same());
+        for error in [error, admission.check(opened, same).unwrap_err()] {
             for part in ["refused 2 times", "reset", "wrong password"] {
                 assert!(error.message().contains(part), "{error}");
             }
             assert_eq!(error.sqlstate(), Some("28P01"));
         }
         wait(&admission, PAUSE);
-        assert!(admission.check(opened).is_err());
+        assert!(admission.check(opened, same).is_err());
         // The password may have been corrected before a new pool is opened.
         let newer = Instant::now();
-        admission.check(newer).unwrap();
-        admission.refused(refusal());
-        assert!(admission.check(newer).is_err() && admission.check(Instant::now()).is_err());
+        admission.check(newer, same).unwrap();
+        admission.refused(refusal(), same());
+        assert!(
+            admission.check(newer, same).is_err() && admission.check(Instant::now(), same).is_err()
+        );
         admission.forget();
-        admission.check(opened).unwrap();
-        admission.refused(refusal());
+        admission.check(opened, same).unwrap();
+        admission.refused(refusal(), same());
         admission.admitted();
-        admission.check_any_refusal().unwrap();
+        admission.check_any_refusal(|| None).unwrap();
     }
 
     #[test]
@@ -372,7 +439,7 @@ mod tests {
             }
         });
         assert_eq!(sent.into_inner(), 1);
-        let error = admission.check(opened).unwrap_err();
+        let error = admission.check(opened, same).unwrap_err();
         assert_eq!(
             error.message(),
             "wrong password",
@@ -381,14 +448,37 @@ mod tests {
     }
 
     #[test]
+    fn a_new_password_is_tried_at_once_unless_the_user_may_be_locked_out() {
+        for (text, expected) in [
+            ("password authentication failed for user \"app\"", 10),
+            ("authentication failed for user 'app'", 3),
+        ] {
+            let admission = Admission::default();
+            let opened = Instant::now();
+            let is_tried = |password: &u32| {
+                let credentials = Fingerprint::of(password);
+                let is_tried = admission.check(opened, || credentials).is_ok();
+                let error = Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01");
+                admission.refused(error, credentials);
+                assert!(admission.check(opened, || credentials).is_err());
+                is_tried
+            };
+            assert_eq!((0..10).take_while(is_tried).count(), expected);
+        }
+    }
+
+    #[test]
     fn errors_of_the_client_are_not_counted() {
         let admission = Admission::default();
         let opened = Instant::now();
         for _ in 0..5 {
-            admission.refused(Error::new(ErrorKind::Authentication, "none is configured"));
-            admission.check(opened).unwrap();
+            admission.refused(
+                Error::new(ErrorKind::Authentication, "none is configured"),
+                same(),
+            );
+            admission.check(opened, same).unwrap();
             // Only a call may try again.
-            assert!(admission.check_any_refusal().is_err());
+            assert!(admission.check_any_refusal(|| None).is_err());
         }
     }
 
@@ -397,11 +487,11 @@ mod tests {
         let of = |password: &str| Admission::of(("user", password, "10.0.0.1:1"));
         let first = of("a");
         assert!(Arc::ptr_eq(&first, &of("a")) && !Arc::ptr_eq(&first, &of("b")));
-        first.refused(refusal());
+        first.refused(refusal(), same());
         drop(first);
         of("c");
-        assert!(of("a").check_any_refusal().is_err());
+        assert!(of("a").check_any_refusal(|| None).is_err());
         // A child knows the refusal too, and has its own locks.
-        assert!(of("a").of_child().check_any_refusal().is_err());
+        assert!(of("a").of_child().check_any_refusal(|| None).is_err());
     }
 }

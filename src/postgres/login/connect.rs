@@ -196,7 +196,8 @@ pub(crate) fn start(
     };
     if channel_binding_data.is_none() && options.channel_binding == ChannelBinding::Require {
         let text = "channel_binding is `require`, but authentication cannot be bound to this connection: set sslmode to `require` or \
-                    better, and let the server's certificate be signed with a hash (not ed25519, nor rsa-pss)";
+                    better, and give the server a certificate that has a key of a supported type, and is \
+                    signed with a hash (not ed25519)";
         return Err(Error::new(ErrorKind::Tls, text).into());
     }
     let is_encrypted = socket.is_encrypted();

@@ -4,10 +4,14 @@
 //! | --- | --- |
 //! | `connect` | opens a session at an address, over TLS or not, and sends the request to cancel a statement |
 //! | `startup` | exchanges the messages of the login: authentication, and what the server reports about itself |
+//! | `scram` | computes the messages of SCRAM-SHA-256 |
+//! | `source` | gets the user and the password of a new connection |
 //! | `admission` | remembers whether servers have refused the user, and which thread may send a password next |
 
 pub(crate) mod admission;
 pub(crate) mod connect;
+pub(crate) mod scram;
+mod source;
 pub(crate) mod startup;
 
 use std::collections::HashMap;
@@ -16,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use crate::config::Config;
-use crate::config::postgres::{Passwords, Scheme, Secret};
+use crate::config::postgres::{Scheme, Secret};
 use crate::error::{Error, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
@@ -27,6 +31,7 @@ use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::{Admission, PasswordTurn};
 use crate::postgres::login::connect::connect;
+use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
@@ -43,10 +48,10 @@ const IDENTIFY_PICODATA: &str = "SELECT pico_instance_uuid()";
 /// The prefixes of errors from Picodata, and from the database beneath it.
 const PICODATA_ERROR_PREFIXES: [&str; 2] = ["sbroad: ", "box error: "];
 
-/// Opens sessions. Holds the options, the password of each instance, and whether the server accepts it.
+/// Opens sessions. Holds the options, the source of the passwords, and whether the server accepts them.
 pub(crate) struct Login {
     options: ConnectOptions,
-    passwords: Passwords,
+    source: Source,
     /// Whether to send Picodata's start-up parameters: a session has found the server to be
     /// Picodata, or the scheme says so.
     is_picodata: AtomicBool,
@@ -74,19 +79,25 @@ impl Login {
             Scheme::Picodata => Server::Picodata,
             Scheme::Postgres => Server::Postgres,
         };
-        let passwords = own.passwords(config.name(), &config.hosts, &config.logger);
+        let source = Source::new(config);
+        let passwords = source.passwords();
         let secrets = config.hosts.iter().map(|host| {
             let password = passwords.of(host);
             (host, password.map(Secret::expose))
         });
-        let credentials: (_, Vec<_>) = (&own.user, secrets.collect());
+        // Pools share what they know only if they have the same function.
+        let function = own
+            .credentials
+            .as_ref()
+            .map(|function| Arc::as_ptr(&function.0).addr());
+        let credentials: (_, Vec<_>, _) = (&own.user, secrets.collect(), function);
         let admission = Admission::of(credentials);
         Ok(Login {
-            passwords,
+            source,
             options: ConnectOptions {
                 dialer: Dialer::new(None, config.dial.clone(), config.dial_timeout)
                     .with_keepalive(&config.keepalive),
-                encryption: Encryption::for_hosts(&config.tls, &config.hosts)?,
+                encryption: Encryption::for_hosts(&own.tls(&config.tls), &config.hosts)?,
                 has_sslmode: config.has_sslmode(),
                 connect_timeout: config.dial_timeout,
                 database: Some(config.name().to_owned()),
@@ -118,8 +129,7 @@ impl Login {
     /// Shares what is known about the user with another login, if that has the same user and the
     /// same password at `address`.
     pub(crate) fn share_with(&mut self, other: &Login, address: &str) {
-        let secret = |login: &Login| login.passwords.of(address).cloned();
-        if self.options.user == other.options.user && secret(self) == secret(other) {
+        if self.source.share_with(&other.source, address) {
             self.admission = Arc::clone(&other.admission);
         }
     }
@@ -139,10 +149,18 @@ impl Login {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
-        self.check_refused()?;
+        // The time of the program's function does not count against an instance's own limit.
+        if attempt.time_limit.is_none() {
+            (attempt.begins)();
+        }
+        let identity = self.source.identity(place.address, call)?;
+        self.admission.check(self.opened, || identity.fingerprint)?;
         (attempt.begins)();
-        let mut turn = self.admission.turn(self.opened, attempt);
-        let opened = self.open(place, &mut turn, call);
+        let mut turn = self
+            .admission
+            .turn(self.opened, attempt)
+            .of(identity.fingerprint);
+        let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
         let server = self.server_of(&mut session, place.address, call)?;
         if session.options.server != server {
@@ -182,12 +200,14 @@ impl Login {
     fn open(
         &self,
         place: Destination<'_>,
+        identity: &Identity,
         turn: &mut PasswordTurn<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
         let mut open_with = |startup| {
             let options = ConnectOptions {
-                password: self.passwords.of(place.address).cloned(),
+                user: identity.user.clone(),
+                password: identity.password.clone(),
                 startup,
                 dialer: place.dialer.unwrap_or(&self.options.dialer).clone(),
                 ..self.options.clone()
@@ -230,13 +250,19 @@ impl Login {
 
     /// Returns the server's error if it has refused the user, unless it may be asked again.
     pub(crate) fn check_refused(&self) -> Result<()> {
-        self.admission.check(self.opened)
+        // Only a new connection calls the function, and so learns whether its password has changed.
+        if self.source.has_function() {
+            return Ok(());
+        }
+        self.admission
+            .check(self.opened, || self.source.fingerprint())
     }
 
     /// Returns the server's error if it has ever refused the user, for connections that no call has asked for:
     /// only a call tries again.
     pub(crate) fn check_ever_refused(&self) -> Result<()> {
-        self.admission.check_any_refusal()
+        let known = || (!self.source.has_function()).then(|| self.source.fingerprint());
+        self.admission.check_any_refusal(known)
     }
 
     pub(crate) fn cancellations(&self) -> &Cancellations {

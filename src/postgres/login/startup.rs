@@ -1,8 +1,8 @@
 //! The login: the start-up message, authentication, and what the server reports about itself before it is ready.
 
 use bytes::BytesMut;
-use postgres_protocol::authentication::sasl::{SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256};
-use postgres_protocol::authentication::{md5_hash, sasl};
+use postgres_protocol::authentication::md5_hash;
+use postgres_protocol::authentication::sasl::{SCRAM_SHA_256, SCRAM_SHA_256_PLUS};
 use postgres_protocol::message::backend::{
     AUTHENTICATION_TAG, BACKEND_KEY_DATA_TAG, ERROR_RESPONSE_TAG, NOTICE_RESPONSE_TAG,
     NOTIFICATION_RESPONSE_TAG, PARAMETER_STATUS_TAG, READY_FOR_QUERY_TAG,
@@ -16,6 +16,7 @@ use crate::net::deadline::Deadline;
 use crate::postgres::channel::{Channel, Head, MAX_LOGIN, unexpected};
 use crate::postgres::error::Failure;
 use crate::postgres::login::admission::PasswordTurn;
+use crate::postgres::login::scram::{Binding, Scram};
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::settings::Settings;
 
@@ -133,11 +134,8 @@ impl StartUp<'_, '_> {
         if code != AUTH_SASL && options.channel_binding == ChannelBinding::Require {
             return Err(channel_binding_error());
         }
-        let password = options
-            .password
-            .as_ref()
-            .map_or("", Secret::expose)
-            .as_bytes();
+        let secret = options.password.clone().unwrap_or_else(|| Secret::new(""));
+        let password = secret.expose().as_bytes();
         let (code, _) = match (code, &*data) {
             (AUTH_OK, []) => return Ok(()),
             (AUTH_CLEARTEXT, []) => self.prove(|out| frontend::password_message(password, out))?,
@@ -146,7 +144,7 @@ impl StartUp<'_, '_> {
                 self.prove(|out| frontend::password_message(hash.as_bytes(), out))?
             }
             (AUTH_SASL, mechanisms) => {
-                self.scram(password, mechanisms)?;
+                self.scram(&secret, mechanisms)?;
                 self.request(self.call)?
             }
             _ => return Err(malformed()),
@@ -160,7 +158,7 @@ impl StartUp<'_, '_> {
 
     /// Authenticates with SCRAM-SHA-256, by which the server also proves that it knows the
     /// password (RFC 5802, RFC 7677).
-    fn scram(&mut self, password: &[u8], mechanisms: &[u8]) -> Result<()> {
+    fn scram(&mut self, password: &Secret, mechanisms: &[u8]) -> Result<()> {
         let names = mechanisms.strip_suffix(b"\0\0").unwrap_or_default();
         let offers = |wanted: &str| {
             names
@@ -169,8 +167,7 @@ impl StartUp<'_, '_> {
         };
         let (binding, mechanism) = match self.channel_binding_data.take() {
             Some(channel_binding_data) if offers(SCRAM_SHA_256_PLUS) => {
-                let binding = sasl::ChannelBinding::tls_server_end_point(channel_binding_data);
-                (binding, SCRAM_SHA_256_PLUS)
+                (Binding::EndPoint(channel_binding_data), SCRAM_SHA_256_PLUS)
             }
             _ if self.options.channel_binding == ChannelBinding::Require => {
                 return Err(channel_binding_error());
@@ -180,21 +177,23 @@ impl StartUp<'_, '_> {
                     "the server does not offer scram-sha-256, the only supported SASL mechanism";
                 return Err(Error::new(ErrorKind::Authentication, text));
             }
-            Some(_) => (sasl::ChannelBinding::unrequested(), SCRAM_SHA_256),
-            None => (sasl::ChannelBinding::unsupported(), SCRAM_SHA_256),
+            Some(_) => (Binding::NotOffered, SCRAM_SHA_256),
+            None => (Binding::Unsupported, SCRAM_SHA_256),
         };
-        let mut scram = ScramSha256::new(password, binding);
-        self.send(|out| frontend::sasl_initial_response(mechanism, scram.message(), out))?;
+        let scram = Scram::new(binding)?;
+        let first = scram.first_message();
+        self.send(|out| frontend::sasl_initial_response(mechanism, first.as_bytes(), out))?;
         let (code, challenge) = self.request(self.call)?;
         if code != AUTH_SASL_CONTINUE {
             return Err(malformed());
         }
-        scram.update(&challenge).map_err(scram_error)?;
-        let (code, proof) = self.prove(|out| frontend::sasl_response(scram.message(), out))?;
+        let known = &self.options.salted_passwords;
+        let (response, expected) = scram.respond(&challenge, password, known, self.call)?;
+        let (code, proof) = self.prove(|out| frontend::sasl_response(response.as_bytes(), out))?;
         if code != AUTH_SASL_FINAL {
             return Err(malformed());
         }
-        scram.finish(&proof).map_err(scram_error)
+        expected.verify(&proof)
     }
 
     /// Sends the password, or the proof that it is known, once no other thread is waiting for a server to check it.
@@ -284,11 +283,6 @@ pub(super) fn ended(error: Error) -> Error {
     }
     let text = format!("{} during the start-up", error.message());
     Error::new(ErrorKind::Connect, text).with_source(error)
-}
-
-fn scram_error(error: std::io::Error) -> Error {
-    let text = format!("the server failed its part of scram-sha-256: {error}");
-    Error::new(ErrorKind::Authentication, text)
 }
 
 fn channel_binding_error() -> Error {

@@ -108,6 +108,30 @@ static void read_values(call *c)
     }
 }
 
+typedef struct {
+    char user[64], password[64];
+} login;
+
+static int32_t supply(void *user_data, const quorate_credentials *credentials)
+{
+    const login *given = user_data;
+    while (IS(given->password, "hang")) pause();
+    snprintf(credentials->user, credentials->user_size, "%s", given->user);
+    snprintf(credentials->password, credentials->password_size, "%s", given->password);
+    snprintf(credentials->reason, credentials->reason_size, "no token");
+    return IS(given->password, "fail");
+}
+
+static void set_credentials(const quorate_config *config, const call *c)
+{
+    login *given = malloc(sizeof *given);
+    require(given);
+    quorate_bytes user = c->values[0].data.bytes, password = c->values[1].data.bytes;
+    snprintf(given->user, sizeof given->user, "%.*s", (int)user.length, user.pointer);
+    snprintf(given->password, sizeof given->password, "%.*s", (int)password.length, password.pointer);
+    require(quorate_config_set_credentials(config, supply, given, free, NULL) == OK);
+}
+
 static void print_value(FILE *reply, quorate_value value)
 {
     quorate_bytes bytes = value.data.bytes;
@@ -293,6 +317,7 @@ static void run(scope on, call *c, quorate_error **error)
         quorate_config *config;
         if (quorate_config_new(c->text, c->text_len, &config, error) != OK) return;
         require(quorate_config_set_notice(config, keep_notice, NULL, NULL, NULL) == OK);
+        if (c->count) set_credentials(config, c);
         quorate_pool_open_config(config, &pool, error);
         quorate_config_free(config);
     } else if (IS(c->verb, "close")) {

@@ -65,6 +65,15 @@ def parameters(words: list[str]) -> Any:
     return tuple(map(decode, words))
 
 
+def credentials(words: list[str]) -> tuple[str, str]:
+    user, password = parameters(words)
+    if password == "hang":
+        threading.Event().wait()
+    if password == "fail":
+        raise LookupError("no token")
+    return user, password
+
+
 def rows(found: Iterable[tuple[Any, ...]]) -> str:
     return "rows" + "".join("".join(f" {encode(value)}" for value in row) + " ;" for row in found)
 
@@ -149,7 +158,8 @@ class Runner:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
         if verb == "open":
-            self.pool = quorate.Pool(text, on_notice=self.notices.append)
+            login: dict[str, Any] = {"password": lambda: credentials(words)} if words else {}
+            self.pool = quorate.Pool(text, on_notice=self.notices.append, **login)
         elif verb == "notices":
             found = [(one.severity, one.sqlstate, one.message_primary, one.message_detail or "") for one in self.notices]
             self.notices.clear()

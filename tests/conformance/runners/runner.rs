@@ -104,6 +104,25 @@ fn values(words: &[String]) -> Vec<Value> {
     words.iter().map(|word| decode(word)).collect()
 }
 
+/// Sets a function that supplies the user and the password among the words, if there are any.
+fn set_credentials(config: &mut quorate::Config, call: &Call) {
+    let Ok([Value::Text(user), Value::Text(password)]) =
+        <[Value; 2]>::try_from(values(&call.words))
+    else {
+        return;
+    };
+    config.set_credentials(move |login| match &*password {
+        "hang" => loop {
+            thread::park();
+        },
+        "fail" => Err("no token".into()),
+        _ => {
+            login.set_user(&user).set_password(&password);
+            Ok(())
+        }
+    });
+}
+
 fn rows(found: impl IntoIterator<Item = Result<Vec<Value>>>) -> Result<String> {
     let mut reply = "rows".to_owned();
     for row in found {
@@ -231,6 +250,7 @@ impl Runner {
         if call.verb == "open" {
             let mut config = quorate::Config::parse(&call.text)?;
             config.set_notice(postgres_calls::keep);
+            set_credentials(&mut config, call);
             self.pool = Some(Pool::with_config(config)?);
             return Ok(ok(()));
         }

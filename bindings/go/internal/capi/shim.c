@@ -35,6 +35,11 @@ static int32_t dial(void *user_data, const char *address, size_t address_len, in
     return quorateGoDial((uintptr_t)user_data, (char *)address, address_len, timeout_ms, (quorate_cancel *)qg_current);
 }
 
+static int32_t credentials(void *user_data, const quorate_credentials *buffers)
+{
+    return quorateGoCredentials((uintptr_t)user_data, (quorate_credentials *)buffers);
+}
+
 static int32_t store_get(void *user_data, quorate_nodes *nodes)
 {
     return quorateGoStoreGet((uintptr_t)user_data, nodes);
@@ -73,6 +78,11 @@ quorate_status qg_config_set_balance(const quorate_config *config, uintptr_t han
 quorate_status qg_config_set_dial(const quorate_config *config, uintptr_t handle, quorate_error **error)
 {
     return quorate_config_set_dial(config, dial, (void *)handle, forget, error);
+}
+
+quorate_status qg_config_set_credentials(const quorate_config *config, uintptr_t handle, quorate_error **error)
+{
+    return quorate_config_set_credentials(config, credentials, (void *)handle, forget, error);
 }
 
 quorate_status qg_store_new(uintptr_t handle, quorate_store **store, quorate_error **error)

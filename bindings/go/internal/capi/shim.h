@@ -470,6 +470,7 @@ quorate_status qg_config_set_log(const quorate_config *config, uintptr_t handle,
 quorate_status qg_config_set_event(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_config_set_balance(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_config_set_dial(const quorate_config *config, uintptr_t handle, quorate_error **error);
+quorate_status qg_config_set_credentials(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_node_config_set_dial(const quorate_node_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_app_config_set_dial(const quorate_app_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_app_config_set_roles(const quorate_app_config *config, uintptr_t handle, quorate_error **error);

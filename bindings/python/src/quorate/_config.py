@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import Any
 
 from quorate._callbacks import DialFunction, LogFunction, set_dial, set_log
+from quorate._credentials import set_password
 from quorate._errors import invoke
 from quorate._library import library, text_at
 from quorate._owner import BufferHandle, ConfigHandle
@@ -57,7 +58,10 @@ def configured(
         invoke(library.quorate_config_new, text, len(text), byref(config))
     try:
         for name, value in options.items():
-            set_option(config, name, value)
+            if name == "password" and callable(value):
+                set_password(config, value)
+            else:
+                set_option(config, name, value)
         if log is not None:
             set_log(config, log)
         if dial is not None:

@@ -178,6 +178,20 @@ class Candidate(ctypes.Structure):
     ]
 
 
+class Credentials(ctypes.Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("address", Bytes),
+        ("timeout_ms", c_int64),
+        ("user", c_char_p),
+        ("user_size", c_size_t),
+        ("password", c_char_p),
+        ("password_size", c_size_t),
+        ("reason", c_char_p),
+        ("reason_size", c_size_t),
+    ]
+
+
 class Timestamp(ctypes.Structure):
     _fields_ = [
         ("seconds", c_int64),
@@ -334,6 +348,9 @@ EventFn = CFUNCTYPE(None, c_void_p, POINTER(Event))
 BalanceFn = CFUNCTYPE(c_size_t, c_void_p, POINTER(Candidate), c_size_t)
 
 
+CredentialsFn = CFUNCTYPE(c_int32, c_void_p, POINTER(Credentials))
+
+
 TransactionFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, POINTER(c_void_p))
 
 
@@ -382,6 +399,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_config_free": (None, [c_void_p]),
     "quorate_config_set_event": (c_int32, [c_void_p, EventFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_balance": (c_int32, [c_void_p, BalanceFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_config_set_credentials": (c_int32, [c_void_p, CredentialsFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_pool_open": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_open_config": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),

@@ -64,6 +64,10 @@ class Pool(Owner, Closing):
 
     `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way.
 
+    `password` may be a function without arguments, which returns the password of each new connection, or a pair of the
+    user and the password. It is called on a thread of the library. Its exception fails the call that needs the connection
+    with an OperationalError, which has the exception's text.
+
     `transactions` tells whether the database has transactions. By default all have them, except those at
     `picodata://`. Pass false for a Picodata at `postgres://`.
 
@@ -119,7 +123,7 @@ class Pool(Owner, Closing):
 
         # Opening a node takes time.
         self._handle = run_in_thread(open_) if self._runs_here else open_()
-        self._ends_early = self._runs_here or any((on_event, on_notice, log, dial, choose))
+        self._ends_early = self._runs_here or any((on_event, on_notice, log, dial, choose, callable(options.get("password"))))
         self._close_at_exit(self)
 
     @property

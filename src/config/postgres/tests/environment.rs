@@ -280,35 +280,3 @@ fn the_service_file_overrides_the_environment() {
     let error = parse_with("service=deep servicefile=/none/such", &base).unwrap_err();
     assert!(error.message().contains("/none/such"), "{error}");
 }
-
-#[test]
-fn the_passfile_is_read_without_a_password() {
-    use std::os::unix::fs::PermissionsExt;
-    let directory = tempfile::tempdir().unwrap();
-    let home = directory.path().to_str().unwrap();
-    let file = directory.path().join(".pgpass");
-    fs::write(&file, "a:4327:db:app:one\n*:*:db:app:two\n").unwrap();
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-    let find = |text: &str, address: &str| {
-        let config = parse_with(text, &[("HOME", home)]).unwrap();
-        let passwords =
-            config
-                .postgres
-                .passwords(config.name(), config.hosts(), &Logger::default());
-        passwords.of(address).map(|p| p.expose().to_owned())
-    };
-    assert_eq!(
-        find("picodata://app@a/db", "a:4327").as_deref(),
-        Some("one")
-    );
-    assert_eq!(
-        find("picodata://app@a/db", "b:4327").as_deref(),
-        Some("two")
-    );
-    assert_eq!(find("picodata://app@a/other", "a:4327"), None);
-    assert_eq!(
-        find("picodata://app:x@a/db", "a:4327").as_deref(),
-        Some("x")
-    );
-    assert_eq!(find("picodata://app@a/db?passfile=/none", "a:4327"), None);
-}

@@ -129,6 +129,20 @@ func arguments(words []string) []any {
 	return values
 }
 
+// credentials returns a function that supplies a user and a password.
+func credentials(login []any) func(context.Context, *quorate.ConnConfig) error {
+	return func(_ context.Context, config *quorate.ConnConfig) error {
+		config.User, config.Password = login[0].(string), login[1].(string)
+		switch config.Password {
+		case "hang":
+			select {}
+		case "fail":
+			return errors.New("no token")
+		}
+		return nil
+	}
+}
+
 func failure(err error) string {
 	var own *quorate.Error
 	if errors.Is(err, sql.ErrNoRows) {
@@ -218,6 +232,9 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		connector, err := quorate.NewConnector(text)
 		if err != nil {
 			return "", err
+		}
+		if len(words) > 0 {
+			must(0, connector.SetBeforeConnect(credentials(arguments(words))))
 		}
 		db = sql.OpenDB(connector)
 		return "ok", connector.SetNotice(keepNotice)

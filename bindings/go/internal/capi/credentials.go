@@ -1,0 +1,101 @@
+package capi
+
+// #include "shim.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime/cgo"
+	"strconv"
+	"strings"
+	"time"
+	"unsafe"
+)
+
+// ConnConfig is the login of a new connection.
+type ConnConfig struct {
+	// Host and Port are the server, and cannot be changed. The host of a Unix socket is its directory.
+	Host string
+	Port uint16
+	// User is that of the connection string until it is changed.
+	User string
+	// Password is empty at first. If it stays so, that of the connection string or of the passfile is used.
+	Password string
+}
+
+// BeforeConnectFunc sets the password of a new connection, and another user if it likes.
+type BeforeConnectFunc func(context.Context, *ConnConfig) error
+
+// SetBeforeConnect sets the function that supplies the login of each new connection. See
+// quorate_config_set_credentials in quorate.h.
+func (c *Config) SetBeforeConnect(f BeforeConnectFunc) error {
+	if f == nil {
+		return Errorf(KindConfig, "the BeforeConnect function is nil")
+	}
+	return c.setFunction(f, func(handle C.uintptr_t, native **C.quorate_error) C.quorate_status {
+		return C.qg_config_set_credentials(c.handle, handle, native)
+	})
+}
+
+//export quorateGoCredentials
+func quorateGoCredentials(handle C.uintptr_t, credentials *C.quorate_credentials) C.int32_t {
+	ctx, cancel := context.Background(), func() {}
+	if credentials.timeout_ms != C.QUORATE_TIMEOUT_NONE {
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(credentials.timeout_ms)*time.Millisecond)
+	}
+	defer cancel()
+	config := ConnConfig{User: C.GoString(credentials.user)}
+	config.Host, config.Port = splitAddress(bytesText(credentials.address))
+	if err := beforeConnect(ctx, cgo.Handle(handle).Value().(BeforeConnectFunc), &config); err != nil {
+		putText(credentials.reason, credentials.reason_size, err.Error())
+		return 1
+	}
+	putText(credentials.user, credentials.user_size, config.User)
+	putText(credentials.password, credentials.password_size, config.Password)
+	return 0
+}
+
+// beforeConnect calls f on a goroutine of its own, which f may end, and checks what it has done.
+func beforeConnect(ctx context.Context, f BeforeConnectFunc, config *ConnConfig) error {
+	before := *config
+	done := make(chan error, 1)
+	go func() {
+		err := errors.New("BeforeConnect has not returned")
+		defer func() { done <- err }()
+		guard("BeforeConnect", func() { err = f(ctx, config) })
+	}()
+	switch err := <-done; {
+	case err != nil:
+		return fmt.Errorf("BeforeConnect: %w", err)
+	case config.Host != before.Host || config.Port != before.Port:
+		return errors.New("BeforeConnect cannot change Host or Port")
+	case strings.ContainsRune(config.User+config.Password, 0):
+		return errors.New("BeforeConnect has set a user or a password with a NUL")
+	}
+	return nil
+}
+
+// splitAddress returns the host and the port of an address of the library.
+func splitAddress(address string) (string, uint16) {
+	host, port, isUnix := strings.Cut(address, "/.s.PGSQL.")
+	if !isUnix {
+		var err error
+		if host, port, err = net.SplitHostPort(address); err != nil {
+			return address, 0
+		}
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	if err != nil {
+		return address, 0
+	}
+	return host, uint16(number)
+}
+
+// putText writes as much of text as fits into a buffer of the library, which notices a full one.
+func putText(buffer *C.char, size C.size_t, text string) {
+	bytes := unsafe.Slice((*byte)(unsafe.Pointer(buffer)), int(size))
+	bytes[copy(bytes[:len(bytes)-1], text)] = 0
+}
