@@ -6,7 +6,7 @@ def goal(language, database, work, peer):
     if peer.startswith("raw") or peer.endswith("(file)"):
         # Lower bounds, not drivers: a socket loop that knows its one statement, and a file without a network.
         return {"wall": None, "cpu": None}
-    if work.startswith(("first row", "new connection")):
+    if work.startswith(("first row", "new connection", "COPY")):
         return {"wall": 1.0, "cpu": None}
     if language == "go":
         return {"wall": 0.8, "cpu": 0.8} if database == "dqlite" else {"wall": 0.95, "cpu": 0.9}

@@ -266,6 +266,28 @@ fn postgresql_has_the_commands_that_people_know() {
     pipe(&[&url, "copy dumped from stdin csv"], "6,z\n").good();
     let copied = run(&[&url, "copy dumped to stdout"]).good();
     assert_eq!(copied, format!("{all}6\tz\n"));
+
+    // COPY would ignore the rule. In a transaction, the line of a faulty row is found too.
+    let create = "create table ruled (a int); create rule r as on insert to ruled do instead nothing; \
+        create table plain (a int primary key)";
+    let csv = write(directory.path(), "twice.csv", "a\n1\n2\n1\n");
+    let import = |table| format!(".import {csv} {table}");
+    let count = "select count(*) from ruled";
+    assert_eq!(
+        run(&[&url, create, &import("ruled"), count]).good(),
+        "count\n0\n"
+    );
+    let ended = run(&[&url, "begin", &import("plain")]);
+    assert!(
+        ended.err.contains("duplicate key") && ended.err.contains("at line 2"),
+        "{ended:?}"
+    );
+
+    let ended = run(&[&url, "listen news; notify news, 'hello'"]);
+    assert!(
+        ended.err.contains("notification on news from") && ended.err.ends_with(": hello\n"),
+        "{ended:?}"
+    );
 }
 
 #[test]

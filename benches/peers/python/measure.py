@@ -65,7 +65,7 @@ def fill(driver: Driver, blob_type: str, rows: int) -> None:
 
 def compare(database: str, drivers: list[Driver], plan: Plan, only: str) -> None:
     for workload in workloads(plan.rows, plan.written):
-        if only not in workload.name:
+        if only not in workload.name or (database != "postgres" and workload.name.startswith("COPY")):
             continue
         size = workload.size
         for driver in drivers:

@@ -129,6 +129,34 @@ def many(driver: Driver, rows: int) -> Callable[[], None]:
     return run
 
 
+def copy_from(driver: Driver, rows: int) -> Callable[[], None]:
+    cursor = driver.autocommit.cursor()
+    cursor.execute("DROP TABLE IF EXISTS copied")
+    cursor.execute("CREATE TABLE copied (LIKE entry)")
+    values = [(number, "the name of an item", number / 4) for number in range(rows)]
+
+    def run() -> None:
+        with cursor.copy("COPY copied FROM STDIN") as copy:
+            for row in values:
+                copy.write_row(row)
+        if cursor.rowcount != rows:
+            raise AssertionError(f"{driver.name} copies another number of rows")
+
+    return run
+
+
+def copy_to(driver: Driver, rows: int) -> Callable[[], None]:
+    cursor = driver.autocommit.cursor()
+
+    def run() -> None:
+        with cursor.copy(f"COPY (SELECT * FROM item LIMIT {rows}) TO STDOUT") as copy:
+            size = sum(map(len, copy))
+        if cursor.rowcount != rows or size < rows:
+            raise AssertionError(f"{driver.name} copies another number of rows")
+
+    return run
+
+
 def fetch(driver: Driver, columns: str, rows: int) -> Callable[[], None]:
     cursor, sql = driver.autocommit.cursor(), driver.sql(f"SELECT {columns} FROM item WHERE id < ?")
 
@@ -189,6 +217,8 @@ def workloads(rows: int, written: int) -> list[Workload]:
         Workload("transaction of two UPDATEs", transaction, 300),
         Workload("executemany of 100, a row", many, 100),
         Workload("bulk executemany, a row", many, written),
+        Workload("COPY FROM, a row", copy_from, rows),
+        Workload("COPY TO, a row", copy_to, rows),
         Workload("fetchall, a row of 3 columns", scan, rows),
         Workload("fetchall, a row of 50 columns", wide, 2000),
         Workload("a blob of 1 MB", blob, 10),

@@ -49,9 +49,9 @@ class Copy:
         self.connection = connection
         self._operation, self._has_ended = operation, False
         text, writes, is_binary, columns = operation.encode(), c_bool(), c_bool(), c_size_t()
-        turn, outputs = connection._turn, (byref(writes), byref(is_binary), byref(columns))
+        bounds, outputs = (connection._timeout(), connection._turn.handle), (byref(writes), byref(is_binary), byref(columns))
         start, direction = library.quorate_connection_copy, c.COPY_DIRECTION_ANY
-        invoke_interruptible(start, connection._handle, text, len(text), direction, connection._timeout(), turn.handle, *outputs)
+        invoke_interruptible(start, connection._handle, text, len(text), direction, *bounds, *outputs)
         self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
         types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
         self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
@@ -124,10 +124,10 @@ class Copy:
     def _call(self, function: Any, *arguments: Any, outputs: tuple[Any, ...] = ()) -> None:
         if self._has_ended:
             raise self._error or ProgrammingError("the COPY has ended with its block")
-        connection = self.connection
+        connection, turn = self.connection, self.connection._turn
         # The time that the program takes for its data does not count.
-        connection._turn.began = monotonic()
-        invoke_interruptible(function, connection._check(), *arguments, connection._timeout(), connection._turn.handle, *outputs)
+        turn.began = monotonic()
+        invoke_interruptible(function, connection._check(), *arguments, connection._timeout(), turn.handle, *outputs)
 
     def _flush(self) -> None:
         if not self._rows:

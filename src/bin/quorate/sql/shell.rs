@@ -56,6 +56,8 @@ pub(crate) struct Shell {
     connection: Option<Connection>,
     /// The last node that the connection was connected to.
     node: String,
+    /// Whether the connection has run LISTEN.
+    listens: bool,
     /// Messages that are shown after the statement's error, if it has one.
     notes: Vec<String>,
 }
@@ -82,6 +84,7 @@ impl Shell {
             warnings,
             connection: None,
             node: String::new(),
+            listens: false,
             notes: Vec::new(),
         })
     }
@@ -125,11 +128,32 @@ impl Shell {
     ) -> Result<(), Fault> {
         let start = Instant::now();
         let result = run(self);
+        self.listens |= result.is_ok() && begins_with(sql, &["listen"]);
+        self.note_notifications();
         if self.is_timed {
             self.note(&format!("{:.1} ms", start.elapsed().as_secs_f64() * 1000.0));
         }
         self.report(result.as_ref().err(), Some(sql), before);
         result
+    }
+
+    /// Shows the notifications that have arrived, as psql does after each statement.
+    fn note_notifications(&mut self) {
+        while let Some(connection) = self.connection.as_mut().filter(|_| self.listens) {
+            match connection.wait_for_notification(Duration::ZERO) {
+                Ok(None) => return,
+                Ok(Some(one)) => self.note(&format!(
+                    "notification on {} from process {}: {}",
+                    one.channel(),
+                    one.process_id(),
+                    one.payload()
+                )),
+                Err(error) => {
+                    self.listens = error.kind() != ErrorKind::Disconnected;
+                    return self.note(error.message());
+                }
+            }
+        }
     }
 
     /// Ends a statement, or a command if there is no `sql`: writes its error after `before`, and then the notes.
