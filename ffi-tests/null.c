@@ -97,6 +97,16 @@ static int32_t valid_set(void *user_data, const quorate_nodes *nodes)
     return 0;
 }
 
+static void *valid_begin(void *user_data)
+{
+    return user_data;
+}
+
+static void valid_hook(void *user_data, const quorate_report *report)
+{
+    (void)user_data, (void)report;
+}
+
 static void valid_destroy(void *user_data)
 {
     (void)user_data;

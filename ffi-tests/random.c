@@ -7,6 +7,7 @@
  * machine has ended, the table must contain everything that was acknowledged, once, and nothing that was refused.
  *
  * tests/source/header.rs checks that every exported function is called here, or left out for a reason. */
+#include "random/hook.h"
 #include "random/pools.h"
 
 enum { MACHINES = 2, FULL = 5000 };
@@ -58,8 +59,10 @@ int main(int argc, char **argv)
     OK(quorate_config_new(TEXT(url()), &config, &error));
     OK(quorate_config_set(config, TEXT("pool_max_conns"), TEXT("20"), &error));
     if (is_dqlite()) OK(quorate_config_set(config, TEXT("busy_timeout"), TEXT("2ms"), &error));
+    set_hook(config);
     OK(quorate_pool_open_config(config, &common_pool, &error));
     quorate_config_free(config);
+    wait_outside(common_pool);
     exec_sql(common_pool, "DROP TABLE IF EXISTS c_random");
     exec_sql(common_pool, "CREATE TABLE c_random (id BIGINT CHECK (id >= 0), name TEXT)");
     exec_sql(common_pool, "CREATE INDEX c_random_id ON c_random (id)");

@@ -1250,8 +1250,8 @@ typedef struct quorate_value {
     uint32_t name_length;
     /**
      * The name of the parameter, with or without its prefix (`:id`, `@id`, `$id`, `id`), or NULL for a parameter
-     * that is bound by its position. Either all parameters of a call have names, or none has. NULL in values that
-     * the library returns.
+     * that is bound by its position. Either all parameters of a call have names, or none has. NULL in the values
+     * of rows.
      */
     const char *name;
     /**
@@ -1596,6 +1596,149 @@ typedef void (*quorate_notice_fn)(void *user_data,
  * has interrupted the wait, and every half second. It must not use the connection of the call.
  */
 typedef bool (*quorate_interrupt_fn)(void *user_data);
+
+/**
+ * Returns the `context` of a statement's report, such as the caller's span. Called once for each statement, on the thread
+ * of the call that sends it. It must not use the pool.
+ */
+typedef void *(*quorate_begin_fn)(void *user_data);
+
+/**
+ * A statement that has ended. It and all that it points to are valid during the call of the hook. The texts have no NUL
+ * after them. Later versions add members at the end.
+ */
+typedef struct quorate_report {
+    /**
+     * The number of bytes that the running library has filled.
+     */
+    size_t size;
+    /**
+     * What the function `begin` has returned for the statement; NULL if there is none.
+     */
+    void *context;
+    /**
+     * The text, as the program has passed it.
+     */
+    struct quorate_bytes sql;
+    /**
+     * The parameters, with the option `report_values`. There are none for many rows.
+     */
+    const struct quorate_value *params;
+    size_t params_len;
+    /**
+     * The number of sets of parameters: 1, or the rows in one round trip of `quorate_connection_exec_many`.
+     */
+    uint64_t sets;
+    /**
+     * When the call began, in nanoseconds since 1970.
+     */
+    uint64_t started_ns;
+    /**
+     * The time until the statement had ended, which for a query is when its rows were read or closed.
+     */
+    uint64_t duration_ns;
+    /**
+     * The part of that time that it took to get a connection: to wait for one, to find the leader, to connect.
+     */
+    uint64_t wait_ns;
+    /**
+     * The address of the node or instance of the last attempt. Empty if that got no connection.
+     */
+    struct quorate_bytes node;
+    /**
+     * The number of rows that were read.
+     */
+    uint64_t rows_returned;
+    /**
+     * The number of rows that were inserted, changed or deleted; -1 after an error, and if the rows or the result that
+     * would tell were not read.
+     */
+    int64_t rows_changed;
+    /**
+     * The error, with the outcome of the statement; NULL after success. It belongs to the library.
+     */
+    const struct quorate_error *error;
+    /**
+     * How often the statement was retried.
+     */
+    uint32_t retries;
+    /**
+     * Whether the write ran in a group, which shares a commit.
+     */
+    bool is_grouped;
+    /**
+     * Whether the answer to the write was lost, and its receipt has shown that it was applied.
+     */
+    bool is_settled;
+    /**
+     * `dqlite`, `picodata` or `postgresql`.
+     */
+    struct quorate_bytes system;
+    /**
+     * The name of the database.
+     */
+    struct quorate_bytes database;
+    /**
+     * For `quorate_report_span`.
+     */
+    const void *internal;
+} quorate_report;
+
+/**
+ * Receives the report of a statement, once for each call of `begin`. Called on the thread of the call in which the
+ * statement ends, before that call returns. It must not use the pool.
+ */
+typedef void (*quorate_hook_fn)(void *user_data,
+                                const struct quorate_report *report);
+
+/**
+ * Something that happened during a span.
+ */
+typedef struct quorate_trace_event {
+    /**
+     * What happened: `retry`.
+     */
+    struct quorate_bytes name;
+    /**
+     * When it happened, in nanoseconds since 1970.
+     */
+    uint64_t time_ns;
+    /**
+     * The details, as those of a span.
+     */
+    const struct quorate_value *attributes;
+    size_t attributes_len;
+} quorate_trace_event;
+
+/**
+ * What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the report. Later
+ * versions add members at the end.
+ */
+typedef struct quorate_trace_span {
+    /**
+     * The number of bytes that the running library has filled.
+     */
+    size_t size;
+    /**
+     * The command and the first table, such as `INSERT fruit`.
+     */
+    struct quorate_bytes name;
+    /**
+     * The standard attributes, and those that begin with `quorate.`: texts, integers, doubles and truth values, each with
+     * its key as its name.
+     */
+    const struct quorate_value *attributes;
+    size_t attributes_len;
+    /**
+     * The description of the status `error`; empty after success.
+     */
+    struct quorate_bytes error;
+    /**
+     * An event for each of the first attempts that were retried.
+     */
+    const struct quorate_trace_event *events;
+    size_t events_len;
+} quorate_trace_span;
 
 /**
  * Adds the stored nodes to `nodes`, which is empty, with `quorate_nodes_add`; adds none if nothing was
@@ -1948,6 +2091,8 @@ quorate_status quorate_config_new(const char *url,
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled; not for Picodata. See docs/exactly-once.md
+ * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
+ * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
  *
  * Options of dqlite:
  *
@@ -4198,6 +4343,58 @@ bool quorate_cancel_is_fired(const struct quorate_cancel *cancel);
  * allowed.
  */
 void quorate_cancel_free(struct quorate_cancel *cancel);
+
+/* ==================
+ * The statement hook
+ * ==================
+ *
+ * A function of the program that gets a report of each statement of a pool when it has ended, however it was run: for
+ * logs, metrics and traces. A pool without one does no work for it.
+ */
+
+/**
+ * Sets the statement hook. `begin`, `user_data` and `destroy` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_config_set_statement_hook(const struct quorate_config *config,
+                                                 quorate_begin_fn begin,
+                                                 quorate_hook_fn hook,
+                                                 void *user_data,
+                                                 quorate_destroy_fn destroy,
+                                                 struct quorate_error **out_error);
+
+/**
+ * Describes the statement of a report as a span, which is valid as long as the report. It has no literal, parameter or
+ * message of the server, unless the option `report_values` is on. Call it on the thread of the hook. Returns NULL for
+ * NULL.
+ *
+ * Since 0.2.0.
+ */
+const struct quorate_trace_span *quorate_report_span(const struct quorate_report *report);
+
+/**
+ * For a host whose callers wait for a connection outside of the library: adds `waited_ns` to the duration and the wait of
+ * the next call on a pool that has this handle. Never blocks.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_cancel_set_waited(const struct quorate_cancel *cancel,
+                                         uint64_t waited_ns,
+                                         struct quorate_error **out_error);
+
+/**
+ * For such a host: reports a statement that it has given up after `waited_ns`, without a call. `status` is the
+ * `quorate_status` of its error, such as `QUORATE_STATUS_POOL_TIMEOUT`.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_pool_report_unsent(const struct quorate_pool *pool,
+                                          const char *sql,
+                                          size_t sql_len,
+                                          int32_t status,
+                                          uint64_t waited_ns,
+                                          struct quorate_error **out_error);
 
 /* =========
  * Callbacks

@@ -188,8 +188,10 @@ impl<C: AsMut<Connection>> Client<C> {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<u64> {
         let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
-        let done = connection.run(sql, |session, call| {
-            typed(session)?.exec_own(sql, params, call)
+        let done = connection.reported(sql, None, |connection| {
+            connection.run(sql, |session, call| {
+                typed(session)?.exec_own(sql, params, call)
+            })
         })?;
         Ok(done.rows_affected)
     }
@@ -206,9 +208,12 @@ impl<C: AsMut<Connection>> Client<C> {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>> {
         let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
+        connection.report_begin(sql, None);
         let types = connection.start_reading(sql, |session, call| {
             typed(session)?.query_own(sql, params, call)
-        })?;
+        });
+        connection.report_rows(types.as_ref().err());
+        let types = types?;
         let mut all = Vec::new();
         while connection.advance()? {
             all.push(Row::copy(connection.row(), &types));

@@ -154,6 +154,9 @@ pub fn statements(data: &[u8]) {
         assert_eq!(sql::statements_end(text, dialect), end);
         sql::transaction_effect(text, dialect);
         sql::is_rollback(text, dialect);
+        sql::command_and_table(text, dialect);
+        let shown = sql::redacted(text, dialect, 64);
+        assert!(shown.len() <= 64 + " …".len(), "{text:?}");
         for from in [
             Placeholders::Native,
             Placeholders::Question,

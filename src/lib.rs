@@ -97,6 +97,7 @@ mod ffi;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod hook;
 mod lock;
 mod logging;
 mod net;
@@ -129,6 +130,8 @@ pub use crate::connection::rows::{MappedRows, OptionalRow, Rows, TypedRows};
 pub use crate::connection::transaction::{Savepoint, Transaction};
 pub use crate::connection::{Connection, Statement};
 pub use crate::error::{Error, ErrorField, ErrorKind, NodeCause, Outcome, Result};
+pub use crate::hook::report::Report;
+pub use crate::hook::span::{Span, SpanAttribute, SpanEvent};
 pub use crate::logging::{Event, LogLevel, Notice};
 pub use crate::net::cancel::CancelHandle;
 pub use crate::net::deadline::Deadline;

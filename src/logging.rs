@@ -1,6 +1,7 @@
 //! Messages and events, which go to the callbacks of a pool, or else to the `log` facade.
 
 use std::fmt;
+use std::io::Write;
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorField};
@@ -208,6 +209,15 @@ impl Logger {
         if let Some(tell) = &self.event {
             tell(event);
         }
+    }
+
+    /// Writes a warning that an option has asked for. If the program takes no messages, it goes to standard error.
+    pub(crate) fn write_requested(&self, message: &str) {
+        if self.log.is_some() || log::max_level() != log::LevelFilter::Off {
+            return self.warn(format_args!("{message}"));
+        }
+        // There is no other place to tell of a failure.
+        let _ = std::io::stderr().write_all(format!("quorate: {message}\n").as_bytes());
     }
 
     pub(crate) fn write(&self, level: LogLevel, message: fmt::Arguments<'_>) {

@@ -30,6 +30,11 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
+/// Returns the time of day. Only reports use it, so a simulation leaves it alone.
+pub(crate) fn wall_clock() -> std::time::SystemTime {
+    std::time::SystemTime::now()
+}
+
 /// Returns the time since `earlier`.
 #[inline]
 pub(crate) fn elapsed(earlier: Instant) -> Duration {

@@ -11,8 +11,8 @@ export GOTOOLCHAIN=go1.27.5+auto
 go test -race -count=1 -timeout 300s ./...
 # The same linked with the static library, and built by the installed version of Go.
 GOTOOLCHAIN=$installed go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
-# The modules that replace go-dqlite and picodata-go.
-for module in replace/*; do
+# The modules that replace go-dqlite and picodata-go, and that for OpenTelemetry.
+for module in replace/* otelquorate; do
     (cd "$module" && go test -race -count=1 -timeout 300s ./...)
 done
 # Beside pgx and the libraries that stand on database/sql, which are a module of their own.

@@ -87,6 +87,8 @@ setters! {
     on_connect: &str,
     session_reset: &str,
     exactly_once: bool,
+    log_slow: Duration,
+    report_values: bool,
     busy_timeout: Duration,
     transaction_mode: TransactionMode,
     group_commit: &str,

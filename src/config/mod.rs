@@ -24,6 +24,8 @@ use std::time::Duration;
 
 use crate::config::postgres::{Balance, Credentials, CredentialsFn, PostgresConfig, Scheme};
 use crate::error::{Error, ErrorKind, Result};
+use crate::hook::Hook;
+use crate::hook::report::Report;
 use crate::logging::{Event, LogLevel, Logger, Notice};
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Shortcut};
@@ -169,6 +171,7 @@ pub struct Config {
     /// Not used for dqlite.
     pub(crate) postgres: PostgresConfig,
     pub(crate) logger: Logger,
+    pub(crate) hook: Hook,
 }
 
 impl Config {
@@ -229,6 +232,7 @@ impl Config {
             },
             postgres: PostgresConfig::default(),
             logger: Logger::default(),
+            hook: Hook::default(),
         }
     }
 
@@ -342,6 +346,36 @@ impl Config {
     /// at once. It must not make a call that needs a connection.
     pub fn set_notice(&mut self, notice: impl Fn(&Notice) + Send + Sync + 'static) -> &mut Self {
         self.logger.set_notice(notice);
+        self
+    }
+
+    /// Sets the function that gets a [`Report`] of each statement when it has ended, however it was run. It replaces an
+    /// earlier one.
+    ///
+    /// It is called on the thread of the call in which the statement ends, before that call returns. Several threads may
+    /// call it at once. It must not call the pool. A panic in it does not reach the caller.
+    ///
+    /// ```
+    /// # fn main() -> quorate::Result<()> {
+    /// let mut config = quorate::Config::parse("dqlite://10.0.0.1:9001/app")?;
+    /// config.set_statement_hook(|report| println!("{:?} on {}: {}", report.duration, report.node, report.sql));
+    /// # Ok(()) }
+    /// ```
+    pub fn set_statement_hook(
+        &mut self,
+        hook: impl Fn(&Report<'_>) + Send + Sync + 'static,
+    ) -> &mut Self {
+        self.set_statement_hook_with(|| (), move |(), report| hook(report))
+    }
+
+    /// Like [`set_statement_hook`](Config::set_statement_hook), with the caller's context, such as its span. `begin` is
+    /// called for each statement on the thread of the call that sends it, and `hook` gets its result.
+    pub fn set_statement_hook_with<C: Send + 'static>(
+        &mut self,
+        begin: impl Fn() -> C + Send + Sync + 'static,
+        hook: impl Fn(C, &Report<'_>) + Send + Sync + 'static,
+    ) -> &mut Self {
+        self.hook.set(begin, hook);
         self
     }
 

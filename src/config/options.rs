@@ -135,6 +135,8 @@ const SHARED: &[OptionEntry] = &[
         "explicit" => SessionReset::Explicit
     ]),
     field!("exactly_once", pool.exactly_once, switch),
+    field!("log_slow", hook.slow, limit),
+    field!("report_values", hook.has_values, switch),
 ];
 
 /// The largest values that Linux accepts (`MAX_TCP_KEEPCNT` and `MAX_TCP_KEEPIDLE` in its `include/net/tcp.h`).

@@ -162,6 +162,12 @@ impl BatchProgress {
         });
         let step = step.map_err(|error| self.failed(connection, error))?;
         connection.session.note_applied(connection.in_transaction());
+        match &step {
+            BatchStep::Done(result) => {
+                (connection.session).report_end(Ok(Some(result.rows_affected)))
+            }
+            BatchStep::Rows => connection.report_rows(None),
+        }
         self.in_rows = matches!(step, BatchStep::Rows);
         self.rows_write = self.in_rows && connection.outcome_after_run() == Outcome::Unknown;
         // The changes of a transaction are applied by its commit, which is a statement without rows too. Those of a
@@ -174,7 +180,11 @@ impl BatchProgress {
 
     #[cold]
     fn failed(&mut self, connection: &mut Connection, error: Error) -> Error {
+        // The statements after this one are reported when their results are asked for.
+        let reporter = connection.session.reporter.take();
         let error = connection.batch_failed(error, self.left);
+        connection.session.reporter = reporter;
+        connection.session.report_end(Err(&error));
         self.applied |= error.outcome() == Outcome::Unknown;
         error
     }
@@ -457,6 +467,12 @@ impl Connection {
 
     /// Like [`start_batch`](Connection::start_batch). The message does not name the statement: [`Error::item`] does.
     pub(super) fn try_start_batch(&mut self, batch: &Batch) -> Result<()> {
+        self.report_batch(batch.items());
+        let sent = self.send_statements(batch);
+        sent.inspect_err(|error| self.report_rest(Some(error)))
+    }
+
+    fn send_statements(&mut self, batch: &Batch) -> Result<()> {
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;

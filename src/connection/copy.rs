@@ -4,7 +4,7 @@
 //! no program can finish one that lacks a row.
 
 use crate::connection::Connection;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
@@ -65,12 +65,14 @@ impl Connection {
         }
         // A rollback that is given as the text must not end a COPY that runs.
         self.leave_copy("")?;
+        self.report_steps(request.sql, 1);
         let start = self.start_reading(request.sql, |session, call| {
             session
                 .copying()
                 .ok_or_else(not_copying)?
                 .start_copy(request, call)
-        })?;
+        });
+        let start = start.inspect_err(|error| self.report_steps_end(Err(error)))?;
         let copy = CopyState {
             start,
             buffer: Vec::new(),
@@ -206,7 +208,7 @@ impl Connection {
     ) -> Result<()> {
         self.session.pool.check_process()?;
         let copy = self.copy.as_deref_mut().ok_or_else(not_copying)?;
-        let (_running, call) = self.cancel.enter_reading(deadline);
+        let (running, call) = self.cancel.enter_reading(deadline);
         let done = self.session.read(|session| {
             step(
                 session.copying().ok_or_else(not_copying)?,
@@ -223,9 +225,20 @@ impl Connection {
             }
         };
         if copy.end.is_some() {
+            let writes = copy.start.encoder.is_some();
             self.cancel.set_reading(false);
+            drop(running);
+            self.report_copy(writes, done.as_ref().map(|count| count.unwrap_or_default()));
         }
         done.map(drop)
+    }
+
+    /// Reports a COPY that has ended with this number of rows.
+    fn report_copy(&mut self, writes: bool, rows: Result<u64, &Error>) {
+        if let (false, Ok(rows)) = (writes, rows) {
+            self.session.report_returned(rows);
+        }
+        self.report_steps_end(rows.map(|rows| writes.then_some(rows)));
     }
 
     /// Aborts a COPY FROM that runs because of an error of the program, which is returned.
@@ -236,6 +249,7 @@ impl Connection {
         {
             copy.end = Some(Err(error.copy()));
             self.stop_copy();
+            self.report_steps_end(Err(&error));
         }
         error
     }
@@ -243,8 +257,15 @@ impl Connection {
     /// Aborts the COPY, if one runs, within a second. Nothing of a COPY FROM is applied.
     #[cold]
     pub(crate) fn abort_copy(&mut self) {
-        if self.copy.take().is_some_and(|copy| copy.end.is_none()) {
+        if let Some(copy) = self.copy.take().filter(|copy| copy.end.is_none()) {
             self.stop_copy();
+            let error = Error::new(ErrorKind::Cancelled, "the program has aborted the COPY");
+            // The query of a COPY TO may write.
+            let error = match copy.start.encoder {
+                Some(_) => error,
+                None => error.with_outcome(Outcome::Unknown),
+            };
+            self.report_steps_end(Err(&error));
         }
     }
 

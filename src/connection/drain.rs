@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::config::SessionReset;
 use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
+use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
 use crate::error::{Outcome, Result};
 use crate::net::call::Call;
@@ -54,7 +55,11 @@ impl Connection {
         clean_up: impl FnOnce(&mut dyn Session, &Call<'_>) -> Result<()>,
     ) {
         let end = self.reading.or(self.deadline);
-        self.clean_up_until(end, |session, call, _| clean_up(session, call));
+        self.clean_up_until(end, |session, call, recovering| {
+            let cleaned = clean_up(session, call);
+            recovering.report_rows_end(cleaned.as_ref().map(|()| false));
+            cleaned
+        });
     }
 
     /// Closes rows that were dropped, within the limits of [`clean_up`](Connection::clean_up). No caller can get their
@@ -63,7 +68,9 @@ impl Connection {
         let end = self.reading.or(self.deadline);
         self.clean_up_until(end, |session, call, recovering| {
             let was_in_transaction = session.in_transaction();
-            let Err(error) = session.close_rows(call) else {
+            let closed = session.close_rows(call);
+            recovering.report_rows_end(closed.as_ref().map(|()| false));
+            let Err(error) = closed else {
                 return Ok(());
             };
             let logger = &recovering.pool.config.logger;
@@ -88,6 +95,7 @@ impl Connection {
                 next_answer(session, call)
             };
             while let Some(taken) = answer {
+                recovering.report_end(taken.as_ref().map(|()| None));
                 let broken = session.is_broken();
                 match &taken {
                     Ok(()) if in_transaction => recovering.note_applied(session.in_transaction()),
@@ -102,6 +110,20 @@ impl Connection {
                 answer = next_answer(session, call);
             }
             Ok(())
+        });
+        self.report_rest(None);
+    }
+
+    /// Runs a statement that undoes something, within the limits of [`clean_up_until`](Connection::clean_up_until).
+    pub(super) fn undo_until(&mut self, end: Option<Deadline>, sql: &str) {
+        if self.session.lease.is_none() {
+            return;
+        }
+        self.report_begin(sql, None);
+        self.clean_up_until(end, |session, call, recovering| {
+            let done = session.exec(sql, ParamsRef::Positional(&[]), call);
+            recovering.report_end(reporter::changed(&done));
+            done.map(drop)
         });
     }
 
@@ -159,12 +181,10 @@ impl Connection {
     /// Undoes savepoint number `depth`, which was dropped, within a second. If that fails, the transaction cannot
     /// return to the savepoint, and is lost with its connection.
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
-        self.clean_up_until(self.deadline, |session, call, _| {
-            for statement in undo_statements(depth) {
-                session.exec(&statement, ParamsRef::Positional(&[]), call)?;
-            }
-            Ok(())
-        });
+        let end = clean_up_deadline(DROP_TIMEOUT, self.deadline);
+        for statement in undo_statements(depth) {
+            self.undo_until(Some(end), &statement);
+        }
     }
 }
 

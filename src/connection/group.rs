@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::config::GroupCommit;
 use crate::connection::Connection;
+use crate::connection::reporter::{self, Reporter};
 use crate::connection::transaction_state::TransactionState;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
@@ -53,19 +54,29 @@ pub(crate) fn exec(
     cancel: Option<&CancelHandle>,
 ) -> Result<ExecResult> {
     let (mut _alone, mut waited) = (None, Duration::ZERO);
-    if pool.config.group_commit() != GroupCommit::Off && sql::begins_write(sql) {
-        pool.check_open()?;
+    let (hint, mut reporter) = (
+        RoutingHint::Statement(sql, params),
+        Reporter::of(pool, cancel),
+    );
+    let may_join = pool.config.group_commit() != GroupCommit::Off && sql::begins_write(sql);
+    if may_join && pool.check_open().is_ok() {
         let _running = cancel.and_then(CancelHandle::enter);
         let call = Call::within(*deadline.insert(pool.begin(deadline, None).0), cancel);
-        match join(pool, sql, params, &call, || {}) {
-            Turn::Done(result) => return result,
+        match join(pool, sql, params, &call, &mut reporter, || {}) {
+            Turn::Done(result) => {
+                if let Some(reporter) = &mut reporter {
+                    reporter.report_alone(hint, reporter::changed(&result));
+                }
+                return result;
+            }
             Turn::Alone(alone, time) => (_alone, waited) = (alone, time),
         }
     }
-    let hint = RoutingHint::Statement(sql, params);
-    let mut connection = Connection::check_out(pool, hint, deadline, cancel)?;
+    let mut connection = Connection::check_out_with(pool, hint, deadline, cancel, reporter)?;
     connection.session.waited_for_group = waited;
-    connection.run(sql, |session, call| session.exec(sql, params, call))
+    connection.reported(sql, Some(params), |connection| {
+        connection.run(sql, |session, call| session.exec(sql, params, call))
+    })
 }
 
 impl Connection {
@@ -90,7 +101,8 @@ impl Connection {
         };
         let (_running, call) = self.cancel.enter(deadline);
         let session = &mut self.session;
-        let turn = join(&session.pool, sql, params, &call, || session.lease = None);
+        let (reporter, leave) = (&mut session.reporter, || session.lease = None);
+        let turn = join(&session.pool, sql, params, &call, reporter, leave);
         match &turn {
             Turn::Done(result) => session.shared = result.as_ref().ok().copied(),
             Turn::Alone(_, waited) => {
@@ -108,6 +120,7 @@ fn join(
     sql: &str,
     params: ParamsRef<'_>,
     call: &Call<'_>,
+    reporter: &mut Option<Box<Reporter>>,
     before_wait: impl FnOnce(),
 ) -> Turn {
     let groups = &pool.groups;
@@ -134,9 +147,13 @@ fn join(
         params: params.into(),
     };
     let began = system::now();
-    match groups.wait(write, Deadline::after(wait), call, |runner| {
+    let (result, sendings) = groups.wait(write, Deadline::after(wait), call, |runner| {
         start(pool, runner)
-    }) {
+    });
+    if let Some(reporter) = reporter {
+        reporter.grouped(sendings, result.is_some());
+    }
+    match result {
         Some(result) => Turn::Done(result),
         None => Turn::Alone(None, system::elapsed(began).min(wait)),
     }
@@ -178,7 +195,9 @@ fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
     let mut last = Ran::default();
     while last.size > 1 || pool.groups.goes_on(runner) {
         let deadline = Some(Deadline::after(MAX_WAIT));
-        let mut connection = Connection::check_out(pool, RoutingHint::Any, deadline, None)?;
+        // Each write is reported by its own caller.
+        let mut connection =
+            Connection::check_out_with(pool, RoutingHint::Any, deadline, None, None)?;
         // By this text the runner takes its turn among the calls that wait for the write lock.
         last = connection.run("BEGIN IMMEDIATE", |session, _| {
             let Ran { size, waiting } = std::mem::take(&mut last);
@@ -224,16 +243,22 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
         return Ok(Ran::default());
     }
     let writer = single_writer(session)?;
+    if pool.config.hook.is_on() {
+        group.note_sent(&writer.address().into());
+    }
     let (results, ended) = match writer.exec_together(&writes, &group.call()) {
         Ok(results) => (results, Ok(())),
         Err(error) => ((0..size).map(|_| Shared::Again).collect(), Err(error)),
     };
+    if session.take_recoveries().is_settled {
+        group.note_settled();
+    }
     let is_applied = |result: &&Shared| matches!(result, Shared::Done(Ok(_)));
     let applied = results.iter().filter(is_applied).count();
     pool.counters.count_group(applied as u64);
     let waiting = pool.groups.waiting();
     if !pool.groups.finish(group, results) {
-        writer.retire_receipt();
+        single_writer(session)?.retire_receipt();
     }
     ended.map(|()| Ran { size, waiting })
 }

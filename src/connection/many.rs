@@ -1,5 +1,7 @@
 //! One statement with many sets of parameters, which are sent in several batches.
 
+use std::sync::Arc;
+
 use crate::connection::Connection;
 use crate::connection::batch::{Batch, BatchProgress, BatchResults};
 use crate::connection::bounds::KeepsDeadline;
@@ -37,13 +39,49 @@ pub(crate) struct Many {
 impl Many {
     /// Sends a batch and reads all its results. Returns the first error, with the outcome of all batches together.
     pub(crate) fn send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
-        let sent = self.try_send(connection, batch);
-        sent.map_err(|error| self.with_outcome(connection, error))
+        let send = |many: &mut Many, connection: &mut Connection| {
+            let sent = many.try_send(connection, batch);
+            sent.map_err(|error| many.with_outcome(connection, error))
+        };
+        match batch.items() {
+            [first, rest @ ..] if rest.iter().all(|item| Arc::ptr_eq(&item.sql, &first.sql)) => {
+                self.reported(connection, &first.sql, batch.len(), send)
+            }
+            // Different statements have a report each.
+            _ => send(self, connection),
+        }
+    }
+
+    /// Sends one statement with this number of sets of parameters, and reports them together.
+    fn reported(
+        &mut self,
+        connection: &mut Connection,
+        sql: &str,
+        sets: usize,
+        send: impl FnOnce(&mut Many, &mut Connection) -> Result<()>,
+    ) -> Result<()> {
+        let before = self.result.rows_affected;
+        connection.report_steps(sql, sets);
+        let sent = send(self, connection);
+        let changed = self.result.rows_affected - before;
+        connection.report_steps_end(sent.as_ref().map(|()| Some(changed)));
+        sent
     }
 
     /// Like [`send`](Many::send), for one statement with each of the sets. Rows are discarded. Where the server can, all
     /// sets share one request, so that an error undoes them together.
     pub(crate) fn send_each(
+        &mut self,
+        connection: &mut Connection,
+        sql: &str,
+        sets: &[&[ValueRef<'_>]],
+    ) -> Result<()> {
+        self.reported(connection, sql, sets.len(), |many, connection| {
+            many.try_send_each(connection, sql, sets)
+        })
+    }
+
+    fn try_send_each(
         &mut self,
         connection: &mut Connection,
         sql: &str,

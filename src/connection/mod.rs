@@ -12,6 +12,7 @@
 //! | `rows`, `batch` | the results of a query and of a batch |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
+//! | `reporter` | the report of each statement, for the hook |
 //! | `drain` | what is cleaned up before the next use |
 
 pub(crate) mod batch;
@@ -23,6 +24,7 @@ pub(crate) mod group;
 pub(crate) mod many;
 pub(crate) mod notifications;
 mod recovery;
+mod reporter;
 pub(crate) mod retry;
 pub(crate) mod rows;
 pub(crate) mod transaction;
@@ -34,6 +36,7 @@ use std::time::Duration;
 
 use crate::connection::group::Turn;
 use crate::connection::recovery::RecoveringSession;
+use crate::connection::reporter::Reporter;
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction_state::{Begun, TransactionState};
 use crate::error::{Error, Result};
@@ -89,21 +92,38 @@ impl Connection {
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
     ) -> Result<Connection> {
-        pool.check_open()?;
+        Connection::check_out_with(pool, hint, deadline, cancel, Reporter::of(pool, cancel))
+    }
+
+    /// Like [`check_out`](Connection::check_out), for a call that `reporter` follows already, or that has no report.
+    #[inline]
+    fn check_out_with(
+        pool: &Arc<PoolInner>,
+        hint: RoutingHint<'_>,
+        deadline: Option<Deadline>,
+        cancel: Option<&CancelHandle>,
+        mut reporter: Option<Box<Reporter>>,
+    ) -> Result<Connection> {
         let cancel = Cancel {
             // A copy from the start: a handle without copies counts as one that nobody can cancel.
             own: cancel.cloned().map_or_else(OnceCell::new, OnceCell::from),
             lent: None,
         };
         let (begun, now) = pool.begin(deadline, None);
-        let lease = {
+        let lease = Reporter::lease(&mut reporter, || {
+            pool.check_open()?;
             let (_running, call) = cancel.enter(begun);
             let checked = call.check_at(now);
             checked.inspect_err(|_| pool.counters.count_cancelled_acquire())?;
-            pool.lease(hint, &call, now)?
-        };
+            pool.lease(hint, &call, now)
+        });
+        let lease = lease.inspect_err(|error| {
+            if let Some(reporter) = &mut reporter {
+                reporter.report_alone(hint, Err(error));
+            }
+        })?;
         Ok(Connection {
-            session: RecoveringSession::new(pool, lease),
+            session: RecoveringSession::new(pool, lease, reporter),
             cancel,
             deadline,
             timeout: None,
@@ -140,11 +160,7 @@ impl Connection {
             self.abort_copy();
         }
         if self.is_open_on_server() {
-            self.clean_up_until(self.deadline, |session, call, _| {
-                session
-                    .exec("ROLLBACK", ParamsRef::Positional(&[]), call)
-                    .map(|_| ())
-            });
+            self.undo_until(self.deadline, "ROLLBACK");
         }
         self.session.transaction = TransactionState::Sound;
         self.session.begun = Begun::No;
@@ -213,6 +229,13 @@ impl Connection {
     /// The server's error, or the error that kept the statement from reaching the server.
     pub fn exec(&mut self, sql: impl AsRef<str>, params: impl Params) -> Result<ExecResult> {
         let sql = sql.as_ref();
+        params.with_values(|params| {
+            self.reported(sql, Some(params), |own| own.exec_values(sql, params))
+        })
+    }
+
+    #[inline]
+    fn exec_values(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<ExecResult> {
         if self.session.transaction != TransactionState::Sound {
             let verified = self.verify_transaction(self.next_deadline());
             if let Some(lost) = self.session.transaction.lost() {
@@ -220,13 +243,11 @@ impl Connection {
             }
             verified?;
         }
-        params.with_values(|params| {
-            let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
-                Some(Turn::Done(result)) => return result,
-                turn => turn,
-            };
-            self.run(sql, |session, call| session.exec(sql, params, call))
-        })
+        let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
+            Some(Turn::Done(result)) => return result,
+            turn => turn,
+        };
+        self.run(sql, |session, call| session.exec(sql, params, call))
     }
 
     /// Runs statements that return no rows, like [`exec`](Connection::exec), and returns only the number of changed
@@ -252,11 +273,13 @@ impl Connection {
     #[inline]
     pub(crate) fn start_query(&mut self, sql: &str, params: impl Params) -> Result<()> {
         params.with_values(|params: ParamsRef<'_>| {
-            let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
-                Some(Turn::Done(result)) => return result.map(drop),
-                turn => turn,
+            self.report_begin(sql, Some(params));
+            let started = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
+                Some(Turn::Done(result)) => result.map(drop),
+                _alone => self.start_reading(sql, |session, call| session.query(sql, params, call)),
             };
-            self.start_reading(sql, |session, call| session.query(sql, params, call))
+            self.report_rows(started.as_ref().err());
+            started
         })
     }
 
@@ -396,6 +419,7 @@ impl Connection {
         {
             return None;
         }
+        self.report_call();
         let (deadline, now) = self.begin_run().ok()?;
         self.next_call = Some(deadline);
         Call::within(deadline, self.cancel.get())

@@ -13,6 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::{Begun, TransactionState};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
@@ -53,10 +54,16 @@ pub(super) struct RecoveringSession {
     pub(super) shared: Option<ExecResult>,
     /// How much of the next statement's `busy_timeout` is used up.
     pub(super) waited_for_group: Duration,
+    /// `Some` if the pool wants reports of statements.
+    pub(super) reporter: Option<Box<Reporter>>,
 }
 
 impl RecoveringSession {
-    pub(super) fn new(pool: &Arc<PoolInner>, lease: Lease) -> Self {
+    pub(super) fn new(
+        pool: &Arc<PoolInner>,
+        lease: Lease,
+        reporter: Option<Box<Reporter>>,
+    ) -> Self {
         RecoveringSession {
             pool: Arc::clone(pool),
             inbox: None,
@@ -70,6 +77,7 @@ impl RecoveringSession {
             is_submitted: false,
             shared: None,
             waited_for_group: Duration::ZERO,
+            reporter,
         }
     }
 
@@ -115,7 +123,9 @@ impl RecoveringSession {
             }
             let lease = match &mut self.lease {
                 Some(lease) => lease,
-                None => match self.pool.lease(RoutingHint::Any, call, Moment::recent()) {
+                None => match Reporter::lease(&mut self.reporter, || {
+                    self.pool.lease(RoutingHint::Any, call, Moment::recent())
+                }) {
                     Ok(lease) => self.lease.insert(with_inbox(lease, &self.inbox)),
                     Err(error) => {
                         self.lose_unbegun();
@@ -170,6 +180,21 @@ impl RecoveringSession {
     /// The call is not retried. The error is that of the call.
     #[cold]
     pub(super) fn failed<'c>(
+        &mut self,
+        error: Error,
+        was_in_transaction: bool,
+        call: &Call<'c>,
+        retries: &mut Retries<'c>,
+    ) -> Result<()> {
+        let attempt = self.reporter.as_ref().map(|one| one.attempt(&error));
+        self.prepare_retry(error, was_in_transaction, call, retries)?;
+        if let (Some(reporter), Some(attempt)) = (&mut self.reporter, attempt) {
+            reporter.retried(attempt);
+        }
+        Ok(())
+    }
+
+    fn prepare_retry<'c>(
         &mut self,
         error: Error,
         was_in_transaction: bool,

@@ -252,10 +252,11 @@ impl Connection {
         if self.session.shared.is_some() {
             return Ok(false);
         }
+        let mut rows = 0;
         let advanced = self.read(|session, call| {
             loop {
                 match session.next_row()? {
-                    NextRow::Row => {}
+                    NextRow::Row => rows += 1,
                     NextRow::End => return Ok(false),
                     NextRow::Wait => {
                         session.receive_rows(call)?;
@@ -271,12 +272,21 @@ impl Connection {
                 }
             }
         });
+        self.session.report_returned(rows);
+        if let Ok(false) = advanced {
+            self.report_rows_end(Ok(true));
+        }
         advanced.map_err(|error| self.reading_failed(error))
     }
 
     /// Advances to the next row if it has been received. Never blocks.
     pub(crate) fn next_received(&mut self) -> Result<NextRow> {
         let next = self.session.next_row();
+        match next {
+            Ok(NextRow::Row) => self.session.report_returned(1),
+            Ok(NextRow::End) => self.report_rows_end(Ok(true)),
+            _ => {}
+        }
         next.map_err(|error| self.reading_failed(error))
     }
 
@@ -285,9 +295,13 @@ impl Connection {
     fn next_row(&mut self) -> Result<bool> {
         loop {
             match self.session.next_row()? {
-                NextRow::Row => return Ok(true),
+                NextRow::Row => {
+                    self.session.report_returned(1);
+                    return Ok(true);
+                }
                 NextRow::End => {
                     self.cancel.set_reading(false);
+                    self.report_rows_end(Ok(true));
                     return Ok(false);
                 }
                 NextRow::Wait => self.read(|session, call| session.receive_rows(call))?,
@@ -320,6 +334,7 @@ impl Connection {
     pub(crate) fn close_rows(&mut self) -> Result<()> {
         let closed = self.try_close_rows();
         self.cancel.set_reading(false);
+        self.report_rows_end(closed.as_ref().map(|()| false));
         closed
     }
 
@@ -344,7 +359,9 @@ impl Connection {
     fn reading_failed(&mut self, error: Error) -> Error {
         self.cancel.set_reading(false);
         self.drain_rows();
-        self.judge_reading(error)
+        let error = self.judge_reading(error);
+        self.report_rows_end(Err(&error));
+        error
     }
 
     /// Returns the error of reading a response. Errors of a batch are judged by
@@ -398,12 +415,16 @@ impl Connection {
     /// Takes no generic parameters, so that it is compiled once: all queries for one row run the same code.
     #[inline(never)]
     fn start_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
-        let (deadline, now) = self.begin_run()?;
-        // This is one call: the row and the rest of the response have no timeouts of their own.
-        self.reading = Some(deadline);
-        self.run_until(deadline, now, sql, Reads::Beginning, |session, call| {
-            session.query_first(sql, params, call)
-        })?;
+        self.report_begin(sql, Some(params));
+        let started = self.begin_run().and_then(|(deadline, now)| {
+            // This is one call: the row and the rest of the response have no timeouts of their own.
+            self.reading = Some(deadline);
+            self.run_until(deadline, now, sql, Reads::Beginning, |session, call| {
+                session.query_first(sql, params, call)
+            })
+        });
+        self.report_rows(started.as_ref().err());
+        started?;
         if self.advance()? {
             return Ok(());
         }

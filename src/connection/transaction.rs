@@ -344,7 +344,7 @@ pub(crate) fn commit(connection: &mut Connection) -> Result<()> {
         )
         .with_outcome(Outcome::Unknown));
     }
-    if connection.end_unsent()? {
+    if connection.end_unsent("COMMIT")? {
         return Ok(());
     }
     let error = match connection.exec("COMMIT", ()) {
@@ -372,7 +372,7 @@ pub(crate) fn commit(connection: &mut Connection) -> Result<()> {
 
 /// Rolls back, and closes the connection if the server does not respond.
 pub(crate) fn rollback(connection: &mut Connection) -> Result<()> {
-    if connection.end_unsent()? {
+    if connection.end_unsent("ROLLBACK")? {
         return Ok(());
     }
     let rolled_back = connection.exec("ROLLBACK", ()).map(|_| ());

@@ -377,26 +377,28 @@ impl Connection {
             return Ok(false);
         }
         // The first statement is a call of its own, with a deadline of its own.
-        self.check_call()?;
+        self.check_call("BEGIN")?;
         self.session.begun = Begun::Next;
         Ok(true)
     }
 
     /// Ends a transaction that was begun and has run no statement. Returns false if there is none.
-    pub(super) fn end_unsent(&mut self) -> Result<bool> {
+    pub(super) fn end_unsent(&mut self, sql: &str) -> Result<bool> {
         if !self.session.begins() {
             return Ok(false);
         }
         self.session.begun = Begun::No;
-        self.check_call()?;
+        self.check_call(sql)?;
         Ok(true)
     }
 
-    /// Begins and ends a call that needs no server.
-    fn check_call(&mut self) -> Result<()> {
-        let (deadline, now) = self.begin_run()?;
-        let (_running, call) = self.cancel.enter(deadline);
-        call.check_at(now)
+    /// Begins and ends a call that needs no server. It is reported as `sql`, as on every other database.
+    fn check_call(&mut self, sql: &str) -> Result<ExecResult> {
+        self.reported(sql, None, |own| {
+            let (deadline, now) = own.begin_run()?;
+            let (_running, call) = own.cancel.enter(deadline);
+            call.check_at(now).map(|()| ExecResult::default())
+        })
     }
 
     /// Returns the result of a statement after the transaction was lost: a rollback ends the transaction, anything

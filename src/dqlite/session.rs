@@ -596,6 +596,10 @@ fn may_be_wrong_request_type(error: &Error) -> bool {
 }
 
 impl SingleWriter for DqliteSession {
+    fn address(&self) -> &str {
+        &self.address
+    }
+
     fn needs_write_lock(&mut self, sql: &str) -> bool {
         if self.transaction.is_open {
             return false;

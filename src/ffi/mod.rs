@@ -66,6 +66,7 @@ mod connection;
 mod copy;
 mod credentials;
 mod error;
+mod hook;
 mod node;
 mod nodes;
 mod notice;

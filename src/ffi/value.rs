@@ -183,8 +183,8 @@ pub struct quorate_value {
     /// The number of bytes in `name`, or `UINT32_MAX` if the name ends at its first NUL.
     pub name_length: u32,
     /// The name of the parameter, with or without its prefix (`:id`, `@id`, `$id`, `id`), or NULL for a parameter
-    /// that is bound by its position. Either all parameters of a call have names, or none has. NULL in values that
-    /// the library returns.
+    /// that is bound by its position. Either all parameters of a call have names, or none has. NULL in the values
+    /// of rows.
     pub name: *const c_char,
     /// The content, in the member that belongs to `kind`.
     pub data: quorate_value_data,

@@ -146,7 +146,6 @@ impl Address {
         }
     }
 
-    #[cfg(test)]
     /// Returns the TCP port, or `None` for a Unix socket.
     pub(crate) fn port(&self) -> Option<u16> {
         match &self.0 {

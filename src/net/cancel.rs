@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::lock::Mutex;
 use crate::net::waker::{Waker, remove};
@@ -38,6 +38,8 @@ struct State {
     /// The threads that are in a call that uses this handle.
     running: Mutex<Vec<Arc<Waker>>>,
     ask: Option<Ask>,
+    /// How many nanoseconds a host has waited for a connection before the next call.
+    waited: AtomicU64,
 }
 
 impl State {
@@ -100,8 +102,19 @@ impl CancelHandle {
                 reading: AtomicBool::new(false),
                 running: Mutex::new(Vec::new()),
                 ask,
+                waited: AtomicU64::new(0),
             }),
         }
+    }
+
+    /// Records how long a host has waited for a connection before the next call that has this handle.
+    pub(crate) fn set_waited(&self, nanoseconds: u64) {
+        self.state.waited.store(nanoseconds, Ordering::Relaxed);
+    }
+
+    /// Returns that time, once.
+    pub(crate) fn take_waited(&self) -> std::time::Duration {
+        std::time::Duration::from_nanos(self.state.waited.swap(0, Ordering::Relaxed))
     }
 
     /// Cancels the handle. Never blocks. Any thread may call this, any number of times.

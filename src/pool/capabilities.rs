@@ -65,6 +65,9 @@ pub(crate) trait TableSharding: Send + Sync {
 
 /// A session with SQLite, whose database has one write lock.
 pub(crate) trait SingleWriter {
+    /// Returns the address of the node.
+    fn address(&self) -> &str;
+
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &str) -> bool;
 

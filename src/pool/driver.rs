@@ -161,6 +161,14 @@ pub(crate) struct Description {
     pub(crate) types: Arc<[u32]>,
 }
 
+/// What a session has done by itself to complete statements.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Recoveries {
+    pub(crate) retries: u32,
+    /// Whether an answer was lost, and a receipt has shown that its write was applied.
+    pub(crate) is_settled: bool,
+}
+
 /// The response to one statement of a batch.
 pub(crate) enum BatchStep {
     /// The statement ran and returned no rows.
@@ -194,6 +202,11 @@ pub(crate) trait Session: Send {
     /// Returns the address of the server, if the endpoint stands for several.
     fn node(&self) -> Option<&str> {
         None
+    }
+
+    /// Returns what the session has done by itself since this was last called, for the report of a statement.
+    fn take_recoveries(&mut self) -> Recoveries {
+        Recoveries::default()
     }
 
     /// Inspects an idle session without waiting.

@@ -60,6 +60,16 @@ pub(crate) struct Member {
     wait_limit: Deadline,
     waker: Arc<Waker>,
     progress: Mutex<Progress>,
+    sendings: Mutex<Sendings>,
+}
+
+/// The groups that a write was in, for its report.
+#[derive(Default)]
+pub(crate) struct Sendings {
+    pub(crate) times: u32,
+    /// Where the last one ran, and whether a receipt has shown that it was applied.
+    pub(crate) node: Option<Arc<str>>,
+    pub(crate) is_settled: bool,
 }
 
 enum Progress {
@@ -139,16 +149,28 @@ impl Groups {
         wait_limit: Deadline,
         call: &Call<'_>,
         start: impl FnOnce(Runner),
-    ) -> Option<Result<ExecResult>> {
+    ) -> (Option<Result<ExecResult>>, Sendings) {
         let member = Arc::new(Member {
             write,
             deadline: call.deadline,
             wait_limit,
             waker: Waker::current(),
             progress: Mutex::new(Progress::Waiting),
+            sendings: Mutex::default(),
         });
+        let result = self.wait_as(&member, call, start);
+        let sendings = std::mem::take(&mut *member.sendings.lock());
+        (result, sendings)
+    }
+
+    fn wait_as(
+        &self,
+        member: &Arc<Member>,
+        call: &Call<'_>,
+        start: impl FnOnce(Runner),
+    ) -> Option<Result<ExecResult>> {
         let mut state = self.state.lock();
-        state.waiting.push_back(Arc::clone(&member));
+        state.waiting.push_back(Arc::clone(member));
         let is_new = state.runner.is_none();
         state.runners_started += u64::from(is_new);
         let next = Runner(state.runners_started);
@@ -157,7 +179,7 @@ impl Groups {
         if is_new {
             start(runner);
         }
-        let mut limited = call.at_most(wait_limit);
+        let mut limited = call.at_most(member.wait_limit);
         loop {
             let is_over = limited.wait(&member.waker).is_err();
             let mut progress = member.progress.lock();
@@ -172,7 +194,7 @@ impl Groups {
             }
         }
         let mut state = self.state.lock();
-        state.waiting.retain(|other| !Arc::ptr_eq(other, &member));
+        state.waiting.retain(|other| !Arc::ptr_eq(other, member));
         let ended = call.check();
         // Its connection may be dead. The next write starts another runner.
         state.runner.take_if(|own| ended.is_ok() && *own == runner);
@@ -313,6 +335,22 @@ impl Sending {
 impl Group {
     pub(crate) fn writes(&self) -> Vec<&BatchItem> {
         self.members.iter().map(|member| &member.write).collect()
+    }
+
+    /// Records for the reports of the members that the group is sent to `node`.
+    pub(crate) fn note_sent(&self, node: &Arc<str>) {
+        for member in &self.members {
+            let mut sendings = member.sendings.lock();
+            sendings.times += 1;
+            sendings.node = Some(Arc::clone(node));
+        }
+    }
+
+    /// Records for the same that a receipt has shown it to be applied.
+    pub(crate) fn note_settled(&self) {
+        for member in &self.members {
+            member.sendings.lock().is_settled = true;
+        }
     }
 
     /// Returns a call that lasts as long as that of any member.

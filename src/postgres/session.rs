@@ -36,7 +36,9 @@ use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, PostgresProtocol, TypedParams};
 use crate::pool::copying::Copying;
-use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
+use crate::pool::driver::{
+    BatchStep, Description, ExecResult, NextRow, Recoveries, Session, UNUSED,
+};
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::login::startup::Greeting;
@@ -70,6 +72,7 @@ pub(crate) struct PostgresSession {
     statements: StatementCache<Arc<Prepared>>,
     /// Whether this session may have defined or changed a table, which a rollback would undo.
     has_defined: bool,
+    recoveries: Recoveries,
     names: Names,
     reading: RowReader,
     /// The result of the last statement that returned no rows, if it ran as a query or as a batch step.
@@ -115,6 +118,7 @@ impl PostgresSession {
             greeting,
             statements: StatementCache::new(options.statement_cache),
             has_defined: false,
+            recoveries: Recoveries::default(),
             names: Names::default(),
             options,
             reading: RowReader::default(),
@@ -336,6 +340,10 @@ impl Session for PostgresSession {
 
     fn node(&self) -> Option<&str> {
         Some(&self.address)
+    }
+
+    fn take_recoveries(&mut self) -> Recoveries {
+        std::mem::take(&mut self.recoveries)
     }
 
     fn idle(&mut self) -> Idle {

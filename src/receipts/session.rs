@@ -22,7 +22,7 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
-use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session};
+use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
 use crate::receipts::settle::check_server;
 use crate::receipts::store::{Owned, Store};
 use crate::sql::{self, Dialect, Effect, Work};
@@ -57,6 +57,7 @@ pub(super) struct ReceiptSession {
     /// What the inner session had reported when it was closed.
     had_state: bool,
     ended: u64,
+    recoveries: Recoveries,
 }
 
 /// Whether a transaction has written.
@@ -124,6 +125,7 @@ impl ReceiptSession {
             known: HashMap::new(),
             had_state: false,
             ended: 0,
+            recoveries: Recoveries::default(),
         })
     }
 
@@ -350,6 +352,10 @@ impl Session for ReceiptSession {
 
     fn node(&self) -> Option<&str> {
         self.inner.as_deref()?.node()
+    }
+
+    fn take_recoveries(&mut self) -> Recoveries {
+        std::mem::take(&mut self.recoveries)
     }
 
     fn idle(&mut self) -> Idle {

@@ -19,6 +19,7 @@
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
+//! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
 //! Every function is pure, takes time linear in the length of the text, and never panics. Offsets are in
@@ -33,6 +34,7 @@ mod functions;
 mod operand;
 mod parameter;
 mod placeholder;
+mod redact;
 mod session;
 mod shape;
 mod sharing;
@@ -66,6 +68,7 @@ pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters}
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, rewrite,
 };
+pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::session::{
     SessionEffect, changes_session, copies_to_program, defines, drops_prepared, listens,
     only_listens, only_sets_up_session, redefines, session_effect,

@@ -6,6 +6,7 @@ mod connecting;
 mod discarded_connections;
 mod exactly_once;
 mod first_rows;
+mod hook;
 mod long_durations;
 mod lost_transaction;
 #[cfg(feature = "postgres")]

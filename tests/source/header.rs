@@ -33,6 +33,7 @@ const SOURCES: &[&str] = &[
     "notice",
     "notification",
     "cancel",
+    "hook",
     "callback",
     "buffer",
     "nodes",

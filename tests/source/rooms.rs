@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 24] = [
+const ROOMS: [&str; 25] = [
     "error",
     "platform",
     "process",
@@ -19,6 +19,7 @@ const ROOMS: [&str; 24] = [
     "logging",
     "node_store",
     "value",
+    "hook",
     "config",
     "pool",
     "connection",

@@ -37,6 +37,7 @@ type driverOptions struct {
 	dial    DialFunc
 	log     LogFunc
 	tracing LogLevel
+	hook    capi.StatementHook
 	limit   time.Duration
 	busy    time.Duration
 	values  [][2]string
@@ -201,6 +202,11 @@ func (d *Driver) config(location string, timeout time.Duration) (*capi.Config, e
 	}
 	if d.options.log != nil {
 		if err := config.SetLog(cluster.LogTo(d.options.log)); err != nil {
+			return nil, err
+		}
+	}
+	if d.options.hook != nil {
+		if err := config.SetStatementHook(d.options.hook); err != nil {
 			return nil, err
 		}
 	}

@@ -16,6 +16,7 @@ type poolOpts struct {
 	logger   logger.Logger
 	level    *logger.LogLevel
 	options  map[string]string
+	hook     capi.StatementHook
 }
 
 // WithBalanceStrategy sets the strategy that chooses the instance for a call. By default the instances take turns,
@@ -93,6 +94,11 @@ func apply(opts []PoolOption, config *capi.Config) error {
 	}
 	for name, value := range o.options {
 		if err := config.Set(name, value); err != nil {
+			return err
+		}
+	}
+	if o.hook != nil {
+		if err := config.SetStatementHook(o.hook); err != nil {
 			return err
 		}
 	}

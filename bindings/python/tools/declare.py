@@ -53,7 +53,7 @@ class Header:
         text = re.sub(r"^\s*#[^\n]*", "", text, flags=re.M)
         self.structs = re.findall(r"typedef (?:struct|union) (\w+) {(.*?)} \1;", text, flags=re.S)
         self.unions = set(re.findall(r"typedef union (\w+) {", text))
-        self.callbacks = re.findall(r"typedef ([\w ]+?)\s*\(\*(\w+)\)\((.*?)\);", text, flags=re.S)
+        self.callbacks = re.findall(r"typedef ([\w *]+?)\s*\(\*(\w+)\)\((.*?)\);", text, flags=re.S)
         rest = re.sub(r"typedef .*?{.*?}[^;]*;|typedef [^{;]*;|enum \w+\s*:?[^{;]*{.*?};", "", text, flags=re.S)
         self.functions = re.findall(r"^([\w *]+?)(quorate_\w+)\(([^)]*)\);", rest, flags=re.M)
 

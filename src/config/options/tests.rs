@@ -234,6 +234,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("sslkey", "/etc/a&b=c.key"),
     ("sslservername", "db.example"),
     ("dial_timeout", "86400s"),
+    ("log_slow", "250ms"),
+    ("report_values", "on"),
     ("keepalives", "off"),
     ("keepalives_idle", "0s"),
     ("keepalives_interval", "5s"),

@@ -99,6 +99,7 @@ impl PostgresSession {
             self.options
                 .logger
                 .debug(format_args!("{node}: {error}; reading again"));
+            self.recoveries.retries = self.recoveries.retries.saturating_add(1);
             error = match self.run_once(sql, given, call) {
                 Err(error) if is_transient(&error) => error,
                 started => return started,

@@ -31,6 +31,10 @@ impl ReceiptSession {
 }
 
 impl SingleWriter for ReceiptSession {
+    fn address(&self) -> &str {
+        &self.endpoint
+    }
+
     fn needs_write_lock(&mut self, sql: &str) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))

@@ -134,6 +134,7 @@ impl ReceiptSession {
         match settle(&*store.backend, &store.config, receipt, call) {
             Ok(Some(results)) => {
                 self.ended += 1;
+                self.recoveries.is_settled = true;
                 Ok(results)
             }
             Ok(None) => Err(match error.kind() {

@@ -306,6 +306,7 @@ static void begin(quorate_error **error)
 }
 
 #include "postgres_calls.h"
+#include "reports.h"
 
 static void run(scope on, call *c, quorate_error **error)
 {
@@ -318,8 +319,11 @@ static void run(scope on, call *c, quorate_error **error)
         if (quorate_config_new(c->text, c->text_len, &config, error) != OK) return;
         require(quorate_config_set_notice(config, keep_notice, NULL, NULL, NULL) == OK);
         if (c->count) set_credentials(config, c);
+        if (memmem(c->text, c->text_len, "report_values", strlen("report_values"))) set_hook(config);
         quorate_pool_open_config(config, &pool, error);
         quorate_config_free(config);
+    } else if (IS(c->verb, "reports") || IS(c->verb, "logged")) {
+        take(c);
     } else if (IS(c->verb, "close")) {
         while (occupied_count) quorate_connection_free(occupied[--occupied_count]);
         quorate_pool_close(pool, c->timeout, error);

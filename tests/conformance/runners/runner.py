@@ -127,6 +127,25 @@ class Runner:
         self.occupied: list[quorate.Connection] = []
         self.batch: list[tuple[str, Any]] = []
         self.last: quorate.Error | None = None
+        # The rows of `reports` and of `logged`, each with its statement or message.
+        self.kept: dict[str, list[tuple[str, tuple[Any, ...]]]] = {"reports": [], "logged": []}
+
+    def keep_report(self, report: quorate.Report) -> None:
+        changed = -1 if report.rows_changed is None else report.rows_changed
+        outcome = report.error.outcome.value if report.error else -1 - report.is_settled
+        counts = (report.sets, len(report.parameters), report.rows_returned, changed, report.retries, outcome)
+        self.kept["reports"].append((report.sql, (report.span().name, *counts, bool(report.node))))
+
+    def keep_message(self, level: int, message: str) -> None:
+        # From the levels of `logging` to the library's.
+        self.kept["logged"].append((message, (5 - level // 10,)))
+
+    def take(self, verb: str, part: str) -> str:
+        kept = self.kept[verb]
+        found = [one for one in kept if part in one[0]]
+        for one in found:
+            kept.remove(one)
+        return rows(row for _, row in found)
 
     def serve(self, connection: quorate.Connection | None) -> str:
         """Run calls, on the connection if there is one, and return the word that ends its use."""
@@ -157,7 +176,11 @@ class Runner:
             if connection is not None:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
-        if verb == "open":
+        if verb in self.kept:
+            return self.take(verb, text)
+        if verb == "open" and "report_values" in text:
+            self.pool = quorate.Pool(text, on_statement=self.keep_report, log=self.keep_message)
+        elif verb == "open":
             login: dict[str, Any] = {"password": lambda: credentials(words)} if words else {}
             self.pool = quorate.Pool(text, on_notice=self.notices.append, **login)
         elif verb == "notices":

@@ -3,11 +3,14 @@
 mod postgres_calls;
 
 use std::io::{Read, Write};
+use std::sync::Mutex;
 use std::time::Duration;
 use std::{io, mem, process, thread};
 
 use chrono::{DateTime, FixedOffset, NaiveDate};
-use quorate::{Batch, BatchResults, Connection, Error, Pool, Result, TransactionMode, Value};
+use quorate::{
+    Batch, BatchResults, Config, Connection, Error, Pool, Report, Result, TransactionMode, Value,
+};
 
 struct Call {
     verb: String,
@@ -211,6 +214,40 @@ fn ping_in_child(pool: &Pool) -> String {
     reply
 }
 
+/// The rows of `reports` and of `logged`, each with its statement or message.
+static REPORTS: Mutex<Vec<(String, Vec<Value>)>> = Mutex::new(Vec::new());
+static LOGGED: Mutex<Vec<(String, Vec<Value>)>> = Mutex::new(Vec::new());
+
+fn keep_report(report: &Report<'_>) {
+    let count = |number: u64| Value::Int(number as i64);
+    let success = -1 - i64::from(report.is_settled);
+    let row = vec![
+        Value::Text(report.span().name),
+        count(report.sets),
+        count(report.params.map_or(0, |params| params.len() as u64)),
+        count(report.rows_returned),
+        report.rows_changed.map_or(Value::Int(-1), count),
+        count(report.retries.into()),
+        Value::Int(report.error.map_or(success, |error| error.outcome() as i64)),
+        Value::Bool(!report.node.is_empty()),
+    ];
+    REPORTS.lock().unwrap().push((report.sql.into(), row));
+}
+
+fn set_hook(config: &mut Config) {
+    config.set_statement_hook(keep_report);
+    config.set_log(|level, message| {
+        let row = vec![Value::Int(level as i64)];
+        LOGGED.lock().unwrap().push((message.into(), row));
+    });
+}
+
+fn take(kept: &Mutex<Vec<(String, Vec<Value>)>>, part: &str) -> Result<String> {
+    let mut kept = kept.lock().unwrap();
+    let found = kept.extract_if(.., |(text, _)| text.contains(part));
+    rows(found.map(|(_, row)| Ok(row)))
+}
+
 #[derive(Default)]
 struct Runner {
     pool: Option<Pool>,
@@ -248,9 +285,12 @@ impl Runner {
 
     fn on_pool(&mut self, call: &Call) -> Result<String> {
         if call.verb == "open" {
-            let mut config = quorate::Config::parse(&call.text)?;
+            let mut config = Config::parse(&call.text)?;
             config.set_notice(postgres_calls::keep);
             set_credentials(&mut config, call);
+            if call.text.contains("report_values") {
+                set_hook(&mut config);
+            }
             self.pool = Some(Pool::with_config(config)?);
             return Ok(ok(()));
         }
@@ -264,6 +304,8 @@ impl Runner {
                 self.occupied.clear();
                 pool.close().map(ok)
             }
+            "reports" => take(&REPORTS, &call.text),
+            "logged" => take(&LOGGED, &call.text),
             "ping" => pool.ping().map(ok),
             "settle" => {
                 let token = [&call.text, &self.token][usize::from(call.text.is_empty())];

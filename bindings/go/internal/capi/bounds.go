@@ -19,6 +19,8 @@ type bounds struct {
 	timeLimit time.Duration
 	cancel    *canceller
 	stop      func() bool
+	// waited is how long the call has waited in the queue.
+	waited time.Duration
 }
 
 // bound returns the bounds of ctx. If ctx has no deadline, the configured timeout applies.
@@ -145,6 +147,8 @@ type canceller struct {
 	ctx context.Context
 	// socket is the socket on which the call waits in Go's poller.
 	socket atomic.Pointer[socket]
+	// hasWaited reports whether the handle was given the time of a wait; see describe.
+	hasWaited bool
 }
 
 // cancellers holds every canceller, by its handle.

@@ -16,6 +16,8 @@ type Config struct {
 	handle *C.quorate_config
 	// warn receives the binding's own warnings, about handles that were not closed.
 	warn func(string)
+	// hasHook reports whether there is a statement hook.
+	hasHook bool
 }
 
 // NewConfig parses a connection string.
@@ -90,7 +92,9 @@ func (c *Config) Copy() (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newConfig(handle, c.warn), nil
+	copied := newConfig(handle, c.warn)
+	copied.hasHook = c.hasHook
+	return copied, nil
 }
 
 // SetLog sets the function that receives the library's log messages. level ranges from 1 for errors to 4 for debug

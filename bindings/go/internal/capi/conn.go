@@ -1,6 +1,6 @@
 package capi
 
-// #include "shim.h"
+// #include "hook.h"
 import "C"
 
 import (
@@ -21,6 +21,8 @@ type Conn struct {
 	socket *socket
 	// rows are being read on the connection, or nil. Their Rows own the handle, and clear this when they free it.
 	rows *C.quorate_rows
+	// begun is the context of the open transaction, for the report of a rollback by Close.
+	begun context.Context
 }
 
 func (c *Conn) leaked() {
@@ -49,6 +51,9 @@ func (c *Conn) lock(ctx context.Context) (bounds, error) {
 		return bounds{}, closedConn()
 	}
 	b, err := bound(ctx)
+	if err == nil {
+		err = c.pool.reporting.describe(&b)
+	}
 	if err == nil && c.rows != nil {
 		err = c.keepRows(&b)
 	}
@@ -238,27 +243,29 @@ func (c *Conn) ChangeUser() bool {
 // Close returns the connection to the pool. It first rolls back an open transaction. Close may be called more than
 // once.
 func (c *Conn) Close() error {
-	return c.end(func(native **C.quorate_error) C.quorate_status {
-		return C.quorate_connection_close(c.handle, native)
+	return c.end(func(cancel *C.quorate_cancel, native **C.quorate_error) C.quorate_status {
+		return C.qg_connection_close(c.handle, cancel, native)
 	})
 }
 
 // Discard closes the connection's session on the server instead of returning it to the pool. It may be called more
 // than once.
 func (c *Conn) Discard() error {
-	return c.end(func(native **C.quorate_error) C.quorate_status {
-		return C.quorate_connection_discard(c.handle, native)
+	return c.end(func(cancel *C.quorate_cancel, native **C.quorate_error) C.quorate_status {
+		return C.qg_connection_discard(c.handle, cancel, native)
 	})
 }
 
-func (c *Conn) end(end func(native **C.quorate_error) C.quorate_status) error {
+func (c *Conn) end(end func(*C.quorate_cancel, **C.quorate_error) C.quorate_status) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.handle == nil {
 		return nil
 	}
 	var native *C.quorate_error
-	status := end(&native)
+	b := c.pool.reporting.carry(c.begun)
+	defer b.release()
+	status := end(b.handle(), &native)
 	C.quorate_connection_free(c.handle)
 	c.handle, c.rows = nil, nil
 	runtime.SetFinalizer(c, nil)
@@ -289,6 +296,7 @@ func (c *Conn) Begin(ctx context.Context, mode TransactionMode) (*Tx, error) {
 	tx := &Tx{conn: c}
 	err := c.call(ctx, func(b *bounds) error {
 		var native *C.quorate_error
+		c.begun = ctx
 		status := C.qg_connection_begin(c.handle, C.int32_t(mode), b.timeout, b.handle(), &tx.handle, &native)
 		return failed(ctx, status, native)
 	})
@@ -304,14 +312,14 @@ func (t *Tx) IsOpen() bool { return t.handle != nil }
 // Commit commits the transaction.
 func (t *Tx) Commit(ctx context.Context) error {
 	return t.end(ctx, func(b *bounds, native **C.quorate_error) C.quorate_status {
-		return C.quorate_transaction_commit(t.handle, b.timeout, b.handle(), native)
+		return C.qg_transaction_commit(t.handle, b.timeout, b.handle(), native)
 	})
 }
 
 // Rollback rolls back the transaction.
 func (t *Tx) Rollback(ctx context.Context) error {
 	return t.end(ctx, func(b *bounds, native **C.quorate_error) C.quorate_status {
-		return C.quorate_transaction_rollback(t.handle, b.timeout, b.handle(), native)
+		return C.qg_transaction_rollback(t.handle, b.timeout, b.handle(), native)
 	})
 }
 
@@ -323,7 +331,7 @@ func (t *Tx) end(ctx context.Context, end func(b *bounds, native **C.quorate_err
 		var native *C.quorate_error
 		status := end(b, &native)
 		C.quorate_transaction_free(t.handle)
-		t.handle = nil
+		t.handle, t.conn.begun = nil, nil
 		return failed(ctx, status, native)
 	})
 }

@@ -16,13 +16,15 @@ func (q *queue) count(waited time.Duration, err error) {
 	if err == nil {
 		q.counters.waits.Add(1)
 		q.counters.waitNanoseconds.Add(int64(waited))
-		return
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.closed {
+	} else if !q.isClosed() {
 		q.counters.cancelled.Add(1)
 	}
+}
+
+func (q *queue) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
 }
 
 // Figures are the statistics of a pool that pgxpool has, with its meanings.

@@ -31,7 +31,8 @@ type Pool struct {
 	queue queue
 	warn  func(string)
 	// raw reports whether the pool was opened by OpenRawPool.
-	raw bool
+	raw       bool
+	reporting reporting
 }
 
 // poolHandle is the handle of a pool. It has no reference to the Pool: the queue, which is part of the Pool, refers to
@@ -53,6 +54,9 @@ func OpenPool(config *Config) (*Pool, error) {
 		return nil, err
 	}
 	p := &Pool{poolHandle: &poolHandle{}, warn: config.warn}
+	if p.reporting, err = config.reporting(); err != nil {
+		return nil, err
+	}
 	err = call(unbounded, config, func(native **C.quorate_error) C.quorate_status {
 		return C.quorate_pool_open_config(config.handle, &p.handle, native)
 	})
@@ -117,10 +121,13 @@ func (p *Pool) begin(ctx context.Context) (bounds, error) {
 func (p *Pool) beginReading(ctx context.Context) (b bounds, waited time.Duration, err error) {
 	waited, err = p.queue.enter(ctx)
 	if err != nil {
-		return b, waited, err
+		return bounds{waited: waited}, waited, err
 	}
 	b, err = bound(ctx)
-	b.timeLimit = p.queue.timeout
+	b.timeLimit, b.waited = p.queue.timeout, waited
+	if err == nil {
+		err = p.reporting.describe(&b)
+	}
 	if err != nil {
 		p.queue.counters.cancelled.Add(1)
 		p.queue.leave()
@@ -153,6 +160,7 @@ func (p *Pool) Exec(ctx context.Context, sql string, args []value.Value) (Result
 	}
 	b, err := p.begin(ctx)
 	if err != nil {
+		p.reportUnsent(ctx, b.waited, Statement{SQL: sql})
 		return Result{}, err
 	}
 	defer p.queue.leave()
@@ -218,6 +226,7 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	}
 	b, _, err := p.beginReading(ctx)
 	if err != nil {
+		p.reportUnsent(ctx, b.waited, Statement{SQL: sql})
 		return nil, err
 	}
 	p.mu.RLock()
@@ -241,6 +250,7 @@ func (p *Pool) SendBatch(ctx context.Context, statements []Statement) (*Results,
 	}
 	b, _, err := p.beginReading(ctx)
 	if err != nil {
+		p.reportUnsent(ctx, b.waited, statements...)
 		return nil, err
 	}
 	var results *Results

@@ -103,7 +103,7 @@ func (t *Tx) Commit() error {
 func (t *Tx) Rollback() error {
 	ctx := t.ctx
 	if ctx.Err() != nil {
-		short, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+		short, cancel := context.WithTimeout(capi.WithoutEnd(ctx), rollbackTimeout)
 		defer cancel()
 		ctx = short
 	}

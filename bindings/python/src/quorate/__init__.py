@@ -50,6 +50,7 @@ from quorate.cursor import Cursor
 from quorate.node import Node
 from quorate.notifications import NoticeFunction, Notify
 from quorate.pool import Pool
+from quorate.reports import Report, Span, SpanEvent, StatementHook
 from quorate.results import Result, Rows
 from quorate.rows import RowFactory, dict_row, named_row, tuple_row
 from quorate.sharding import ShardingKey
@@ -111,11 +112,15 @@ __all__ = [
     "Outcome",
     "Pool",
     "ProgrammingError",
+    "Report",
     "Result",
     "RolesFunction",
     "RowFactory",
     "Rows",
     "ShardingKey",
+    "Span",
+    "SpanEvent",
+    "StatementHook",
     "Stats",
     "Time",
     "TimeFromTicks",

@@ -333,6 +333,51 @@ class Many(ctypes.Structure):
     ]
 
 
+class Report(ctypes.Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("context", c_void_p),
+        ("sql", Bytes),
+        ("params", POINTER(Value)),
+        ("params_len", c_size_t),
+        ("sets", c_uint64),
+        ("started_ns", c_uint64),
+        ("duration_ns", c_uint64),
+        ("wait_ns", c_uint64),
+        ("node", Bytes),
+        ("rows_returned", c_uint64),
+        ("rows_changed", c_int64),
+        ("error", c_void_p),
+        ("retries", c_uint32),
+        ("is_grouped", c_bool),
+        ("is_settled", c_bool),
+        ("system", Bytes),
+        ("database", Bytes),
+        ("internal", c_void_p),
+    ]
+
+
+class TraceEvent(ctypes.Structure):
+    _fields_ = [
+        ("name", Bytes),
+        ("time_ns", c_uint64),
+        ("attributes", POINTER(Value)),
+        ("attributes_len", c_size_t),
+    ]
+
+
+class TraceSpan(ctypes.Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("name", Bytes),
+        ("attributes", POINTER(Value)),
+        ("attributes_len", c_size_t),
+        ("error", Bytes),
+        ("events", POINTER(TraceEvent)),
+        ("events_len", c_size_t),
+    ]
+
+
 LogFn = CFUNCTYPE(None, c_void_p, c_int32, c_void_p, c_size_t)
 
 
@@ -358,6 +403,12 @@ NoticeFn = CFUNCTYPE(None, c_void_p, c_int32, c_void_p)
 
 
 InterruptFn = CFUNCTYPE(c_bool, c_void_p)
+
+
+BeginFn = CFUNCTYPE(c_void_p, c_void_p)
+
+
+HookFn = CFUNCTYPE(None, c_void_p, POINTER(Report))
 
 
 StoreGetFn = CFUNCTYPE(c_int32, c_void_p, c_void_p)
@@ -572,6 +623,10 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_cancel_fire": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_is_fired": (c_bool, [c_void_p]),
     "quorate_cancel_free": (None, [c_void_p]),
+    "quorate_config_set_statement_hook": (c_int32, [c_void_p, BeginFn, HookFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_report_span": (POINTER(TraceSpan), [POINTER(Report)]),
+    "quorate_cancel_set_waited": (c_int32, [c_void_p, c_uint64, POINTER(c_void_p)]),
+    "quorate_pool_report_unsent": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_uint64, POINTER(c_void_p)]),
     "quorate_callbacks_revoke": (c_int32, [DestroyFn, c_int64, POINTER(c_void_p)]),
     "quorate_buffer_data": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_buffer_free": (None, [c_void_p]),

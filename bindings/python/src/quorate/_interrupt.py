@@ -118,6 +118,19 @@ def raise_later(error: BaseException) -> bool:
     return True
 
 
+def raise_pending() -> None:
+    """Raise that exception after a call on a pool that has succeeded all the same."""
+    if _raised and threading.get_ident() == _main.thread:
+        raised = _raised.pop()
+        _raised.clear()
+        _main.asker().renew()
+        try:
+            raise raised
+        finally:
+            # See check_call.
+            del raised
+
+
 def run_in_thread(work: Callable[[], T]) -> T:
     """Do work that may block and accepts no cancel handle. An exception from a signal handler ends the wait of the
     main thread, and the work continues without it."""

@@ -24,7 +24,8 @@ from quorate._config import check_url, configured, option_of, runs_here, seconds
 from quorate._decode import Buffer
 from quorate._ending import end
 from quorate._errors import Error, OperationalError, invoke
-from quorate._interrupt import cancel_handle, check_call, invoke_interruptible, run_in_thread
+from quorate._hook import set_reporting
+from quorate._interrupt import cancel_handle, check_call, invoke_interruptible, raise_pending, run_in_thread
 from quorate._library import library, milliseconds, shown
 from quorate._owner import ConnectionHandle, Owner, PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
@@ -32,6 +33,7 @@ from quorate._rows import Reader
 from quorate._values import Parameters, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
+from quorate.reports import StatementHook
 from quorate.results import Result, Rows, answers_of
 from quorate.rows import RowFactory, tuple_row
 from quorate.sharding import ShardingKey
@@ -62,7 +64,8 @@ class Pool(Owner, Closing):
     called on the thread that has something to report or needs a connection, which may be the pool's own. They must
     not use the pool.
 
-    `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way.
+    `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way. `on_statement`
+    receives the Report of each statement that has ended, in a copy of the `contextvars` of the call that sent it.
 
     `password` may be a function without arguments, which returns the password of each new connection, or a pair of the
     user and the password. It is called on a thread of the library. Its exception fails the call that needs the connection
@@ -84,6 +87,7 @@ class Pool(Owner, Closing):
         *,
         on_event: EventFunction | None = None,
         on_notice: NoticeFunction | None = None,
+        on_statement: StatementHook | None = None,
         log: LogFunction | None = None,
         dial: DialFunction | None = None,
         balance: BalanceFunction | str | None = None,
@@ -115,6 +119,7 @@ class Pool(Owner, Closing):
                     set_notice(config, on_notice)
                 if choose is not None:
                     set_balance(config, choose)
+                self._reports = set_reporting(config, on_statement, log)
                 self._timeout = seconds(config, "timeout")
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
@@ -123,7 +128,8 @@ class Pool(Owner, Closing):
 
         # Opening a node takes time.
         self._handle = run_in_thread(open_) if self._runs_here else open_()
-        self._ends_early = self._runs_here or any((on_event, on_notice, log, dial, choose, callable(options.get("password"))))
+        functions = (on_event, on_notice, log, dial, choose, callable(options.get("password")))
+        self._ends_early = self._runs_here or self._reports or any(functions)
         self._close_at_exit(self)
 
     @property
@@ -169,6 +175,7 @@ class Pool(Owner, Closing):
             byref(error),
         )
         check_call(status, error)
+        raise_pending()
         return Result.of(result)
 
     def query(
@@ -201,6 +208,7 @@ class Pool(Owner, Closing):
         check_call(status, error)
         reader = Reader(rows, Buffer())
         reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
+        raise_pending()
         return Rows(reader, row_factory)
 
     def query_row(
@@ -216,6 +224,7 @@ class Pool(Owner, Closing):
         values, text, first = encode(parameters, sql, self._is_dqlite), sql.encode(), RowsHandle()
         query, limit = library.quorate_pool_query_first, milliseconds(timeout)
         invoke_interruptible(query, self._handle, text, len(text), values, len(values), limit, cancel_handle(), byref(first))
+        raise_pending()
         if not first:
             return None
         with Rows(Reader(first, Buffer()), row_factory) as rows:
@@ -242,6 +251,7 @@ class Pool(Owner, Closing):
             return answers_of(results)
         finally:
             results.free()
+            raise_pending()
 
     def connection(
         self,

@@ -228,6 +228,8 @@ func statement(ctx context.Context, on target, verb, query string, args []any) (
 
 func call(ctx context.Context, on target, verb, text string, words []string) (reply string, err error) {
 	switch verb {
+	case "reports", "logged":
+		return take(verb, text), nil
 	case "open":
 		connector, err := quorate.NewConnector(text)
 		if err != nil {
@@ -235,6 +237,9 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		}
 		if len(words) > 0 {
 			must(0, connector.SetBeforeConnect(credentials(arguments(words))))
+		}
+		if strings.Contains(text, "report_values") {
+			setHook(connector)
 		}
 		db = sql.OpenDB(connector)
 		return "ok", connector.SetNotice(keepNotice)

@@ -1,0 +1,149 @@
+"""What the statement hook gets: the report of a statement that has ended."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import uuid
+from collections.abc import Callable
+from ctypes import c_void_p, string_at
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, Union
+
+from quorate import _declarations as c
+from quorate._errors import Error, ProgrammingError, _read
+from quorate._library import library, text_at, text_of
+
+Attributes = dict[str, Union[str, int, float, bool]]
+# No text has a NUL after it, so its pointer is read as a number.
+_address = c_void_p.from_buffer
+_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+
+
+class SpanEvent(NamedTuple):
+    """Something that happened during a Span."""
+
+    name: str
+    time_ns: int
+    """In nanoseconds since 1970."""
+    attributes: Attributes
+
+
+class Span(NamedTuple):
+    """What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the Report."""
+
+    name: str
+    """The command and the first table, such as `INSERT fruit`."""
+    attributes: Attributes
+    """The standard ones, and those that begin with `quorate.`."""
+    error: str | None
+    """The description of the status `error`; None after success."""
+    events: list[SpanEvent]
+    """One for each of the first attempts that were retried."""
+
+
+@dataclass
+class Report:
+    """A statement that has ended. It may be kept, but `span` works only while the hook runs."""
+
+    sql: str
+    """The text, as the program has passed it."""
+    parameters: tuple[Any, ...] | dict[str, Any]
+    """The parameters as they were sent, with the option `report_values`. There are none for `executemany`."""
+    sets: int
+    """The number of sets of parameters: 1, or the rows in one round trip of `executemany`."""
+    started_ns: int
+    """When the call began, in nanoseconds since 1970."""
+    duration: float
+    """The seconds until the statement had ended, which for a query is when its rows were received or closed."""
+    wait: float
+    """The part of `duration` that it took to get a connection: to wait for one, to find the leader, to connect."""
+    node: str
+    """The address of the node or instance of the last attempt; empty if that got no connection."""
+    retries: int
+    """How often the statement was retried."""
+    rows_returned: int
+    """The number of rows that were received."""
+    rows_changed: int | None
+    """The number of rows that were inserted, changed or deleted. None after an error, and if the rows or the result that
+    would tell were not read."""
+    error: Error | None
+    """The error, with the outcome of the statement; None after success."""
+    is_grouped: bool
+    """Whether the write ran in a group, which shares a commit."""
+    is_settled: bool
+    """Whether the answer to the write was lost, and its receipt has shown that it was applied."""
+    system: str
+    """`dqlite`, `picodata` or `postgresql`."""
+    database: str
+    _native: Any = field(default=None, repr=False, compare=False)
+
+    def span(self) -> Span:
+        """Describe the statement as a span. It has no literal, parameter or message of the server, unless the option
+        `report_values` is on. Only the hook itself may call this."""
+        if self._native is None:
+            raise ProgrammingError("the span of a report can only be made while the statement hook runs")
+        span = library.quorate_report_span(self._native).contents
+        events = [SpanEvent(text_of(one.name), one.time_ns, _attributes(one)) for one in span.events[: span.events_len]]
+        return Span(text_of(span.name), _attributes(span), text_of(span.error) or None, events)
+
+
+StatementHook = Callable[[Report], object]
+
+
+def report_of(native: Any) -> Report:
+    """Copy a report of the library."""
+    one = native.contents
+    given = one.params[: one.params_len]
+    return Report(
+        text_of(one.sql),
+        _named(given) if given and given[0].name_length else tuple(map(_value, given)),
+        one.sets,
+        one.started_ns,
+        one.duration_ns / 1e9,
+        one.wait_ns / 1e9,
+        text_of(one.node),
+        one.retries,
+        one.rows_returned,
+        None if one.rows_changed < 0 else one.rows_changed,
+        _read(one.error) if one.error else None,
+        one.is_grouped,
+        one.is_settled,
+        text_of(one.system),
+        text_of(one.database),
+        native,
+    )
+
+
+def _attributes(owner: Any) -> Attributes:
+    return _named(owner.attributes[: owner.attributes_len])
+
+
+def _named(values: list[Any]) -> dict[str, Any]:
+    return {text_at(_address(one, c.Value.name.offset).value, one.name_length): _value(one) for one in values}
+
+
+def _value(one: Any) -> Any:
+    return _READERS[one.kind](one)
+
+
+def _timestamp(one: Any) -> datetime.datetime:
+    zone = datetime.timezone(datetime.timedelta(seconds=one.utc_offset))
+    # By the local time, which is within Python's years even if the time in UTC is not.
+    local = datetime.timedelta(seconds=one.seconds + one.utc_offset, microseconds=one.nanoseconds // 1000)
+    return (_EPOCH + local).replace(tzinfo=zone)
+
+
+_READERS: dict[int, Callable[[Any], Any]] = {
+    c.TYPE_NULL: lambda _: None,
+    c.TYPE_BOOL: lambda one: bool(one.integer),
+    c.TYPE_INT64: lambda one: one.integer,
+    c.TYPE_DOUBLE: lambda one: one.real,
+    c.TYPE_TEXT: lambda one: text_of(one.data.bytes),
+    c.TYPE_BLOB: lambda one: string_at(_address(one.data.bytes).value or 0, one.length),
+    c.TYPE_TIMESTAMP: _timestamp,
+    c.TYPE_DATE: lambda one: _EPOCH.date() + datetime.timedelta(days=one.integer),
+    c.TYPE_UUID: lambda one: uuid.UUID(bytes=bytes(one.uuid)),
+    c.TYPE_DECIMAL: lambda one: decimal.Decimal(text_of(one.data.bytes)),
+    c.TYPE_JSON: lambda one: text_of(one.data.bytes),
+}

@@ -1,0 +1,121 @@
+"""The statement hook, the log of slow statements, and OpenTelemetry."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import logging
+import os
+import signal
+import sys
+import threading
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+import quorate
+import quorate.opentelemetry
+import sqlalchemy as sa
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import SpanKind, StatusCode
+from quorate import _hook
+
+MANY_ROWS = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 5000) SELECT n FROM c"
+
+
+class Tracing:
+    def __init__(self) -> None:
+        self.exporter, self.provider = InMemorySpanExporter(), TracerProvider()
+        self.provider.add_span_processor(SimpleSpanProcessor(self.exporter))
+        self.span = self.provider.get_tracer("test").start_as_current_span
+
+    def children(self, parent: Any) -> list[Any]:
+        return [span for span in self.exporter.get_finished_spans() if span.parent == parent.get_span_context()]
+
+
+@pytest.fixture
+def tracing() -> Iterator[Tracing]:
+    tracing = Tracing()
+    quorate.opentelemetry.instrument(tracing.provider)
+    yield tracing
+    quorate.opentelemetry.uninstrument()
+    assert not _hook._contexts
+
+
+def test_a_span_is_a_child_of_the_call_that_sent_it(dqlite: str, tracing: Tracing) -> None:
+    with quorate.connect(dqlite) as connection:
+        with tracing.span("reader") as reader:
+            cursor = connection.execute(MANY_ROWS)
+        assert not tracing.children(reader)
+        with tracing.span("writer") as writer:
+            thread = threading.Thread(target=cursor.fetchall)
+            thread.start()
+            thread.join()
+            connection.execute("CREATE TABLE t (a UNIQUE)")
+            with pytest.raises(quorate.IntegrityError):
+                connection.execute("INSERT INTO t VALUES ('secret'), (?)", ["secret"])
+            connection.rollback()
+    (read,) = tracing.children(reader)
+    assert (read.kind, read.attributes["db.response.returned_rows"]) == (SpanKind.CLIENT, 5000)
+    spans = tracing.children(writer)
+    assert [span.name for span in spans] == ["CREATE TABLE", "BEGIN", "INSERT t", "ROLLBACK"]
+    failed = spans[2]
+    assert failed.status.status_code == StatusCode.ERROR and "secret" not in failed.to_json()
+    assert failed.attributes["db.query.text"] == "INSERT INTO t VALUES (?), (?)"
+    assert (failed.attributes["db.system.name"], failed.attributes["error.type"]) == ("dqlite", "2067")
+    assert f"{failed.attributes['server.address']}:{failed.attributes['server.port']}" in dqlite
+    assert spans[1].end_time <= failed.start_time < failed.end_time <= spans[3].start_time
+
+
+def test_instrument_reaches_sqlalchemy(tracing: Tracing, engine: sa.Engine) -> None:
+    with engine.connect() as connection, tracing.span("parent") as parent:
+        connection.execute(sa.text("SELECT 1")).all()
+    assert [span.attributes["db.system.name"] for span in tracing.children(parent)] == ["picodata"]
+
+
+def test_parameters_are_reported_as_they_were_sent(dqlite: str) -> None:
+    reports: list[quorate.Report] = []
+    zone = datetime.timezone(datetime.timedelta(hours=2))
+    values = (None, True, 1, 0.5, "é", b"\0\1", b"", datetime.datetime(2020, 1, 2, 3, 4, 5, 6, zone), datetime.date(2020, 1, 2))
+    values += (uuid.uuid4(), decimal.Decimal("1.50"))
+    with quorate.Pool(dqlite, on_statement=reports.append, report_values=True) as pool:
+        pool.exec(f"SELECT {', '.join('?' * len(values))}", values)
+        pool.exec("SELECT :a", {"a": 1})
+    assert [report.parameters for report in reports] == [values, {"a": 1}]
+    with pytest.raises(quorate.ProgrammingError, match="while the statement hook runs"):
+        reports[0].span()
+
+
+def test_one_option_logs_slow_statements(dqlite: str, caplog: pytest.LogCaptureFixture) -> None:
+    with quorate.Pool(dqlite, log_slow="1ns") as pool, caplog.at_level(logging.WARNING, "quorate"):
+        pool.query_row('SELECT 1 AS "a\x1b\nb"')
+    (message,) = [one for one in caplog.messages if one.startswith("slow statement: duration=")]
+    assert message.endswith(r'returned=1 changed=0: SELECT ? AS "a\u{1b}\nb"')
+
+
+def test_an_exception_of_the_hook_does_not_hide_the_result(dqlite: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    told: list[Any] = []
+    monkeypatch.setattr(sys, "unraisablehook", told.append)
+    with quorate.Pool(dqlite, on_statement=lambda _: 1 / 0) as pool:
+        assert [pool.query_row("SELECT 7") for _ in range(2)] == [(7,), (7,)]
+    assert [one.exc_type for one in told] == [ZeroDivisionError] * 2
+    with pytest.raises(TypeError, match="on_statement must be a function"):
+        quorate.Pool(dqlite, on_statement="print")
+
+
+@pytest.mark.parametrize("on_connection", [False, True])
+def test_no_ctrl_c_is_lost_in_the_hook(dqlite: str, on_connection: bool) -> None:
+    """The signal arrives at any moment of a loop of short calls."""
+    with quorate.Pool(dqlite, on_statement=lambda report: report.span()) as pool, pool.connection() as connection:
+        run = connection.execute if on_connection else pool.exec
+        for attempt in range(40):
+            sender = threading.Timer(attempt / 10_000, os.kill, (os.getpid(), signal.SIGINT))
+            with pytest.raises(KeyboardInterrupt):
+                sender.start()
+                while sender.is_alive():
+                    run("SELECT 1")
+                run("SELECT 1")
+            sender.join()

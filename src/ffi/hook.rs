@@ -1,0 +1,302 @@
+//! The statement hook
+//!
+//! A function of the program that gets a report of each statement of a pool when it has ended, however it was run: for
+//! logs, metrics and traces. A pool without one does no work for it.
+
+use std::cell::OnceCell;
+use std::ffi::{c_char, c_void};
+use std::ptr::{null, null_mut};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::error::{Error, ErrorKind};
+use crate::ffi::boundary::{answer, borrow, boundary};
+use crate::ffi::callback::{UserData, quorate_destroy_fn};
+use crate::ffi::cancel::quorate_cancel;
+use crate::ffi::config::quorate_config;
+use crate::ffi::error::quorate_error;
+use crate::ffi::pool::quorate_pool;
+use crate::ffi::status::{Failure, quorate_status};
+use crate::ffi::value::{quorate_bytes, quorate_value};
+use crate::ffi::view::text;
+use crate::hook::report::Report;
+use crate::hook::span::{Span, SpanAttribute};
+use crate::value::ValueRef;
+use crate::value::params::ParamsRef;
+
+/// A statement that has ended. It and all that it points to are valid during the call of the hook. The texts have no NUL
+/// after them. Later versions add members at the end.
+#[repr(C)]
+pub struct quorate_report {
+    /// The number of bytes that the running library has filled.
+    pub size: usize,
+    /// What the function `begin` has returned for the statement; NULL if there is none.
+    pub context: *mut c_void,
+    /// The text, as the program has passed it.
+    pub sql: quorate_bytes,
+    /// The parameters, with the option `report_values`. There are none for many rows.
+    pub params: *const quorate_value,
+    pub params_len: usize,
+    /// The number of sets of parameters: 1, or the rows in one round trip of `quorate_connection_exec_many`.
+    pub sets: u64,
+    /// When the call began, in nanoseconds since 1970.
+    pub started_ns: u64,
+    /// The time until the statement had ended, which for a query is when its rows were read or closed.
+    pub duration_ns: u64,
+    /// The part of that time that it took to get a connection: to wait for one, to find the leader, to connect.
+    pub wait_ns: u64,
+    /// The address of the node or instance of the last attempt. Empty if that got no connection.
+    pub node: quorate_bytes,
+    /// The number of rows that were read.
+    pub rows_returned: u64,
+    /// The number of rows that were inserted, changed or deleted; -1 after an error, and if the rows or the result that
+    /// would tell were not read.
+    pub rows_changed: i64,
+    /// The error, with the outcome of the statement; NULL after success. It belongs to the library.
+    pub error: *const quorate_error,
+    /// How often the statement was retried.
+    pub retries: u32,
+    /// Whether the write ran in a group, which shares a commit.
+    pub is_grouped: bool,
+    /// Whether the answer to the write was lost, and its receipt has shown that it was applied.
+    pub is_settled: bool,
+    /// `dqlite`, `picodata` or `postgresql`.
+    pub system: quorate_bytes,
+    /// The name of the database.
+    pub database: quorate_bytes,
+    /// For `quorate_report_span`.
+    pub internal: *const c_void,
+}
+
+/// Something that happened during a span.
+#[repr(C)]
+pub struct quorate_trace_event {
+    /// What happened: `retry`.
+    pub name: quorate_bytes,
+    /// When it happened, in nanoseconds since 1970.
+    pub time_ns: u64,
+    /// The details, as those of a span.
+    pub attributes: *const quorate_value,
+    pub attributes_len: usize,
+}
+
+/// What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the report. Later
+/// versions add members at the end.
+#[repr(C)]
+pub struct quorate_trace_span {
+    /// The number of bytes that the running library has filled.
+    pub size: usize,
+    /// The command and the first table, such as `INSERT fruit`.
+    pub name: quorate_bytes,
+    /// The standard attributes, and those that begin with `quorate.`: texts, integers, doubles and truth values, each with
+    /// its key as its name.
+    pub attributes: *const quorate_value,
+    pub attributes_len: usize,
+    /// The description of the status `error`; empty after success.
+    pub error: quorate_bytes,
+    /// An event for each of the first attempts that were retried.
+    pub events: *const quorate_trace_event,
+    pub events_len: usize,
+}
+
+/// Returns the `context` of a statement's report, such as the caller's span. Called once for each statement, on the thread
+/// of the call that sends it. It must not use the pool.
+pub type quorate_begin_fn = Option<unsafe extern "C" fn(user_data: *mut c_void) -> *mut c_void>;
+
+/// Receives the report of a statement, once for each call of `begin`. Called on the thread of the call in which the
+/// statement ends, before that call returns. It must not use the pool.
+pub type quorate_hook_fn =
+    Option<unsafe extern "C" fn(user_data: *mut c_void, report: *const quorate_report)>;
+
+/// Sets the statement hook. `begin`, `user_data` and `destroy` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_set_statement_hook(
+    config: *const quorate_config,
+    begin: quorate_begin_fn,
+    hook: quorate_hook_fn,
+    user_data: *mut c_void,
+    destroy: quorate_destroy_fn,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    // Before anything can fail, so that the data is destroyed in that case too.
+    let user = UserData::new(user_data, destroy);
+    boundary(out_error, (), || {
+        let hook = hook.ok_or_else(|| Failure::null("hook"))?;
+        let user = Arc::new(user);
+        let own = Arc::clone(&user);
+        let begin = move || {
+            let context = begin.and_then(|begin| own.call(|data| begin(data)));
+            context.unwrap_or(null_mut()).expose_provenance()
+        };
+        let end = move |context, report: &Report<'_>| {
+            let context = std::ptr::with_exposed_provenance_mut(context);
+            with_report(report, context, |report| {
+                user.call(|data| hook(data, report));
+            });
+        };
+        let config = &borrow(config, "config")?.config;
+        config.lock().set_statement_hook_with(begin, end);
+        Ok(())
+    })
+}
+
+/// Describes the statement of a report as a span, which is valid as long as the report. It has no literal, parameter or
+/// message of the server, unless the option `report_values` is on. Call it on the thread of the hook. Returns NULL for
+/// NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_report_span(
+    report: *const quorate_report,
+) -> *const quorate_trace_span {
+    answer(null(), || {
+        // SAFETY: `with_report` has set it to a `Source` that outlives the report.
+        let source = unsafe { report.as_ref()?.internal.cast::<Source<'_>>().as_ref()? };
+        let own = source.span.get_or_init(|| OwnedSpan::of(source.report));
+        Some(&raw const own.span)
+    })
+}
+
+/// For a host whose callers wait for a connection outside of the library: adds `waited_ns` to the duration and the wait of
+/// the next call on a pool that has this handle. Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cancel_set_waited(
+    cancel: *const quorate_cancel,
+    waited_ns: u64,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        borrow(cancel, "cancel")?.handle.set_waited(waited_ns);
+        Ok(())
+    })
+}
+
+/// For such a host: reports a statement that it has given up after `waited_ns`, without a call. `status` is the
+/// `quorate_status` of its error, such as `QUORATE_STATUS_POOL_TIMEOUT`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pool_report_unsent(
+    pool: *const quorate_pool,
+    sql: *const c_char,
+    sql_len: usize,
+    status: i32,
+    waited_ns: u64,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let pool = borrow(pool, "pool")?.pool().inner();
+        let sql = text(sql, sql_len, "sql")?;
+        let wrong = || Failure::misuse(format!("{status} is not the status of an error"));
+        let kind = ErrorKind::of_number(status).ok_or_else(wrong)?;
+        let error = Error::new(kind, "the call has ended before it had a connection");
+        pool.report_unsent(sql, &error, Duration::from_nanos(waited_ns));
+        Ok(())
+    })
+}
+
+/// What the member `internal` of a report points to.
+struct Source<'r> {
+    report: &'r Report<'r>,
+    span: OnceCell<OwnedSpan>,
+}
+
+/// A span for C, and the memory that it points to.
+struct OwnedSpan {
+    span: quorate_trace_span,
+    _memory: (Span, Vec<Vec<quorate_value>>, Vec<quorate_trace_event>),
+}
+
+impl OwnedSpan {
+    fn of(report: &Report<'_>) -> Self {
+        let own = report.span();
+        let mut lists = Vec::new();
+        let mut list = |attributes: &[SpanAttribute]| {
+            let each = attributes.iter();
+            let values: Vec<_> = each
+                .map(|(key, value)| named(key, value.as_ref()))
+                .collect();
+            let place = (values.as_ptr(), values.len());
+            lists.push(values);
+            place
+        };
+        let (attributes, attributes_len) = list(&own.attributes);
+        let events = own.events.iter().map(|event| {
+            let (attributes, attributes_len) = list(&event.attributes);
+            quorate_trace_event {
+                name: quorate_bytes::of(event.name),
+                time_ns: since_1970(event.time),
+                attributes,
+                attributes_len,
+            }
+        });
+        let events: Vec<_> = events.collect();
+        OwnedSpan {
+            span: quorate_trace_span {
+                size: size_of::<quorate_trace_span>(),
+                name: quorate_bytes::of(&own.name),
+                attributes,
+                attributes_len,
+                error: quorate_bytes::of(own.error.as_deref().unwrap_or_default()),
+                events: events.as_ptr(),
+                events_len: events.len(),
+            },
+            _memory: (own, lists, events),
+        }
+    }
+}
+
+fn with_report(report: &Report<'_>, context: *mut c_void, call: impl FnOnce(&quorate_report)) {
+    let params: Vec<_> = match report.params {
+        None => Vec::new(),
+        Some(ParamsRef::Positional(values)) => {
+            values.iter().copied().map(quorate_value::of).collect()
+        }
+        Some(ParamsRef::Named(values)) => values
+            .iter()
+            .map(|(name, value)| named(name, *value))
+            .collect(),
+    };
+    let error = report.error.map(|error| quorate_error::of(error.copy()));
+    let source = Source {
+        report,
+        span: OnceCell::new(),
+    };
+    call(&quorate_report {
+        size: size_of::<quorate_report>(),
+        context,
+        sql: quorate_bytes::of(report.sql),
+        params: params.first().map_or(null(), |_| params.as_ptr()),
+        params_len: params.len(),
+        sets: report.sets,
+        started_ns: since_1970(report.started),
+        duration_ns: nanoseconds(report.duration),
+        wait_ns: nanoseconds(report.wait),
+        node: quorate_bytes::of(report.node),
+        rows_returned: report.rows_returned,
+        rows_changed: (report.rows_changed).map_or(-1, |rows| rows.try_into().unwrap_or(i64::MAX)),
+        error: error.as_ref().map_or(null(), std::ptr::from_ref),
+        retries: report.retries,
+        is_grouped: report.is_grouped,
+        is_settled: report.is_settled,
+        system: quorate_bytes::of(report.system),
+        database: quorate_bytes::of(report.database),
+        internal: (&raw const source).cast(),
+    });
+}
+
+fn named(name: &str, value: ValueRef<'_>) -> quorate_value {
+    quorate_value {
+        name: name.as_ptr().cast(),
+        // The greatest number would say that the name ends with a NUL.
+        name_length: name.len().min(u32::MAX as usize - 1) as u32,
+        ..quorate_value::of(value)
+    }
+}
+
+fn nanoseconds(time: Duration) -> u64 {
+    time.as_nanos().try_into().unwrap_or(u64::MAX)
+}
+
+fn since_1970(time: SystemTime) -> u64 {
+    nanoseconds(
+        time.duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default(),
+    )
+}
