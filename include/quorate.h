@@ -2045,7 +2045,8 @@ void quorate_error_free(struct quorate_error *error);
  * - `postgres://app@db1,db2:5433/app`
  * - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
  * - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
- *   machine
+ *   machine; `dqlite://./data/main` is relative to the working directory
+ * - `dqlite://:memory:`: a throwaway database for tests, which is removed with its last pool
  *
  * For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
  * for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.
@@ -2217,6 +2218,16 @@ quorate_status quorate_config_get(const struct quorate_config *config,
 quorate_status quorate_config_name(const struct quorate_config *config,
                                    struct quorate_buffer **out_name,
                                    struct quorate_error **out_error);
+
+/**
+ * Gets the configuration as a connection string, for logs: with an absolute directory, with the
+ * name of a throwaway database, and without secrets.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_config_url(const struct quorate_config *config,
+                                  struct quorate_buffer **out_url,
+                                  struct quorate_error **out_error);
 
 /**
  * Makes an independent copy. The copy shares the callbacks.
@@ -3075,6 +3086,35 @@ quorate_status quorate_sql_read(const char *sql,
  * Since 0.2.0.
  */
 quorate_status quorate_sql_parameters(const char *sql,
+                                      size_t sql_len,
+                                      int32_t dialect,
+                                      struct quorate_span *spans,
+                                      size_t spans_len,
+                                      size_t *out_count,
+                                      struct quorate_error **out_error);
+
+/**
+ * Finds the parameters `%s` and `%(name)s` of a text, as with the option `placeholders=pyformat`.
+ * The arguments are those of `quorate_sql_parameters`.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_sql_pyformat_parameters(const char *sql,
+                                               size_t sql_len,
+                                               int32_t dialect,
+                                               struct quorate_span *spans,
+                                               size_t spans_len,
+                                               size_t *out_count,
+                                               struct quorate_error **out_error);
+
+/**
+ * Finds the statements of a script, each without its `;` and the white space and comments around
+ * it. A `;` in a string, in a comment or in the body of a trigger or a function ends none. The
+ * arguments are those of `quorate_sql_parameters`.
+ *
+ * Since 0.2.0.
+ */
+quorate_status quorate_sql_statements(const char *sql,
                                       size_t sql_len,
                                       int32_t dialect,
                                       struct quorate_span *spans,

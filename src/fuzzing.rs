@@ -161,6 +161,7 @@ pub fn statements(data: &[u8]) {
             Placeholders::Native,
             Placeholders::Question,
             Placeholders::Named,
+            Placeholders::Pyformat,
         ] {
             if let Ok(rewritten) = sql::rewrite(text, from, dialect) {
                 let again = sql::parameters(&rewritten.sql, dialect)

@@ -25,12 +25,15 @@ pub(crate) struct DqliteConfig {
     pub(crate) busy_timeout: Duration,
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
+    pub(crate) convert_types: bool,
     pub(crate) max_message: u32,
     /// Whether the list of nodes is read from the leader.
     pub(crate) refresh: bool,
     pub(crate) store_path: Option<String>,
     /// The directory with the data of this process's own node.
     pub(crate) directory: Option<String>,
+    /// The name under which the pools of this process share a temporary directory, in place of `directory`.
+    pub(crate) throwaway: Option<String>,
     /// The address of that node. `join` contains the addresses of nodes in the cluster that it joins.
     pub(crate) address: Option<String>,
     pub(crate) join: Vec<String>,
@@ -43,9 +46,23 @@ pub(crate) struct DqliteConfig {
 }
 
 impl DqliteConfig {
+    /// Reports whether this library runs the node.
+    pub(crate) fn has_own_node(&self) -> bool {
+        self.directory.is_some() || self.throwaway.is_some()
+    }
+
     /// Fails if options for a node of this process are set without such a node, or `join` is set without `address`.
     pub(super) fn check_node(&self) -> Result<()> {
-        if self.directory.is_some() {
+        let has_store = self.store.is_some() || self.store_path.is_some();
+        if self.throwaway.is_some()
+            && (self.address.is_some() || !self.join.is_empty() || has_store)
+        {
+            return Err(bad(
+                "a throwaway database has no cluster, and so no address, join or store: name a directory, \
+                 dqlite:///directory/database",
+            ));
+        }
+        if self.has_own_node() {
             return match (self.join.is_empty(), &self.address) {
                 (false, None) => Err(bad(
                     "the option join needs the option address: the nodes of the cluster have to reach the one that joins",
@@ -80,10 +97,12 @@ impl fmt::Debug for DqliteConfig {
             .field("busy_timeout", &self.busy_timeout)
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
+            .field("convert_types", &self.convert_types)
             .field("max_message", &self.max_message)
             .field("refresh", &self.refresh)
             .field("store", &self.store_path)
             .field("directory", &self.directory)
+            .field("throwaway", &self.throwaway)
             .field("address", &self.address)
             .field("join", &self.join)
             .field("process", &self.process)
@@ -141,7 +160,8 @@ pub(super) fn check_name(name: &str) -> Result<()> {
         "the name of the database has a `/`; it must be a plain file name, without a path"
             .to_owned()
     } else if name.contains(":memory:") || name.contains("mode=memory") {
-        "the name of the database asks for one in memory (mode=memory), which is not replicated"
+        "the name of the database asks for one in memory (mode=memory), which is not replicated; for a \
+         throwaway database, write dqlite://:memory:"
             .to_owned()
     } else {
         return Ok(());
@@ -164,6 +184,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         |_| None,
     ),
     field!("group_commit", dqlite.group_commit, group_commit),
+    field!("convert_types", dqlite.convert_types, switch),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh", dqlite.refresh, switch),
     field!("refresh_interval", refresh_interval, positive),

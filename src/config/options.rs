@@ -49,10 +49,11 @@ const SHARED: &[OptionEntry] = &[
         positive
     ),
     field!("statement_cache", statement_cache, count),
-    words!("placeholders", placeholders, "native, question or named", [
+    words!("placeholders", placeholders, "native, question, named or pyformat", [
         "native" => Placeholders::Native,
         "question" => Placeholders::Question,
-        "named" => Placeholders::Named
+        "named" => Placeholders::Named,
+        "pyformat" => Placeholders::Pyformat
     ]),
     entry(
         "sslmode",

@@ -16,6 +16,7 @@ use crate::net::dial::Dialer;
 use crate::net::tls::TlsMode;
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::driver::Session;
+use crate::sql::Placeholders;
 
 /// The settings for connecting to nodes, and for opening the database on the leader.
 #[derive(Clone)]
@@ -26,6 +27,8 @@ pub(crate) struct Prober {
     max_message: u32,
     attempt_timeout: Duration,
     busy_timeout: Duration,
+    placeholders: Placeholders,
+    convert_types: bool,
     logger: Logger,
     /// The number of changes that the sessions have made to the schema.
     schema_changes: Arc<AtomicU64>,
@@ -58,6 +61,8 @@ impl Prober {
             max_message: config.dqlite.max_message,
             attempt_timeout: config.dqlite.lookup.attempt_timeout,
             busy_timeout: config.dqlite.busy_timeout,
+            placeholders: config.placeholders,
+            convert_types: config.dqlite.convert_types,
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
         })
@@ -207,6 +212,7 @@ impl Prober {
                 .check_name(&self.name, call)?
                 .with_logger(self.logger.clone())
                 .with_busy_timeout(self.busy_timeout)
+                .with_forms(self.placeholders, self.convert_types)
                 .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
     }

@@ -7,6 +7,7 @@
 mod batch;
 mod effects;
 mod failure;
+mod forms;
 mod guard;
 mod hazards;
 mod kind;
@@ -99,6 +100,8 @@ pub(crate) struct DqliteSession {
     finalizing: usize,
     /// Whether a statement may have left state behind in the session since its checkout.
     has_session_state: bool,
+    /// Whether texts may have `%s` and `%(name)s`.
+    reads_pyformat: bool,
     /// The request that was sent ahead of the call that runs it, so that its caller can wait for the response
     /// elsewhere.
     submitted: Option<Submitted>,
@@ -185,6 +188,7 @@ impl DqliteSession {
             steps: VecDeque::new(),
             finalizing: 0,
             has_session_state: false,
+            reads_pyformat: false,
             submitted: None,
         })
     }
@@ -351,6 +355,7 @@ impl Session for DqliteSession {
 
     fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.native(sql)?;
         let is_answered = matches!(
             pragmas::treatment(sql),
             Treatment::Replace(_) | Treatment::BusyTimeout(_)
@@ -382,6 +387,7 @@ impl Session for DqliteSession {
 
     fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.native(sql)?;
         let sql = &*self.answered(sql);
         if is_blank(sql, Dialect::Sqlite) {
             return check_count(0, params.len()).map(|()| ExecResult::default());
@@ -421,6 +427,7 @@ impl Session for DqliteSession {
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.native(sql)?;
         let sql = &*self.answered(sql);
         if is_blank(sql, Dialect::Sqlite) {
             self.written = ExecResult::default();
@@ -459,6 +466,7 @@ impl Session for DqliteSession {
         {
             return None;
         }
+        let sql = &*self.native(sql).ok()?;
         let sql = &*adapted(sql, params).ok()?;
         let prepared = self.statements.get(sql).copied()?;
         let statement = Statement::prepared(sql, prepared);
@@ -558,7 +566,8 @@ impl Session for DqliteSession {
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
-        let items = self.answered_items(items);
+        let items = self.native_items(items)?;
+        let items = self.answered_items(&items);
         self.begin_batch(&adapted_items(&items)?, call)
     }
 

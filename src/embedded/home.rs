@@ -19,6 +19,7 @@ use crate::embedded::node::{Directory, is_sqlite_file};
 use crate::embedded::private::{Anchor, is_private, stop};
 use crate::embedded::runner::{self, Runner};
 use crate::embedded::thread::start_thread;
+use crate::embedded::throwaway::Throwaway;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
@@ -77,23 +78,37 @@ struct DirectoryUser {
     address: Arc<str>,
     anchor: Arc<Anchor>,
     linger: Duration,
+    throwaway: Own<Option<Arc<Throwaway>>>,
 }
 
 /// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
-    let Some(directory) = &config.dqlite.directory else {
-        return DqliteBackend::new(config, cluster);
+    let (user, config) = match (&config.dqlite.throwaway, &config.dqlite.directory) {
+        (Some(name), _) => {
+            let (throwaway, mut config) = (Throwaway::named(name)?, config.clone());
+            // The node is that of an ordinary directory, which is not opened again.
+            config.dqlite.throwaway = None;
+            config.dqlite.directory = Some(throwaway.path().to_string_lossy().into_owned());
+            config.dqlite.linger = Duration::ZERO;
+            let mut user = DirectoryUser::enter(&config, throwaway.path())?;
+            *user.throwaway = Some(throwaway);
+            (user, config)
+        }
+        (None, Some(directory)) => (
+            DirectoryUser::enter(config, Path::new(directory))?,
+            config.clone(),
+        ),
+        (None, None) => return DqliteBackend::new(config, cluster),
     };
-    let user = DirectoryUser::enter(config, directory)?;
-    let backend = DqliteBackend::new(&user.client(config)?, cluster)?;
+    let backend = DqliteBackend::new(&user.client(&config)?, cluster)?;
     Ok(backend.with_local_node(Box::new(user)))
 }
 
 impl DirectoryUser {
     /// Opens the directory that the configuration names. Blocks until its node accepts connections.
-    fn enter(config: &Config, directory: &str) -> Result<DirectoryUser> {
+    fn enter(config: &Config, directory: &Path) -> Result<DirectoryUser> {
         // Only an existing directory has a canonical path, which is the same for all its users.
-        let path = Directory::make(Path::new(directory))?;
+        let path = Directory::make(directory)?;
         let home = {
             let mut homes = HOMES.get().lock();
             let home = homes.entry(path.clone()).or_insert_with(|| {
@@ -153,6 +168,7 @@ impl DirectoryUser {
             address,
             anchor,
             linger,
+            throwaway: Own::new(None),
         };
         check_address(config, &user.address)?;
         Ok(user)
@@ -189,6 +205,14 @@ impl LocalNode for DirectoryUser {
         let Some(home) = self.home.take() else {
             return Ok(());
         };
+        // Dropped last: the last user removes the directory after the node has ended.
+        let throwaway = self.throwaway.take();
+        if throwaway
+            .as_ref()
+            .is_some_and(|directory| Arc::strong_count(directory) == 1)
+        {
+            HOMES.get().lock().remove(&home.path);
+        }
         // Usually the node has other users, and there is nothing to wait for.
         if let Some(mut state) = home.state.try_lock()
             && state.users > 1

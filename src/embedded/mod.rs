@@ -9,6 +9,7 @@
 //! | `host` | the process of its own in which that app runs, `quorate host` |
 //! | `private` | what both do with that app |
 //! | `linux` | the calls that only Linux has, and the refusal on other systems |
+//! | `throwaway` | the temporary directory behind `dqlite://:memory:` |
 
 pub mod app;
 pub(crate) mod home;
@@ -18,3 +19,4 @@ pub mod node;
 mod private;
 mod runner;
 mod thread;
+mod throwaway;

@@ -131,7 +131,8 @@ pub(super) fn log_function(
 /// - `postgres://app@db1,db2:5433/app`
 /// - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
 /// - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
-///   machine
+///   machine; `dqlite://./data/main` is relative to the working directory
+/// - `dqlite://:memory:`: a throwaway database for tests, which is removed with its last pool
 ///
 /// For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
 /// for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.
@@ -262,6 +263,20 @@ pub unsafe extern "C" fn quorate_config_name(
     boundary(out_error, Out(out_name, "out_name"), || {
         let config = borrow(config, "config")?.config.lock();
         Ok(quorate_buffer::give(config.name()))
+    })
+}
+
+/// Gets the configuration as a connection string, for logs: with an absolute directory, with the
+/// name of a throwaway database, and without secrets.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_url(
+    config: *const quorate_config,
+    out_url: *mut *mut quorate_buffer,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_url, "out_url"), || {
+        let url = borrow(config, "config")?.config.lock().to_string();
+        Ok(quorate_buffer::give(&url))
     })
 }
 

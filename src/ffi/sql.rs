@@ -4,6 +4,7 @@
 //! same information. They ask no server, and never block.
 
 use std::ffi::c_char;
+use std::ops::Range;
 
 use crate::ffi::boundary::{Out, boundary};
 use crate::ffi::error::quorate_error;
@@ -127,14 +128,71 @@ pub unsafe extern "C" fn quorate_sql_parameters(
         let places = slice_mut(spans, spans_len, "spans")?;
         let sql = text(sql, sql_len, "sql")?;
         let found = sql::placeholders(sql, self::dialect(dialect)?)?;
-        for (place, one) in places.iter_mut().zip(&found) {
+        Ok(fill(places, found))
+    })
+}
+
+/// Finds the parameters `%s` and `%(name)s` of a text, as with the option `placeholders=pyformat`.
+/// The arguments are those of `quorate_sql_parameters`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_sql_pyformat_parameters(
+    sql: *const c_char,
+    sql_len: usize,
+    dialect: i32,
+    spans: *mut quorate_span,
+    spans_len: usize,
+    out_count: *mut usize,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_count, "out_count"), || {
+        let places = slice_mut(spans, spans_len, "spans")?;
+        let sql = text(sql, sql_len, "sql")?;
+        Ok(fill(
+            places,
+            sql::pyformat_placeholders(sql, self::dialect(dialect)?),
+        ))
+    })
+}
+
+/// Finds the statements of a script, each without its `;` and the white space and comments around
+/// it. A `;` in a string, in a comment or in the body of a trigger or a function ends none. The
+/// arguments are those of `quorate_sql_parameters`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_sql_statements(
+    sql: *const c_char,
+    sql_len: usize,
+    dialect: i32,
+    spans: *mut quorate_span,
+    spans_len: usize,
+    out_count: *mut usize,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_count, "out_count"), || {
+        let places = slice_mut(spans, spans_len, "spans")?;
+        let sql = text(sql, sql_len, "sql")?;
+        // A file may begin with a byte order mark.
+        let script = sql.strip_prefix('\u{feff}').unwrap_or(sql);
+        let found = sql::statements(script, self::dialect(dialect)?).map(|statement| {
+            let start = statement.as_ptr().addr() - sql.as_ptr().addr();
+            start..start + statement.len()
+        });
+        Ok(fill(places, found))
+    })
+}
+
+/// Writes as many of the ranges as fit, and returns the number of all.
+fn fill(places: &mut [quorate_span], found: impl IntoIterator<Item = Range<usize>>) -> usize {
+    let mut count = 0;
+    for one in found {
+        if let Some(place) = places.get_mut(count) {
             *place = quorate_span {
                 start: one.start,
                 length: one.len(),
             };
         }
-        Ok(found.len())
-    })
+        count += 1;
+    }
+    count
 }
 
 #[cfg(test)]

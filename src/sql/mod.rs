@@ -66,7 +66,7 @@ pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
-    Placeholders, Rewritten, original_position, placeholders, rewrite,
+    Placeholders, Rewritten, original_position, placeholders, pyformat_placeholders, rewrite,
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::session::{

@@ -39,7 +39,11 @@ struct Named {
 
 impl Named {
     fn bare(&self) -> &str {
-        self.name.get(1..).unwrap_or_default()
+        let bare = match self.name.starts_with("%(") {
+            true => self.name.get(2..self.name.len() - 2),
+            false => self.name.get(1..),
+        };
+        bare.unwrap_or_default()
     }
 
     /// Reports whether the name may be given without its prefix. `?5` may not.

@@ -4,6 +4,10 @@
 //! text is rewritten a second time and the replacements are recorded ([`original_position`]), so a statement that
 //! succeeds does not pay for it.
 
+mod pyformat;
+
+pub(crate) use pyformat::pyformat_placeholders;
+
 use std::borrow::Cow;
 use std::ops::Range;
 
@@ -22,6 +26,8 @@ pub(crate) enum Placeholders {
     Question,
     /// `:name`. The same name is the same value.
     Named,
+    /// psycopg's `%s` or `%(name)s`. A text that has neither may have the server's own.
+    Pyformat,
 }
 
 impl Placeholders {
@@ -31,6 +37,7 @@ impl Placeholders {
             Placeholders::Native => "the server's own",
             Placeholders::Question => "`?`",
             Placeholders::Named => "`:name`",
+            Placeholders::Pyformat => "`%s`, or every one as `%(name)s`",
         }
     }
 }
@@ -46,7 +53,7 @@ pub(crate) struct Rewritten<'a> {
 
 /// Rewrites the parameters of `sql` from the style `from` to the server's own, and lists them.
 ///
-/// SQLite supports both `?` and `:name`, so its text never changes. For PostgreSQL, `?` and `:name` become `$1`,
+/// SQLite supports both `?` and `:name`, so only `%s` and `%(name)s` change its text. For PostgreSQL, `?` and `:name` become `$1`,
 /// `$2`, …, with a space where the number would run into a word. Strings, quoted names, comments, casts (`::`), `:=`
 /// and dollar quotes do not change. Inside `[ ]`, a `:` directly after an operand separates the bounds of a slice
 /// (`a[m:n]`); with a space before it and none after it (`a[m :n]`), it begins a placeholder.
@@ -154,6 +161,7 @@ impl<'a> Rewriter<'a> {
 
     fn run(&mut self) -> Result<()> {
         match self.dialect {
+            _ if self.from == Placeholders::Pyformat => self.pyformat(),
             Dialect::Sqlite => self.sqlite(),
             Dialect::Postgres | Dialect::PostgresEscaping => self.postgres(),
         }
@@ -209,6 +217,15 @@ impl<'a> Rewriter<'a> {
                 }
                 (TokenKind::Operator, b'?') if must_be_placeholder(token, before, text) => {
                     return Err(self.mixed(token));
+                }
+                // PostgreSQL has no `%` without a left operand.
+                (TokenKind::Operator, b'%')
+                    if before
+                        .is_some_and(|before| matches!(before.text(self.sql), "(" | "," | "=")) =>
+                {
+                    if let Some(end) = pyformat::end_of(text, token.start) {
+                        return Err(self.mixed(Token { end, ..token }));
+                    }
                 }
                 (TokenKind::Operator, b':') if token.end - token.start == 1 => {
                     let slice = brackets > 0
@@ -309,6 +326,7 @@ impl<'a> Rewriter<'a> {
         let by_name = self.from == Placeholders::Named;
         match (self.dialect, byte(self.sql.as_bytes(), token.start)) {
             (Dialect::Sqlite, _) => ", or set `placeholders` to native",
+            (_, b'%') => ", or set `placeholders` to pyformat",
             (_, b':') => ", or set `placeholders` to named",
             // Only `:name` takes values with names.
             (_, b'?') if by_name => {

@@ -79,6 +79,11 @@ impl<'a> Tokens<'a> {
         }
     }
 
+    /// Continues at the offset `at`, after text that the caller has read.
+    pub(super) fn skip_to(&mut self, at: usize) {
+        self.at = at;
+    }
+
     /// Skips white space and comments.
     #[inline]
     fn skip_trivia(&mut self) {

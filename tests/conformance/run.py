@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import itertools
+import os
 import socket
 import sys
 import tempfile
@@ -77,6 +78,7 @@ class Suite:
             "t": name,
             "limit": f"{limit}ms",
             "directory": str(self.directory / name),
+            "relative": os.path.relpath(self.directory / name),
             "hosts": ",".join(server.addresses),
             "first": server.addresses[0],
             "proxy": proxy.address,

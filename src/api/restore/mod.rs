@@ -91,7 +91,7 @@ impl ClusterClient {
 fn objects(source: &Source, config: &Config) -> Result<Vec<Object>> {
     let mut objects = source.objects()?;
     // The node of a directory is run by this library. Those of a cluster do not tell who runs them.
-    if config.dqlite.directory.is_some() {
+    if config.dqlite.has_own_node() {
         return Ok(objects);
     }
     for table in objects.iter_mut().filter(|object| object.is_plain_table()) {

@@ -36,6 +36,8 @@ pub(super) struct Reading {
     rows_before: u64,
     writes: bool,
     statement: Option<u32>,
+    /// Whether booleans and times are returned as the integers and texts that SQLite stores.
+    pub(super) is_as_stored: bool,
 }
 
 impl Reading {
@@ -131,6 +133,9 @@ impl Reading {
             Some(Ok(RowStep::Row)) | None => cursor.decode(body, &mut self.rows),
             Some(end) => end,
         };
+        if self.is_as_stored {
+            self.rows.forget_declared_types();
+        }
         self.after_rows = Some(after_rows.clone());
         if self.rows.advance() {
             return Ok(RowStep::Row);

@@ -221,6 +221,7 @@ impl DqliteSession {
     /// Does what precedes the run of any write, and returns its text without a `;`.
     fn check_write(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<String> {
         self.channel.note_statement(sql, 1);
+        let sql = &*self.native(sql)?;
         let sql = &*adapted(sql, params)?;
         let statement = self.look_up(sql, call)?;
         statement.bind(params, |_| Ok(()))?;

@@ -165,6 +165,18 @@ pub(crate) struct DecodedRows {
 }
 
 impl DecodedRows {
+    /// Gives each value the type with which SQLite stores it, in place of that of its column.
+    pub(crate) fn forget_declared_types(&mut self) {
+        for cell in self.cells.iter_mut().take(self.end) {
+            *cell = match *cell {
+                Cell::Bool(value) => Cell::Int(value.into()),
+                Cell::UnixTime(seconds) => Cell::Int(seconds),
+                Cell::TimeText(span) => Cell::Text(span),
+                other => other,
+            };
+        }
+    }
+
     /// Advances to the next row. Returns false if there is none.
     #[inline]
     pub(crate) fn advance(&mut self) -> bool {

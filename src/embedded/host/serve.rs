@@ -19,6 +19,7 @@ use crate::embedded::linux;
 use crate::embedded::node::marks::{Mark, Marks};
 use crate::embedded::node::{Carrier, SOCKET, daemon, is_socket, listen_in};
 use crate::embedded::private::{Anchor, is_private, stop};
+use crate::embedded::throwaway::remove_if_throwaway;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::logging::LogLevel;
@@ -376,6 +377,7 @@ impl Host {
     fn linger_on(&mut self) {
         let (Some(linger), Some(marks)) = (&mut self.linger, &self.marks) else {
             // The last user has ended without closing the directory. Its files stay as if the node had run there.
+            remove_if_throwaway(&self.directory);
             daemon::exit();
         };
         if Instant::now() >= linger.until || marks.is_set(Mark::WantsDirectory) {

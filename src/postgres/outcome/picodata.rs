@@ -62,7 +62,10 @@ pub(crate) fn check_call(sql: &str) -> Result<()> {
         .split(|letter: char| !letter.is_ascii_alphabetic())
         .next();
     // The search for named placeholders fails at one of another style.
-    let has_none = || sql::placeholders(sql, Dialect::Postgres).is_ok_and(|found| found.is_empty());
+    let has_none = || {
+        sql::placeholders(sql, Dialect::Postgres).is_ok_and(|found| found.is_empty())
+            && sql::pyformat_placeholders(sql, Dialect::Postgres).is_empty()
+    };
     if !first.is_some_and(|word| word.eq_ignore_ascii_case("CALL")) || has_none() {
         return Ok(());
     }

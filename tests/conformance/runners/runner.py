@@ -267,6 +267,8 @@ class Runner:
         with connection.cursor() as cursor:
             if verb == "many":
                 cursor.executemany(sql, (parameters(row.split()) for row in " ".join(words).split(";")))
+            elif verb == "exec" and not words and "; " in sql and not connection.in_transaction:
+                cursor.executescript(sql)
             else:
                 cursor.execute(sql, parameters(words))
             if verb == "query":

@@ -1,0 +1,49 @@
+//! The forms in which a program writes parameters and reads values: the options `placeholders` and `convert_types`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use crate::dqlite::session::DqliteSession;
+use crate::error::Result;
+use crate::sql::{self, Dialect, Placeholders};
+use crate::value::params::BatchItem;
+
+impl DqliteSession {
+    /// Sets both options.
+    pub(crate) fn with_forms(mut self, placeholders: Placeholders, convert_types: bool) -> Self {
+        // The other styles are SQLite's own.
+        self.reads_pyformat = placeholders == Placeholders::Pyformat;
+        self.reading.is_as_stored = !convert_types;
+        self
+    }
+
+    /// Returns a text with SQLite's own placeholders.
+    #[inline]
+    pub(super) fn native<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>> {
+        match self.reads_pyformat && sql.contains('%') {
+            true => Ok(sql::rewrite(sql, Placeholders::Pyformat, Dialect::Sqlite)?.sql),
+            false => Ok(Cow::Borrowed(sql)),
+        }
+    }
+
+    /// Like [`native`](Self::native), for the statements of a batch.
+    pub(super) fn native_items<'a>(&self, items: &'a [BatchItem]) -> Result<Cow<'a, [BatchItem]>> {
+        if !self.reads_pyformat {
+            return Ok(Cow::Borrowed(items));
+        }
+        let mut all = items.to_vec();
+        // Statements that have shared a text still do, so that it is examined once.
+        let mut last: Option<(&Arc<str>, Arc<str>)> = None;
+        for (index, (item, written)) in all.iter_mut().zip(items).enumerate() {
+            item.sql = match last {
+                Some((before, native)) if Arc::ptr_eq(before, &written.sql) => native,
+                _ => self
+                    .native(&written.sql)
+                    .map_err(|error| error.with_item(index))?
+                    .into(),
+            };
+            last = Some((&written.sql, Arc::clone(&item.sql)));
+        }
+        Ok(Cow::Owned(all))
+    }
+}
