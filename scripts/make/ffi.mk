@@ -9,6 +9,7 @@ DESTDIR ?=
 header:
 	QUORATE_UPDATE_HEADER=1 cargo test --quiet --all-features --test source header
 	python3 bindings/python/tools/declare.py
+	python3 bindings/python/tools/options.py
 
 # What install copies.
 build:

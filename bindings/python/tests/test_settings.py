@@ -62,7 +62,7 @@ def test_a_setting_without_effect_raises(request: pytest.FixtureRequest, databas
             connection.cursor("a name")
         assert not hasattr(connection, "prepare_threshold")
         connection.text_factory, connection.owner, connection.cursor().label = str, "mine", "mine"
-    for name in ("isolation_level", "detect_types", "cursor_factory", "prepare_threshold"):
+    for name in ("detect_types", "cursor_factory", "prepare_threshold"):
         with pytest.raises(quorate.ProgrammingError, match=name):
             quorate.connect(url, **{name: None})
 
@@ -114,3 +114,9 @@ def test_begin_raises_if_it_would_lose_a_command(picodata: str, dqlite: str) -> 
             with pytest.raises(quorate.ProgrammingError, match="open already"):
                 connection.begin()
             connection.rollback()
+
+
+def test_the_option_timeout_0_is_no_deadline(dqlite: str) -> None:
+    with quorate.Pool(dqlite, timeout=0) as pool:
+        pool.exec("CREATE TABLE t (n)")
+        assert pool.run_transaction(lambda connection: connection.executemany("INSERT INTO t VALUES (?)", [(1,)]).rowcount) == 1

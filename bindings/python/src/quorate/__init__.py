@@ -19,11 +19,22 @@ from __future__ import annotations
 import os
 import threading
 import time
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final, Literal
 from weakref import WeakValueDictionary
 
+from quorate._adapters import (
+    PARSE_COLNAMES,
+    PARSE_DECLTYPES,
+    PrepareProtocol,
+    adapt,
+    adapters,
+    converters,
+    register_adapter,
+    register_converter,
+)
 from quorate._callbacks import BalanceFunction, Candidate, DialFunction, Event, EventFunction, LogFunction
-from quorate._config import check_url, runs_here
+from quorate._config import check_url, resolved, runs_here
+from quorate._converters import Converters
 from quorate._directory import DirectoryPool
 from quorate._errors import (
     DatabaseError,
@@ -37,8 +48,10 @@ from quorate._errors import (
     OperationalError,
     Outcome,
     ProgrammingError,
+    UncommittedWarning,
     Warning,
 )
+from quorate._keywords import ConnectArguments
 from quorate._library import library as _shared
 from quorate._settings import IsolationLevel
 from quorate._values import Json
@@ -70,10 +83,27 @@ from quorate.types import (
     TimestampFromTicks,
 )
 
+if TYPE_CHECKING:
+    from sqlite3 import Row as Row
+
+    from typing_extensions import Unpack
+else:
+
+    def __getattr__(name: str) -> Any:
+        """Return `Row`, which is sqlite3's own class. Few programs need that module."""
+        if name != "Row":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from sqlite3 import Row
+
+        return Row
+
+
 __all__ = [
     "BINARY",
     "DATETIME",
     "NUMBER",
+    "PARSE_COLNAMES",
+    "PARSE_DECLTYPES",
     "ROWID",
     "STRING",
     "App",
@@ -111,6 +141,7 @@ __all__ = [
     "OperationalError",
     "Outcome",
     "Pool",
+    "PrepareProtocol",
     "ProgrammingError",
     "Report",
     "Result",
@@ -126,12 +157,18 @@ __all__ = [
     "TimeFromTicks",
     "Timestamp",
     "TimestampFromTicks",
+    "UncommittedWarning",
     "Warning",
+    "adapt",
+    "adapters",
     "apilevel",
     "connect",
+    "converters",
     "dict_row",
     "named_row",
     "paramstyle",
+    "register_adapter",
+    "register_converter",
     "threadsafety",
     "tuple_row",
 ]
@@ -152,6 +189,7 @@ _pools_lock = threading.Lock()
 # pool is kept, the server is not sent the same password again. Picodata blocks a user after a few wrong ones.
 _refused: dict[tuple[object, ...], tuple[float, Pool]] = {}
 _REFUSED_FOR = 60.0
+_UNSET: Any = object()
 
 
 def _after_fork() -> None:
@@ -169,12 +207,16 @@ def connect(
     autocommit: bool = False,
     transaction_mode: str | None = None,
     timeout: float | str | None = None,
-    row_factory: RowFactory = tuple_row,
-    **options: object,
+    row_factory: RowFactory | None = tuple_row,
+    detect_types: int = 0,
+    isolation_level: int | str | None = _UNSET,
+    check_same_thread: Literal[False] = False,
+    **keywords: Unpack[ConnectArguments],
 ) -> Connection:
     """Open a connection: `dqlite://host:port,host:port/database?option=value` or `picodata://user:password@host/`.
 
     `dqlite:///directory/database` needs no server: the node of the directory runs for as long as it is open; see Pool.
+    `dqlite://./directory/database` is relative, and `:memory:` is a throwaway database of this connection.
 
     One address is enough, the others are learned. Options of the connection string may be passed as keyword
     arguments. `timeout` is the number of seconds that each call may take (30 unless set), or a duration in the form
@@ -182,8 +224,20 @@ def connect(
     them, and opens as many connections as are requested, unless `pool_max_conns` says otherwise.
 
     A password that the server has refused is not sent again for a minute: the error is raised immediately.
+
+    `detect_types` is sqlite3's, for dqlite: values are returned as they are stored, or as their converters make them.
+    `isolation_level` sets the attribute of that name.
     """
     check_url(url)
+    url, options = resolved(url), dict[str, Any](keywords)
+    if check_same_thread:
+        raise NotSupportedError("threads may share a connection; the module quorate.sqlite3 has check_same_thread=True")
+    if detect_types not in range((PARSE_DECLTYPES | PARSE_COLNAMES) + 1):
+        raise ProgrammingError(f"detect_types is {detect_types!r}; it may be PARSE_DECLTYPES, PARSE_COLNAMES, both or 0")
+    if detect_types:
+        if not url.strip().lower().startswith("dqlite:"):
+            raise NotSupportedError("detect_types is for dqlite; other servers tell the types. Convert values in a row_factory")
+        options["convert_types"] = False
     if isinstance(timeout, str):
         options["timeout"], timeout = timeout, None
     if "pool_max_conns" not in url:
@@ -197,11 +251,11 @@ def connect(
     if pool is None:
         # Opening the node of a directory takes time. If two threads open a pool, the second one uses the pool of the
         # first.
-        made = (DirectoryPool if runs_here(url) else Pool)(url, **options)  # type: ignore[arg-type]
+        made = (DirectoryPool if runs_here(url) else Pool)(url, **options)
         with _pools_lock:
             pool = _pools.setdefault(key, made)
     try:
-        return Connection(
+        connection = Connection(
             pool,
             autocommit=autocommit,
             transaction_mode=transaction_mode,
@@ -213,3 +267,12 @@ def connect(
             with _pools_lock:
                 _refused.setdefault(key, (time.monotonic() + _REFUSED_FOR, pool))
         raise
+    if detect_types:
+        connection._converters = Converters(detect_types)
+    if isolation_level is not _UNSET:
+        try:
+            connection.isolation_level = isolation_level
+        except Error:
+            connection.close()
+            raise
+    return connection

@@ -18,6 +18,7 @@ from quorate._owner import BufferHandle, ConfigHandle
 
 # Written for an infinite duration, in seconds: more than the longest one of the library.
 _FOREVER = 1e12
+_WITHOUT_HOST = re.compile(r"\s*(?:dqlite://(?:(?P<absolute>/)|\.\.?/|:memory:)|:memory:)", re.IGNORECASE)
 
 
 class OwnUrl(str):
@@ -37,7 +38,34 @@ def check_url(url: object) -> None:
 def runs_here(url: str) -> bool:
     """Return whether a connection string may belong to a node of this process, because it names no host."""
     check_url(url)
-    return isinstance(url, OwnUrl) or url.strip().lower().startswith("dqlite:///")
+    return isinstance(url, OwnUrl) or _WITHOUT_HOST.match(url) is not None
+
+
+def resolved(url: str) -> str:
+    """Return a connection string that names the same database later: with an absolute directory, or with the name that the
+    library has given to a throwaway database."""
+    found = _WITHOUT_HOST.match(url)
+    if found is None or found["absolute"]:
+        return url
+    buffer = BufferHandle()
+    with configured(url, {}, None, None) as config:
+        invoke(library.quorate_config_url, config, byref(buffer))
+    # The library leaves out options that may be secrets.
+    return _text(buffer).partition("?")[0] + "".join(url.partition("?")[1:])
+
+
+def name_of(config: c_void_p) -> str:
+    """Return the name of the database."""
+    buffer = BufferHandle()
+    invoke(library.quorate_config_name, config, byref(buffer))
+    return _text(buffer)
+
+
+def _text(buffer: BufferHandle) -> str:
+    length = c_size_t()
+    text = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value) if buffer else ""
+    buffer.free()
+    return text
 
 
 def sets_option(url: str, name: str) -> bool:
@@ -99,11 +127,9 @@ _UNITS = {"s": 1.0, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
 
 def option_of(config: c_void_p, name: str) -> str:
     """Return the value of an option, which is empty if it has none."""
-    value, option, length = BufferHandle(), name.encode(), c_size_t()
+    value, option = BufferHandle(), name.encode()
     invoke(library.quorate_config_get, config, option, len(option), byref(value))
-    text = text_at(library.quorate_buffer_data(value, byref(length)), length.value) if value else ""
-    value.free()
-    return text
+    return _text(value)
 
 
 def seconds(config: c_void_p, name: str) -> float | None:

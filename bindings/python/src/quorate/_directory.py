@@ -37,7 +37,7 @@ class DirectoryPool(Pool):
             return self._opened
         with self._lock:
             if self._opened is None:
-                self._opened = Pool(self.url, **self._options)._handle
+                self._opened = Pool(self._url, **self._options)._handle
             return self._opened
 
     @_handle.setter

@@ -10,6 +10,7 @@ from typing import Any
 from quorate import _declarations as c
 from quorate._ending import end
 from quorate._library import library, text_at
+from quorate._sqlite_codes import NAMES
 
 
 class Outcome(enum.IntEnum):
@@ -29,6 +30,10 @@ class Outcome(enum.IntEnum):
 
 class Warning(Exception):
     """Never raised; PEP 249 requires it."""
+
+
+class UncommittedWarning(UserWarning):
+    """A connection was closed without `commit` or `rollback`, and what it had written was lost."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -125,6 +130,16 @@ class Error(Exception):
         super().__init__(*args)
         self.causes = []
 
+    @property
+    def sqlite_errorcode(self) -> int | None:
+        """sqlite3's name for `code`."""
+        return self.code
+
+    @property
+    def sqlite_errorname(self) -> str | None:
+        """SQLite's name for `code`, such as `SQLITE_CONSTRAINT_UNIQUE`. A rare extended code has that of its primary one."""
+        return None if self.code is None else NAMES.get(self.code) or NAMES.get(self.code & 0xFF)
+
 
 class InterfaceError(Error):
     """The connection or the pool was closed, or belongs to the parent of this process."""
@@ -210,8 +225,8 @@ def _class_of(status: int, code: int | None, sqlstate: str | None) -> type[Error
 # Names of the C interface in the library's own messages, and what a Python program uses instead.
 _WORDS = {
     "use last_insert_id": "use cursor.lastrowid",
-    "run several with quorate_pool_exec, or in a batch": "run them one by one, or with pool.send_batch",
-    "; run several in a batch": "; run them one by one, or with pool.send_batch",
+    "run several with quorate_pool_exec, or in a batch": "run them with executescript, or with pool.send_batch",
+    "; run several in a batch": "; run them with executescript, or with pool.send_batch",
     "with quorate_connection_copy": "with cursor.copy",
     "insert rows with a batch": "insert rows with executemany",
 }

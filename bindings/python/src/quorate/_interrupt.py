@@ -7,11 +7,14 @@ exception from them ends the call. A call that gets its reply at once never asks
 
 The alternative is a helper thread that makes the call while the main thread waits on a lock. It costs a point query
 38 % more CPU, this one 3 %. `signal.set_wakeup_fd` belongs to the program.
+
+Under gevent, greenlets take the place of threads here, and none of them asks; see `_gevent`.
 """
 
 from __future__ import annotations
 
 import os
+import sys
 import threading
 import weakref
 from collections.abc import Callable, Generator
@@ -22,8 +25,10 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from quorate import _declarations as c
+from quorate import _gevent
 from quorate._ending import end
 from quorate._errors import OperationalError, invoke, take
+from quorate._gevent import thrown
 from quorate._library import library
 from quorate._owner import CancelHandle
 
@@ -79,7 +84,7 @@ class _Main:
     for each depth. Askers live as long as the process, because a handle may be used until its end."""
 
     def __init__(self) -> None:
-        self.thread = threading.main_thread().ident
+        self.thread = None if _gevent.gevent else threading.main_thread().ident
         self.askers = [_SignalCheck()]
         self.first = self.askers[0]
 
@@ -104,8 +109,30 @@ def _after_fork() -> None:
 os.register_at_fork(after_in_child=_after_fork)
 
 
+def cooperate() -> None:
+    """Keep calls from stopping other greenlets, if gevent has patched the program by now."""
+    global get_ident
+    if _gevent.gevent is None and _gevent.is_patched():
+        _gevent.install(_cancel_own_calls)
+        get_ident, _main.thread = sys.modules["gevent.thread"].get_ident, None
+
+
+def _cancel_own_calls() -> bool:
+    """Cancel the calls of the connections that this greenlet is using. Return whether there are any."""
+    own = [lock for lock in list(_greenlet_locks) if lock._owner == get_ident()]
+    for lock in own:
+        lock.cancel()
+    return bool(own)
+
+
+_greenlet_locks: weakref.WeakSet[ConnectionLock] = weakref.WeakSet()
+cooperate()
+
+
 def cancel_handle() -> c_void_p | None:
     """Return the cancel handle for a call of this thread."""
+    if _gevent.gevent:
+        return _plain_handle()
     return _main.asker().handle if threading.get_ident() == _main.thread else None
 
 
@@ -134,6 +161,7 @@ def raise_pending() -> None:
 def run_in_thread(work: Callable[[], T]) -> T:
     """Do work that may block and accepts no cancel handle. An exception from a signal handler ends the wait of the
     main thread, and the work continues without it."""
+    cooperate()
     if threading.get_ident() != _main.thread or end.has_begun:
         return work()
     answers: list[T] = []
@@ -159,6 +187,20 @@ def run_in_thread(work: Callable[[], T]) -> T:
     return answers.pop()
 
 
+def run_to_end(work: Callable[[], T]) -> T:
+    """Do work in which another library makes calls that wait."""
+    if not _gevent.gevent:
+        return work()
+    result, raised = _gevent.wait_for(work, _cancel_own_calls)
+    try:
+        if raised is not None:
+            raise raised
+        return result()
+    finally:
+        # See check_call.
+        del raised
+
+
 class ConnectionLock:
     """Lets one thread at a time use a connection, while others wait, and lets any thread end the call in progress.
     The thread that is inside may enter again."""
@@ -166,6 +208,9 @@ class ConnectionLock:
     def __init__(self, wait_limit: Callable[[], float | None]) -> None:
         self.busy = threading.Lock()
         """Held by the thread inside."""
+        if _gevent.gevent:
+            self.busy = _gevent.gevent.thread.allocate_lock()
+            _greenlet_locks.add(self)
         self.began = 0.0
         """The time at which the thread inside began its call, by the monotonic clock."""
         # A method of the connection, which is not kept alive. It returns the seconds that a thread may wait; None is
@@ -240,6 +285,8 @@ class ConnectionLock:
             # Ctrl-C may have fired the handle.
             self._renew()
         self.busy.release()
+        if thrown and get_ident() in thrown:
+            raise thrown.pop(get_ident())
         if late:
             # The reply had already arrived when the handler raised.
             raised = _raised.pop()
@@ -281,6 +328,8 @@ def check_call(status: int, error: c_void_p) -> None:
         return
     failure, raised = take(error, status), None
     try:
+        if status == c.STATUS_CANCELLED and get_ident() in thrown:
+            raise thrown.pop(get_ident()) from failure
         if status == c.STATUS_CANCELLED and _raised and threading.get_ident() == _main.thread:
             raised = _raised.pop()
             _raised.clear()

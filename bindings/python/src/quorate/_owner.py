@@ -17,6 +17,8 @@ class Handle(c_void_p):
     """
 
     _free: Any
+    cancel: CancelHandle | None = None
+    """Under gevent, the cancel handle of the call that has made the object."""
     # Names of the module may no longer exist when the last handles are freed.
     _end = end
 

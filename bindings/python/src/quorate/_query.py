@@ -16,7 +16,6 @@ from quorate._library import library
 from quorate._owner import CancelHandle, ConnectionHandle, RowsHandle
 from quorate._rows import Reader
 
-_run = library.quorate_connection_query_pickle
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 64
 
@@ -70,7 +69,7 @@ class Query:
         if rest:
             # A handler raised before the rows could be taken.
             rest.free()
-        status = _run(connection, *places)
+        status = library.quorate_connection_query_pickle(connection, *places)
         if status:
             check_call(status, self._error)
         if not rest:

@@ -9,7 +9,7 @@ from pickle import loads
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
-from quorate._errors import Error, Outcome, take
+from quorate._errors import Error, OperationalError, Outcome, take
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
 from quorate._owner import ConnectionHandle, RowsHandle
@@ -182,7 +182,15 @@ class Reader:
         """Return up to `rows` rows from the server. The list is also empty if one of them cannot be returned: then
         all are held."""
         while True:
-            status, error = self._fill(max(1, min(rows, MAX_ROWS)))
+            try:
+                status, error = self._fill(max(1, min(rows, MAX_ROWS)))
+            except BaseException:
+                # The rows of this call may be lost, so those after them are not returned.
+                lost = OperationalError("the reading of the rows was interrupted; run the statement again")
+                lost.kind, lost.outcome = "cancelled", self.outcome
+                self._hold(lost)
+                self.free()
+                raise
             if status:
                 if status == c.STATUS_CONVERSION and self._pass_over():
                     self._hold(take(error, status))

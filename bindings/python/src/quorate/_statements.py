@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ctypes import byref, c_size_t
 from functools import lru_cache
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._errors import invoke
@@ -55,14 +56,21 @@ def read(operation: str, is_dqlite: bool) -> Statement:
     return Statement(operation, is_dqlite)
 
 
-def parameters(operation: str, is_dqlite: bool) -> list[slice]:
-    """Return the positions of the parameters in the encoded text."""
-    text, count = _encode(operation), c_size_t()
-    spans = (c.Span * 0)()
+def parameters(operation: str, is_dqlite: bool, is_pyformat: bool = False) -> list[slice]:
+    """Return the positions of the parameters in the encoded text: `:name` and SQLite's others, or `%s` and `%(name)s`."""
+    find = library.quorate_sql_pyformat_parameters if is_pyformat else library.quorate_sql_parameters
+    return _places(find, _encode(operation), is_dqlite)
+
+
+def statements(script: bytes, is_dqlite: bool) -> list[slice]:
+    """Return the positions of the statements in a script."""
+    return _places(library.quorate_sql_statements, script, is_dqlite)
+
+
+def _places(find: Any, text: bytes, is_dqlite: bool) -> list[slice]:
+    spans, count = (c.Span * 4)(), c_size_t()
     while True:
-        invoke(
-            library.quorate_sql_parameters, text, len(text), _dialect(is_dqlite), spans, len(spans), byref(count)
-        )
+        invoke(find, text, len(text), _dialect(is_dqlite), spans, len(spans), byref(count))
         if count.value <= len(spans):
             return [slice(one.start, one.start + one.length) for one in spans[: count.value]]
         spans = (c.Span * count.value)()
@@ -70,9 +78,16 @@ def parameters(operation: str, is_dqlite: bool) -> list[slice]:
 
 @lru_cache(maxsize=256)
 def names(operation: str, is_dqlite: bool) -> frozenset[str]:
-    """Return the names of the parameters of a statement, such as `:name`, without their prefix."""
+    """Return the bare names of the parameters of a statement, such as `:name` or `%(name)s`."""
     text = _encode(operation)
+    if "%(" in operation and (found := parameters(operation, is_dqlite, is_pyformat=True)):
+        return frozenset(text[place][2:-2].decode() for place in found)
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
+
+
+def quoted(name: str) -> str:
+    """Return the name of a table or a column as SQL."""
+    return '"' + name.replace('"', '""') + '"'
 
 
 def _dialect(is_dqlite: bool) -> int:

@@ -8,10 +8,13 @@ import enum
 import json
 import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any, Union
 
 from quorate import _declarations as c
+from quorate._adapters import PrepareProtocol, adapters, conformed
 from quorate._errors import DataError, Error, ProgrammingError
 from quorate._library import shown
 from quorate._statements import names
@@ -44,7 +47,8 @@ def _put_bool(slot: c.Value, value: bool) -> None:
 
 def _put_int(slot: c.Value, value: int) -> None:
     if not -(2**63) <= value < 2**63:
-        raise DataError(f"the integer {value} does not fit 64 bits")
+        text = f"the integer {value} does not fit 64 bits"
+        raise DataError(text) from OverflowError(text)
     slot.kind = c.TYPE_INT64
     slot.integer = value
 
@@ -310,6 +314,8 @@ def _find(value: Any, put: dict[type, _Put]) -> _Put:
     pandas, which are not imported for that."""
     if _is_missing(value):
         return _put_none
+    if hasattr(value, "__conform__") and (plain := conformed(value)) is not None and not hasattr(plain, "__conform__"):
+        return lambda slot, _: (put.get(type(plain)) or _find(plain, put))(slot, plain)
     for kind in type(value).__mro__:
         if kind in put:
             return put[kind]
@@ -320,7 +326,27 @@ def _find(value: Any, put: dict[type, _Put]) -> _Put:
         text += "; pass its value"
     elif isinstance(value, (tuple, set, frozenset)):
         text += "; write a `?` for each element" if put is _PUT else "; pass a list, for an array: `= ANY(?)`"
+    else:
+        text += "; convert it, or have register_adapter do so"
     raise ProgrammingError(text)
+
+
+def adapted(
+    parameters: Parameters, operation: str, is_dqlite: bool, defaults: Mapping[type, Callable[[Any], Any]] | None = None
+) -> Parameters:
+    """Return the parameters after the program's adapters, or else those in `defaults`. What is wrong is left to `encode`."""
+    if not (adapters or defaults) or not isinstance(operation, str):
+        return parameters
+
+    def adapt(value: Any) -> Any:
+        adapter = adapters.get((type(value), PrepareProtocol)) or (defaults.get(type(value)) if defaults else None)
+        return adapter(value) if adapter else value
+
+    if isinstance(parameters, Mapping):
+        return {name: adapt(value) for name, value in _used(parameters, operation, is_dqlite).items()}
+    if parameters is None or isinstance(parameters, (str, bytes)) or not hasattr(parameters, "__len__"):
+        return parameters
+    return tuple(map(adapt, islice(parameters, len(parameters))))
 
 
 def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) -> Any:
@@ -329,8 +355,8 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
     if not isinstance(operation, str):
         raise TypeError(f"a statement must be a str, not {shown(operation)}")
     if isinstance(parameters, Mapping):
-        if parameters:
-            return _encode_named(parameters, operation, is_dqlite)
+        if used := _used(parameters, operation, is_dqlite):
+            return _encode_named(used, is_dqlite)
         parameters = None
     if parameters is None:
         parameters = ()
@@ -428,13 +454,23 @@ def _used_names(operation: str, is_dqlite: bool) -> frozenset[str]:
     return used
 
 
-def _encode_named(parameters: Mapping[str, Any], operation: str, is_dqlite: bool) -> Any:
+def _used(parameters: Mapping[str, Any], operation: str, is_dqlite: bool) -> Mapping[str, Any]:
+    """Return those of the values that a statement names."""
+    has_defaults = hasattr(parameters, "__missing__")
     for name in parameters:
         if not isinstance(name, str):
             raise TypeError(f"the name of a parameter must be a str, not {shown(name)}")
-    if operation:
-        used = _used_names(operation, is_dqlite)
-        parameters = {name: value for name, value in parameters.items() if name.lstrip(":@$") in used}
+    if not operation or not (parameters or has_defaults):
+        return parameters
+    used = _used_names(operation, is_dqlite)
+    found = {name: value for name, value in parameters.items() if name.lstrip(":@$") in used}
+    for name in used - {name.lstrip(":@$") for name in found} if has_defaults else ():
+        with suppress(KeyError):
+            found[name] = parameters[name]
+    return found
+
+
+def _encode_named(parameters: Mapping[str, Any], is_dqlite: bool) -> Any:
     array = (c.Value * len(parameters))()
     put = _PUT if is_dqlite else _PUT_ELSEWHERE
     for slot, (name, value) in zip(array, parameters.items()):

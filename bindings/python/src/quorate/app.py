@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ctypes import byref, c_void_p
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorate._callbacks import DialFunction, LogFunction, give, guarded, set_dial, set_log
 from quorate._closing import Closing
@@ -16,12 +16,17 @@ from quorate._declarations import RolesFn
 from quorate._ending import end
 from quorate._errors import Error, invoke
 from quorate._interrupt import cancel_handle, invoke_interruptible, run_in_thread
+from quorate._keywords import CheckoutArguments, ClusterArguments, PoolArguments
 from quorate._library import library, milliseconds
+from quorate._options import AppOptions
 from quorate._owner import ConfigHandle, Handle, Owner
 from quorate.cluster import Cluster, NodeInfo, nodes_of, unusable
 from quorate.connection import Connection
 from quorate.node import text_of
 from quorate.pool import Pool
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 RolesFunction = Callable[[int, "list[NodeInfo]"], object]
 
@@ -89,8 +94,9 @@ class App(Owner, Closing):
         on_roles: RolesFunction | None = None,
         log: LogFunction | None = None,
         dial: DialFunction | None = None,
-        **options: object,
+        **keywords: Unpack[AppOptions],
     ) -> None:
+        options: dict[str, object] = dict(keywords)
         self._process = os.getpid()
         self._pools: dict[str, Pool] = {}
         self._lock = threading.Lock()
@@ -183,17 +189,17 @@ class App(Owner, Closing):
             raise unusable("closed", "the app was closed")
         return self._handle
 
-    def pool(self, name: str, **options: Any) -> Pool:
+    def pool(self, name: str, **options: Unpack[PoolArguments]) -> Pool:
         """Return a new pool of connections to the database `name`, which follows the leader. `options` are those of a
         Pool."""
         return Pool(self._url(name), **options)
 
-    def cluster(self, **options: Any) -> Cluster:
+    def cluster(self, **options: Unpack[ClusterArguments]) -> Cluster:
         """Return an object that administers the cluster: its leader, its nodes, copies of its databases. `options`
         are those of a Cluster."""
         return Cluster(self._url("main"), **options)
 
-    def connect(self, name: str, **options: Any) -> Connection:
+    def connect(self, name: str, **options: Unpack[CheckoutArguments]) -> Connection:
         """Open a connection to the database `name`. `options` are `autocommit`, `transaction_mode`, `timeout` and
         `row_factory`, as for `Pool.connection`. The app keeps a pool for each name until it is closed."""
         self._own()

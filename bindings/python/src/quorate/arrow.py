@@ -14,7 +14,7 @@ from typing import Any
 
 from quorate import _declarations as c
 from quorate._errors import Error, ProgrammingError, after_run, invoke
-from quorate._interrupt import invoke_interruptible
+from quorate._interrupt import invoke_interruptible, run_to_end
 from quorate._library import library
 from quorate._owner import RowsHandle
 from quorate._rows import Reader
@@ -125,4 +125,4 @@ class ArrowRows:
         """Return all rows of the last statement as a `pyarrow.Table`. This needs pyarrow 14 or later."""
         pyarrow = importlib.import_module("pyarrow")
         with self._inside():
-            return pyarrow.RecordBatchReader.from_stream(self).read_all()
+            return run_to_end(pyarrow.RecordBatchReader.from_stream(self).read_all)

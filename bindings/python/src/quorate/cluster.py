@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import os
 from ctypes import byref, c_int32, c_size_t, c_uint64, c_void_p, string_at
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._callbacks import DialFunction, LogFunction
@@ -13,9 +13,13 @@ from quorate._closing import Closing
 from quorate._config import configured, runs_here
 from quorate._ending import end
 from quorate._errors import DataError, InterfaceError, ProgrammingError, invoke
-from quorate._interrupt import cancel_handle, invoke_interruptible, run_in_thread
+from quorate._interrupt import cancel_handle, cooperate, invoke_interruptible, run_in_thread
 from quorate._library import library, milliseconds, shown, text_at
+from quorate._options import PoolOptions
 from quorate._owner import BufferHandle, ClusterHandle, DumpHandle, NodesHandle, Owner
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 
 class NodeRole(enum.IntEnum):
@@ -80,8 +84,9 @@ class Cluster(Owner, Closing):
     """
 
     def __init__(
-        self, url: str, *, log: LogFunction | None = None, dial: DialFunction | None = None, **options: object
+        self, url: str, *, log: LogFunction | None = None, dial: DialFunction | None = None, **options: Unpack[PoolOptions]
     ) -> None:
+        cooperate()
         self._handle: ClusterHandle | None = None
         self._process = os.getpid()
         self.url = url

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import weakref
+import warnings
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from ctypes import byref, c_bool, c_size_t, c_void_p
 from time import monotonic
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import quorate._errors as errors
 from quorate import _declarations as c
+from quorate._converters import Converters
 from quorate._ending import end
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
 from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
@@ -21,7 +22,9 @@ from quorate._query import Query
 from quorate._rows import Reader
 from quorate._settings import MODES as MODES
 from quorate._settings import Settings, number_of
+from quorate._sqlite_methods import SqliteMethods
 from quorate._statements import Statement, read
+from quorate._unread import UnreadRows
 from quorate._values import Parameters
 from quorate.cursor import Cursor
 from quorate.notifications import Notifications
@@ -35,20 +38,10 @@ _END_TIMEOUT = 1.0
 # The PostgreSQL function that refuses a prepared statement whose table has changed its columns since. Outside of a
 # transaction, the library prepares the statement again.
 _OUT_OF_DATE = "RevalidateCachedQuery"
+_UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
 
-class _Unread(NamedTuple):
-    """The rows that a connection is reading."""
-
-    reader: Reader
-    cursor: weakref.ref[Cursor]
-    """Whose rows they are. It is not kept alive, because it would keep the connection alive."""
-    operation: str
-    alone: bool
-    """Whether the statement is all that the open transaction has done."""
-
-
-class Connection(Owner, Settings, Notifications):
+class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
     """A connection that was checked out of a pool, until it is closed.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for
@@ -82,7 +75,7 @@ class Connection(Owner, Settings, Notifications):
         autocommit: bool = False,
         transaction_mode: str | None = None,
         timeout: float | None = None,
-        row_factory: RowFactory = tuple_row,
+        row_factory: RowFactory | None = tuple_row,
         acquire: Callable[[int], ConnectionHandle] | None = None,
     ) -> None:
         # `acquire` checks out the library's connection, within the given number of milliseconds. By default the pool
@@ -92,7 +85,7 @@ class Connection(Owner, Settings, Notifications):
         # Whether something was applied since the last commit; see `take_written`.
         self._written = False
         self._transaction: TransactionHandle | None = None
-        self._open: _Unread | None = None
+        self._open = None
         if transaction_mode is None:
             transaction_mode = pool._transaction_mode
         number_of(transaction_mode)
@@ -111,6 +104,9 @@ class Connection(Owner, Settings, Notifications):
         # Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
         self._has_commands = False
         self._is_deferred = False
+        # Whether a statement has begun the open transaction, and not `begin`.
+        self._is_implicit = False
+        self._converters: Converters | None = None
         # The error of unread rows after which the open transaction can only be rolled back, until the program gets it.
         self._rows_error: errors.Error | None = None
         pool._connection_opens(self)
@@ -179,6 +175,7 @@ class Connection(Owner, Settings, Notifications):
         with self._turn:
             self._keep_open_rows()
             if self._transaction is not None and self._continues(is_deferred):
+                self._is_implicit = False
                 return
             self._free_transaction()
             begin = library.quorate_connection_begin
@@ -254,12 +251,16 @@ class Connection(Owner, Settings, Notifications):
             opened.reader.is_cancelled = True
 
     def close(self) -> None:
-        """Return the connection to its pool. An open transaction is rolled back. A statement outside of a transaction
-        whose rows are unread runs to its end first, and its error is raised.
+        """Return the connection to its pool. An open transaction is rolled back, with an UncommittedWarning if it has
+        written. A statement outside of a transaction whose rows are unread runs to its end first, and its error is raised.
 
         Closing again does nothing. In a forked child, closing does nothing either, because the connection belongs to
         the parent.
         """
+        self._close(stacklevel=3)
+
+    def _close(self, stacklevel: int) -> None:
+        loses_writes = self._has_uncommitted()
         try:
             self._finish_statement()
             if self._open is not None and self._open.reader.is_exported and not self.inherited:
@@ -267,6 +268,15 @@ class Connection(Owner, Settings, Notifications):
                     self._keep_open_rows()
         finally:
             self._return_to_pool()
+        if loses_writes:
+            warnings.warn(_UNCOMMITTED, errors.UncommittedWarning, stacklevel)
+
+    def _has_uncommitted(self) -> bool:
+        if self._handle is None or not self._may_write or self.inherited:
+            return False
+        with suppress(errors.Error):
+            return self.in_transaction
+        return False
 
     def _return_to_pool(self) -> None:
         if self._handle is None:
@@ -402,75 +412,6 @@ class Connection(Owner, Settings, Notifications):
             self.rollback()
         (errors.mark_not_applied if whole else errors.mark_unknown)(error)
 
-    def _finish_statement(self) -> None:
-        """Let a statement outside of a transaction reach its commit, and discard its unread rows."""
-        opened = self._open
-        if opened is not None and opened.reader.awaits_commit and not self.inherited:
-            with self._inside():
-                self._discard_rows(opened.reader)
-
-    def _keep_open_rows(self) -> None:
-        """Let a cursor keep its unread rows, and their error, before the connection does something else. The rows of a
-        cursor that no longer exists are discarded."""
-        opened, self._open = self._open, None
-        if opened is None:
-            return
-        reader = opened.reader
-        if reader.is_final and reader.is_exported:
-            self._discard(opened, lambda: invoke_interruptible(library.quorate_connection_finish_query, self._handle))
-            return
-        if opened.cursor() is None:
-            # The library may give up a connection with much left to read, and the transaction would be lost.
-            self._discard(opened, reader.drop if self._has_transaction() else reader.close)
-            return
-        error = reader.keep()
-        try:
-            if error is not None:
-                self._ended_by(error, opened)
-        finally:
-            del error
-
-    def _discard_rows(self, reader: Reader) -> None:
-        """End rows that their cursor no longer needs."""
-        opened = self._open
-        if opened is None or opened.reader is not reader:
-            reader.close()
-            return
-        self._open = None
-        self._discard(opened, reader.close)
-
-    def _discard(self, opened: _Unread, discard: Callable[[], None]) -> None:
-        try:
-            discard()
-        except errors.Error as error:
-            self._ended_by(error, opened)
-
-    def _ended_by(self, error: errors.Error, opened: _Unread) -> None:
-        """Handle an error that has ended unread rows before something else is done. It is raised only if the program has
-        to know of it now."""
-        self._rows_failed(opened, error)
-        if opened.reader.is_final:
-            # The call that raises it is another one, and to retry that would not run this statement again.
-            error.is_retryable = False
-            error.args = (f"{error}; this is the error of the last statement, whose rows were not read to their end",)
-        if opened.reader.is_final or error.kind == "cancelled" or self._read(opened.operation).writes:
-            try:
-                raise error
-            finally:
-                # See check_call.
-                del error
-        if self._transaction is not None:
-            # A traceback would keep the connection alive.
-            self._rows_error = error.with_traceback(None)
-
-    def _reading(self, reader: Reader, cursor: Cursor, operation: str, alone: bool) -> None:
-        self._open = _Unread(reader, weakref.ref(cursor), operation, alone)
-
-    def _rows_failed(self, opened: _Unread, error: errors.Error) -> None:
-        """Handle an error from the server that has ended the rows."""
-        if opened.alone:
-            self._end_failed_transaction(opened.operation, error)
-
     def _read(self, operation: str) -> Statement:
         return read(operation, self.pool._is_dqlite)
 
@@ -490,6 +431,7 @@ class Connection(Owner, Settings, Notifications):
         if self._autocommit or not self._begins_with(operation):
             return False
         self.begin()
+        self._is_implicit = True
         return not self.pool._is_dqlite
 
     def _end_failed_transaction(self, operation: str, error: BaseException) -> bool:
@@ -514,6 +456,8 @@ class Connection(Owner, Settings, Notifications):
         off."""
         self._written = self._written or affected > 0 or not statement.writes
         self._may_write, self._has_commands = self._may_write or not statement.only_reads, True
+        if self._transaction is None and statement.command in ("BEGIN", "START TRANSACTION"):
+            self._may_write = False
         if statement.sets_foreign_keys:
             self._set_foreign_keys = True
         if self._transaction is not None and statement.may_end_transaction and not self._has_transaction():
@@ -535,10 +479,13 @@ class Connection(Owner, Settings, Notifications):
 
     def __del__(self) -> None:
         if self._handle is not None:
+            loses_writes = self._has_uncommitted()
             self._give_back_settings()
             if not end.has_begun:
                 # Python prints an error that is raised here.
                 self._finish_statement()
+            if loses_writes:
+                warnings.warn(_UNCOMMITTED, errors.UncommittedWarning, stacklevel=2)
 
     def _run(self, operation: str, values: Any = ()) -> Reader:
         turn = self._turn
@@ -553,6 +500,6 @@ class Connection(Owner, Settings, Notifications):
 
     def _free_transaction(self) -> None:
         transaction, self._transaction = self._transaction, None
-        self._may_write, self._has_commands, self._rows_error = False, False, None
+        self._may_write, self._has_commands, self._is_implicit, self._rows_error = False, False, False, None
         if transaction is not None:
             transaction.free()

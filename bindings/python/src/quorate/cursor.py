@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import datetime
 import decimal
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
+from quorate import _script
+from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, ProgrammingError
 from quorate._library import shown
@@ -18,10 +20,10 @@ from quorate._query import FIRST_ROWS
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate._settings import Refused
 from quorate._statements import read
-from quorate._values import Parameters, Slots
+from quorate._values import Parameters, Slots, adapted
 from quorate.arrow import ArrowRows
 from quorate.copying import Copying
-from quorate.rows import RowFactory, RowMaker, tuple_row
+from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
 from quorate.types import DATETIME, NUMBER, STRING, TypeObject
 
 if TYPE_CHECKING:
@@ -45,6 +47,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     arraysize: int = 1
     format = Refused("the driver chooses between text and binary for each type")
+    _is_plain = False
+    """Whether the cursor is the driver's own, to which no adapters and converters apply."""
+    _declared: Sequence[str] = ()
+    """The declared types of the columns, if converters need them."""
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
@@ -102,9 +108,13 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader = self._reader
         if self._description is None and reader is not None and reader.columns:
             self._description = tuple(
-                (name, kind, None, None, None, None, None) for name, kind in zip(reader.names, self._types(reader))
+                (name, kind, None, None, None, None, None) for name, kind in zip(self._names(), self._types(reader))
             )
         return self._description
+
+    def _names(self) -> Sequence[str]:
+        names, converters = self._reader.names if self._reader else (), self.connection._converters
+        return names if converters is None else converters.names(names)
 
     def _types(self, reader: Reader) -> Iterable[Any]:
         """Return the types of the columns for `description`."""
@@ -133,6 +143,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if self._closed or connection._handle is None:
             self._check()
         self._forget()
+        if (adapters or connection._converters) and not self._is_plain:
+            parameters = self._adapted(parameters, operation)
+            self._make = None
         values, alone = self._slots.encode(parameters, operation, connection.pool._is_dqlite), False
         try:
             with connection._turn:
@@ -141,15 +154,23 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     connection._keep_open_rows()
                 if not connection._autocommit:
                     alone = connection._prepare(operation)
+                if connection._converters and not self._is_plain:
+                    self._declared = connection._converters.declared(operation, connection._plain_list)
                 self._run(operation, values, alone)
         except BaseException as error:
             connection._note_failure(error)
+            if not isinstance(error, Error):
+                connection._end_cancelled_rows()
             if not alone or not connection._end_failed_transaction(operation, error):
                 raise
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
                 self._run(operation, values, not outside and connection._prepare(operation))
         return self
+
+    def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
+        connection = self.connection
+        return adapted(parameters, operation, connection.pool._is_dqlite, SQLITE_ADAPTERS if connection._converters else None)
 
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self.connection
@@ -163,7 +184,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             self._rows = reader.first
             if not reader.done:
                 connection._reading(reader, self, operation, alone)
-            if connection._transaction is not None and not connection._may_write:
+            if (connection._transaction is not None or connection._has_commands) and not connection._may_write:
                 connection._may_write = not read(operation, connection.pool._is_dqlite).only_reads
             return
         affected = reader.rows_affected
@@ -189,11 +210,34 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         self._check()
         self._forget()
+        if adapters or self.connection._converters:
+            seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
         many = Many(self.connection, operation)
         many.run(seq_of_parameters)
         self._rowcount = many.rows
         self.lastrowid = many.last_insert_id or None
         return self
+
+    def executescript(self, script: str) -> Cursor:
+        """Run several statements without parameters, one by one, and discard their rows. Return the cursor itself.
+
+        As in sqlite3, an open transaction is committed first, unless `begin` has begun it, and each statement is then
+        committed by itself, unless the script has BEGIN. The timeout applies to each statement. The first error ends
+        the script and names its line; its outcome is UNKNOWN if statements before it may have written something.
+        """
+        self._check()
+        text = _script.encode(script)
+        self._forget()
+        with self.connection._inside():
+            if self.connection._transaction is None or self.connection._is_implicit:
+                self.connection.commit()
+            _script.run(self, text)
+        return self
+
+    def _read_to_end(self) -> None:
+        """Receive and discard the remaining rows."""
+        if self._reader is not None:
+            self._reader.drop()
 
     def _fetch_more(self, rows: int) -> bool:
         """Fetch rows into the empty buffer. Return false if there are no more."""
@@ -215,12 +259,18 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             if opened is not None and opened.reader is reader and not is_of_row(error):
                 self.connection._rows_failed(opened, error)
             raise
+        except BaseException:
+            self.connection._end_cancelled_rows()
+            raise
         return bool(found)
 
     def _maker(self) -> RowMaker:
         if self._make is None:
             assert self._reader is not None
-            self._make = self.row_factory(self._reader.names)
+            make, converters = maker_of(self.row_factory, self._names(), self), self.connection._converters
+            if converters is not None and not self._is_plain:
+                make = converters.before(make, self._reader.names, self._declared)
+            self._make = make
         return self._make
 
     def fetchone(self) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from ctypes import byref, c_size_t, c_uint64, c_void_p
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorate._callbacks import DialFunction, set_dial
 from quorate._closing import Closing
@@ -14,8 +14,12 @@ from quorate._ending import end
 from quorate._errors import Error, invoke
 from quorate._interrupt import run_in_thread
 from quorate._library import library, text_at
+from quorate._options import NodeOptions
 from quorate._owner import Handle, NodesHandle, Owner
 from quorate.cluster import NodeInfo, unsigned, unusable
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 
 class NodeConfigHandle(Handle):
@@ -53,7 +57,7 @@ class Node(Owner, Closing):
         directory: str | os.PathLike[str],
         *,
         dial: DialFunction | None = None,
-        **options: object,
+        **options: Unpack[NodeOptions],
     ) -> None:
         self._handle: NodeHandle | None = None
         self._process = os.getpid()

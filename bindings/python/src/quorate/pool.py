@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool, c_void_p
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
 from quorate._batch import Batch
@@ -20,17 +20,18 @@ from quorate._callbacks import (
     set_event,
 )
 from quorate._closing import Closing
-from quorate._config import check_url, configured, option_of, runs_here, seconds, sets_option
+from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
 from quorate._decode import Buffer
 from quorate._ending import end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
-from quorate._interrupt import cancel_handle, check_call, invoke_interruptible, raise_pending, run_in_thread
+from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending, run_in_thread
 from quorate._library import library, milliseconds, shown
+from quorate._options import PoolOptions
 from quorate._owner import ConnectionHandle, Owner, PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
-from quorate._values import Parameters, encode
+from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
 from quorate.reports import StatementHook
@@ -38,6 +39,9 @@ from quorate.results import Result, Rows, answers_of
 from quorate.rows import RowFactory, tuple_row
 from quorate.sharding import ShardingKey
 from quorate.stats import EndpointStats, Stats, read_endpoints, read_stats
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 T = TypeVar("T")
 # How long the end of the interpreter waits for a pool, in seconds; and for one that is still in use.
@@ -55,7 +59,7 @@ class Pool(Owner, Closing):
 
     `dqlite:///var/lib/app/main` is the database `main` in the directory `/var/lib/app`. Its node runs in a process
     of its own, which the first user starts, and ends with its last user. Opening it waits for the node, which reads
-    its log.
+    its log. `dqlite://./data/main` is relative to the working directory, and `:memory:` is a throwaway database.
 
     `on_event` receives an Event for a new leader, and for instances that join, leave and change. `log` receives a
     level of the module `logging` and a message. `dial` opens connections: it receives `host:port` and the seconds
@@ -92,12 +96,16 @@ class Pool(Owner, Closing):
         dial: DialFunction | None = None,
         balance: BalanceFunction | str | None = None,
         transactions: bool | None = None,
-        **options: object,
+        **keywords: Unpack[PoolOptions],
     ) -> None:
+        options: dict[str, object] = dict(keywords)
         self._handle: PoolHandle | None = None
         self._process = os.getpid()
         self.url = url
         check_url(url)
+        cooperate()
+        self._url = url = resolved(url)
+        self._cluster_options: dict[str, Any] = {**options, "dial": dial}
         scheme = url.split("://")[0].strip().lower()
         self.has_transactions = scheme != "picodata" if transactions is None else transactions
         """Whether the database has transactions."""
@@ -120,7 +128,9 @@ class Pool(Owner, Closing):
                 if choose is not None:
                     set_balance(config, choose)
                 self._reports = set_reporting(config, on_statement, log)
-                self._timeout = seconds(config, "timeout")
+                # 0 is no deadline.
+                self._timeout = seconds(config, "timeout") or None
+                self._name = name_of(config)
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))
@@ -157,12 +167,15 @@ class Pool(Owner, Closing):
     def _pointer(self) -> PoolHandle | None:
         return self._handle
 
+    def _encode(self, parameters: Parameters, sql: str) -> Any:
+        return encode(adapted(parameters, sql, self._is_dqlite), sql, self._is_dqlite)
+
     def exec(self, sql: str, parameters: Parameters = (), *, timeout: float | None = None) -> Result:
         """Run a statement on a connection of the pool, and return its Result. Rows are discarded.
 
         A statement that cannot have been applied is retried until the timeout; one whose outcome is unknown is not.
         """
-        values, text, result, error = encode(parameters, sql, self._is_dqlite), sql.encode(), c.Result(), c_void_p()
+        values, text, result, error = self._encode(parameters, sql), sql.encode(), c.Result(), c_void_p()
         status = library.quorate_pool_exec(
             self._handle,
             text,
@@ -184,7 +197,7 @@ class Pool(Owner, Closing):
         parameters: Parameters = (),
         *,
         timeout: float | None = None,
-        row_factory: RowFactory = tuple_row,
+        row_factory: RowFactory | None = tuple_row,
     ) -> Rows:
         """Run a statement and return its rows, which hold a connection until they have all been read or are
         closed.
@@ -193,7 +206,7 @@ class Pool(Owner, Closing):
         all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here. If there are more, it is
         raised in place of their end, or by `close`.
         """
-        values, text, rows, error = encode(parameters, sql, self._is_dqlite), sql.encode(), RowsHandle(), c_void_p()
+        values, text, rows, error = self._encode(parameters, sql), sql.encode(), RowsHandle(), c_void_p()
         status = library.quorate_pool_query(
             self._handle,
             text,
@@ -217,11 +230,11 @@ class Pool(Owner, Closing):
         parameters: Parameters = (),
         *,
         timeout: float | None = None,
-        row_factory: RowFactory = tuple_row,
+        row_factory: RowFactory | None = tuple_row,
     ) -> Any:
         """Run a statement and return its first row, or None if it has none. The statement has ended by then, and what
         it has written is committed."""
-        values, text, first = encode(parameters, sql, self._is_dqlite), sql.encode(), RowsHandle()
+        values, text, first = self._encode(parameters, sql), sql.encode(), RowsHandle()
         query, limit = library.quorate_pool_query_first, milliseconds(timeout)
         invoke_interruptible(query, self._handle, text, len(text), values, len(values), limit, cancel_handle(), byref(first))
         raise_pending()
@@ -244,7 +257,7 @@ class Pool(Owner, Closing):
                 if not isinstance(statement, (tuple, list)) or len(statement) != 2:
                     raise TypeError(f"a batch must contain pairs (statement, parameters), not {shown(statement)}")
                 sql, parameters = statement
-                batch.queue(sql, sql.encode(), parameters)
+                batch.queue(sql, sql.encode(), adapted(parameters, sql, self._is_dqlite))
             send = library.quorate_pool_send_batch
             invoke_interruptible(send, self._handle, batch.handle, milliseconds(timeout), cancel_handle(), byref(results))
         try:
@@ -259,7 +272,7 @@ class Pool(Owner, Closing):
         autocommit: bool = False,
         transaction_mode: str | None = None,
         timeout: float | None = None,
-        row_factory: RowFactory = tuple_row,
+        row_factory: RowFactory | None = tuple_row,
     ) -> Connection:
         """Check out a connection, until it is closed. As a context manager, the connection also commits.
         `transaction_mode` is by default the option of that name, which is `immediate` unless set.
@@ -297,7 +310,7 @@ class Pool(Owner, Closing):
         mode: str | None = None,
         *,
         timeout: float | None = None,
-        row_factory: RowFactory = tuple_row,
+        row_factory: RowFactory | None = tuple_row,
     ) -> T:
         """Run `body` with a connection in a transaction, commit that, and return the value of `body`.
 

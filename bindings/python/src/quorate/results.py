@@ -17,7 +17,7 @@ from quorate._library import library
 from quorate._owner import Owner, ResultsHandle, RowsHandle
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate.arrow import ArrowRows
-from quorate.rows import RowFactory, tuple_row
+from quorate.rows import RowFactory, maker_of
 
 
 class Result(NamedTuple):
@@ -45,12 +45,17 @@ class Rows(Owner, ArrowRows, Closing):
         self._reader: Reader = reader
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
-        self._make = (row_factory or tuple_row)(reader.names)
+        self._make = maker_of(row_factory, reader.names, self)
 
     @property
     def columns(self) -> tuple[str, ...]:
         """The names of the columns."""
         return self._reader.names
+
+    @property
+    def description(self) -> tuple[tuple[Any, ...], ...]:
+        """The name of each column and six None, for row factories that expect a cursor."""
+        return tuple((name, None, None, None, None, None, None) for name in self._reader.names)
 
     @property
     def result(self) -> Result:

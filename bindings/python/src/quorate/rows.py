@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import inspect
 import re
+import sys
+import weakref
 from collections import namedtuple
 from collections.abc import Callable, Sequence
-from functools import lru_cache
-from typing import Any
+from contextlib import closing, suppress
+from functools import lru_cache, partial
+from typing import Any, Union
+
+from quorate._statements import quoted
 
 RowMaker = Callable[[tuple[Any, ...]], Any]
-RowFactory = Callable[[Sequence[str]], RowMaker]
-"""Receives the names of the columns, and returns the function that creates a row from its values."""
+RowFactory = Union[Callable[[Sequence[str]], RowMaker], Callable[[Any, Any], Any]]
+"""Receives the names of the columns, and returns the function that creates a row from its values. Or, as in sqlite3,
+receives the cursor and the values, and returns the row; `sqlite3.Row` is one of these."""
 
 
 def tuple_row(columns: Sequence[str]) -> RowMaker:
@@ -45,3 +52,50 @@ def named_row(columns: Sequence[str]) -> RowMaker:
     is still invalid, or repeated, is called `_` and its position."""
     maker: RowMaker = _named(tuple(columns))
     return maker
+
+
+# What psycopg's factories do, by their names. They themselves need a cursor of psycopg.
+_OF_PSYCOPG: dict[str, Callable[[Sequence[str]], RowMaker]] = {
+    "tuple_row": tuple_row,
+    "dict_row": dict_row,
+    "namedtuple_row": named_row,
+    "scalar_row": lambda columns: lambda values: values[0],
+}
+_takes_cursor: weakref.WeakKeyDictionary[Any, bool] = weakref.WeakKeyDictionary(dict.fromkeys(_OF_PSYCOPG.values(), False))
+
+
+def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
+    """Return the function that creates rows for any kind of factory."""
+    if factory is None:
+        return tuple
+    if isinstance(factory, type) and "sqlite3" in sys.modules and issubclass(factory, sys.modules["sqlite3"].Row):
+        return partial(factory, _sqlite_cursor(tuple(columns)))
+    if getattr(factory, "__module__", None) == "psycopg.rows":
+        factory = _OF_PSYCOPG.get(factory.__name__, factory)
+    if not _is_of_sqlite3(factory):
+        maker: RowMaker = factory(columns)
+        return maker
+    # The cursor holds the function, and would not be freed with its last reference.
+    held = weakref.ref(cursor)
+    return lambda values: factory(held(), values)
+
+
+def _is_of_sqlite3(factory: Any) -> bool:
+    """Return whether a factory needs two arguments."""
+    with suppress(KeyError, TypeError):
+        return _takes_cursor[factory]
+    found = False
+    # Some built-in functions have no signature, and some objects no hash.
+    with suppress(TypeError, ValueError):
+        arguments = inspect.signature(factory).parameters.values()
+        needed = [one for one in arguments if one.default is one.empty and one.kind <= one.POSITIONAL_OR_KEYWORD]
+        found = len(needed) == 2
+        _takes_cursor[factory] = found
+    return found
+
+
+@lru_cache(maxsize=128)
+def _sqlite_cursor(columns: tuple[str, ...]) -> Any:
+    """Return a cursor of sqlite3 with these columns, from which a `sqlite3.Row` takes their names."""
+    with closing(sys.modules["sqlite3"].connect(":memory:")) as connection:
+        return connection.execute("SELECT " + ", ".join(f"NULL AS {quoted(name)}" for name in columns) + " WHERE 0")

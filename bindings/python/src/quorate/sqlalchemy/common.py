@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import uuid
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -75,6 +76,9 @@ def connection_string(url: URL, scheme: str) -> str:
         user = f"{quote(url.username, safe='')}{password}@"
     query = f"?{urlencode(options, quote_via=quote)}" if options else ""
     name, safe = bare(url.database or ""), "&#;="
+    if name == ":memory:" and not hosts and scheme == "dqlite":
+        # All connections of the engine share one database, until the last of them is closed.
+        return f"dqlite://:memory:/engine-{uuid.uuid4().hex}{query}"
     if "/" in name and not hosts and "store" not in options:
         if scheme != "dqlite":
             raise exc.ArgumentError("the URL names no host: a database in a directory is quorate+dqlite:///directory/name")

@@ -1,0 +1,86 @@
+"""The adapters and converters that a program registers, as with sqlite3."""
+
+from __future__ import annotations
+
+import datetime
+import re
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final, TypeVar
+
+from quorate._errors import ProgrammingError
+from quorate._library import shown
+
+T = TypeVar("T")
+
+PARSE_DECLTYPES: Final = 1
+"""For `detect_types`: the declared type of a column chooses its converter."""
+PARSE_COLNAMES: Final = 2
+"""For `detect_types`: a column that is named `"name [type]"` chooses its converter."""
+
+
+class PrepareProtocol:
+    """What the method `__conform__` of a parameter is called with. It returns the value to send."""
+
+
+adapters: dict[tuple[type, type], Callable[[Any], Any]] = {}
+"""The registered adapters, by their type and PrepareProtocol."""
+converters: dict[str, Callable[[bytes], Any]] = {}
+"""The registered converters, by their names in upper case."""
+
+SQLITE_ADAPTERS: dict[type, Callable[[Any], Any]] = {datetime.datetime: lambda value: value.isoformat(" ")}
+"""Where sqlite3 stores a value in another form than this driver: it adds no offset to a naive time."""
+
+
+def register_adapter(kind: type[T], adapter: Callable[[T], Any], /) -> None:
+    """Send each parameter of exactly this type as what `adapter` returns for it, on all connections and databases."""
+    if not isinstance(kind, type) or not callable(adapter):
+        raise TypeError(f"register_adapter takes a type and a function, not {shown(kind)} and {shown(adapter)}")
+    adapters[kind, PrepareProtocol] = adapter
+
+
+def register_converter(name: str, converter: Callable[[bytes], Any], /) -> None:
+    """Have `converter` make the values of the type `name` from their bytes, on connections with `detect_types`. Letter
+    case does not matter."""
+    if not isinstance(name, str) or not callable(converter):
+        raise TypeError(f"register_converter takes a name and a function, not {shown(name)} and {shown(converter)}")
+    converters[name.upper()] = converter
+
+
+def conformed(value: Any) -> Any:
+    """Return what a value's own `__conform__` makes of it, or None."""
+    found = _ask(value, "__conform__", PrepareProtocol)
+    if found is None and "sqlite3" in sys.modules:
+        # The class may be that of a library which knows only sqlite3.
+        found = _ask(value, "__conform__", sys.modules["sqlite3"].PrepareProtocol)
+    return found
+
+
+def _ask(asked: object, method: str, argument: object) -> Any:
+    # By PEP 246, a TypeError means the same as None.
+    with suppress(TypeError):
+        return getattr(asked, method)(argument) if hasattr(asked, method) else None
+    return None
+
+
+def adapt(value: Any, protocol: Any = PrepareProtocol, alternative: Any = ..., /) -> Any:
+    """Return a value as its adapter, the protocol's `__adapt__` or its own `__conform__` gives it, or else `alternative`."""
+    if (adapter := adapters.get((type(value), protocol))) is not None:
+        return adapter(value)
+    for asked, method, argument in ((protocol, "__adapt__", value), (value, "__conform__", protocol)):
+        if (found := _ask(asked, method, argument)) is not None:
+            return found
+    if alternative is ...:
+        raise ProgrammingError(f"there is no adapter for {shown(value)}")
+    return alternative
+
+
+def _timestamp(stored: bytes) -> datetime.datetime:
+    # Before Python 3.11, `fromisoformat` knows no Z, and only fractions of three or six digits.
+    text = re.sub(r"\.\d+", lambda fraction: fraction[0].ljust(7, "0")[:7], stored.decode())
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+register_converter("date", lambda stored: _timestamp(stored).date())
+register_converter("timestamp", _timestamp)

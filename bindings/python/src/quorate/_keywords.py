@@ -1,0 +1,43 @@
+"""The keyword arguments that one function passes on to another, for type checkers. `_options` has those of the library."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+from quorate._callbacks import BalanceFunction, DialFunction, EventFunction, LogFunction
+from quorate._options import Options, PoolOptions
+from quorate.notifications import NoticeFunction
+from quorate.rows import RowFactory
+
+
+class _OfCluster(TypedDict, total=False):
+    log: LogFunction | None
+    dial: DialFunction | None
+
+
+class _OfPool(_OfCluster, total=False):
+    on_event: EventFunction | None
+    on_notice: NoticeFunction | None
+    balance: BalanceFunction | str | None
+    transactions: bool | None
+
+
+class ClusterArguments(PoolOptions, _OfCluster, total=False):
+    """Those of a Cluster."""
+
+
+class PoolArguments(PoolOptions, _OfPool, total=False):
+    """Those of a Pool."""
+
+
+class ConnectArguments(Options, _OfPool, total=False):
+    """Those that `connect` passes to its Pool."""
+
+
+class CheckoutArguments(TypedDict, total=False):
+    """Those of `Pool.connection`."""
+
+    autocommit: bool
+    transaction_mode: str | None
+    timeout: float | None
+    row_factory: RowFactory | None

@@ -1,0 +1,182 @@
+"""The methods that programs call on the connections of sqlite3. Each does here what it does there, or raises."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from quorate._dump import dump
+from quorate._errors import NotSupportedError, ProgrammingError
+from quorate._library import shown
+from quorate.cluster import Cluster
+from quorate.cursor import Cursor
+from quorate.rows import RowFactory, tuple_row
+
+if TYPE_CHECKING:
+    import sqlite3
+
+    from quorate.pool import Pool
+
+# The largest value of the option `max_message`. A copy of a database is one message.
+_LARGEST_MESSAGE = 2**32 - 1
+
+
+def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
+    def method(self: SqliteMethods, *arguments: object, **options: object) -> NoReturn:
+        self._check()
+        raise NotSupportedError(f"{name} is not supported, because the statements run in the server's process: {instead}")
+
+    method.__name__, method.__doc__ = name, f"Raise NotSupportedError. Instead, {instead}."
+    return method
+
+
+class SqliteMethods:
+    """The methods of sqlite3's connections beyond PEP 249."""
+
+    pool: Pool
+    timeout: float | None
+
+    create_function = _refused("create_function", "compute the value in Python and pass it as a parameter, or use a view")
+    create_aggregate = _refused("create_aggregate", "select the rows in the order of their groups, and use itertools.groupby")
+    create_window_function = _refused("create_window_function", "use a built-in window function, or compute it in Python")
+    create_collation = _refused("create_collation", "store a sort key in a column of its own, or use COLLATE NOCASE")
+    set_authorizer = _refused("set_authorizer", "run PRAGMA query_only = 1 to refuse writes")
+    set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
+    enable_load_extension = _refused("enable_load_extension", "build the extension into the SQLite of every node")
+    load_extension = _refused("load_extension", "build the extension into the SQLite of every node")
+    blobopen = _refused("blobopen", "read a part with substr(column, start, length), and write the value whole")
+    getlimit = _refused("getlimit", "read PRAGMA compile_options")
+    setlimit = _refused("setlimit", "check the sizes in the program")
+    getconfig = _refused("getconfig", "read the pragma of the setting, such as PRAGMA foreign_keys")
+    setconfig = _refused("setconfig", "set the pragma of the setting, such as PRAGMA foreign_keys")
+
+    def _check(self) -> Any:
+        raise NotImplementedError
+
+    def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
+        raise NotImplementedError
+
+    def cancel(self) -> None:
+        raise NotImplementedError
+
+    @property
+    def in_transaction(self) -> bool:
+        raise NotImplementedError
+
+    def interrupt(self) -> None:
+        """sqlite3's name for `cancel`."""
+        self.cancel()
+
+    def executescript(self, script: str) -> Cursor:
+        """Run several statements on a new cursor, and return the cursor; see `Cursor.executescript`."""
+        return self.cursor().executescript(script)
+
+    def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
+        """Return the statements that create this database of dqlite, or its objects whose names are LIKE `filter`.
+
+        They show one moment: that of the open transaction, or else of one on a second connection of the pool.
+        """
+        self._check_dqlite("iterdump")
+        return self._dump(filter)
+
+    def _dump(self, pattern: str | None) -> Iterator[str]:
+        if self.in_transaction:
+            yield from dump(self._plain_rows, pattern)
+            return
+        with closing(self.pool.connection(timeout=self.timeout)) as other:
+            other.begin("deferred")
+            yield from dump(other._plain_rows, pattern)
+
+    def _plain_rows(self, operation: str, parameters: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:
+        """Run a query of the driver's own, without the program's adapters, converters and row factory."""
+        cursor = self.cursor(tuple_row)
+        cursor._is_plain = True
+        return cursor.execute(operation, parameters)
+
+    def _plain_list(self, operation: str, parameters: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+        return list(self._plain_rows(operation, parameters))
+
+    def backup(
+        self,
+        target: sqlite3.Connection | SqliteMethods,
+        *,
+        pages: int = -1,
+        progress: Callable[[int, int, int], object] | None = None,
+        name: str = "main",
+        sleep: float = 0.25,
+    ) -> None:
+        """Copy what is committed in this database of dqlite, as it is at one moment, through a temporary file.
+
+        `target` is a connection of sqlite3, whose database is replaced; the other arguments are those of its `backup`.
+        Or it is a connection to an empty database of dqlite, which gets all of the copy or nothing, in one step.
+        """
+        import sqlite3
+
+        self._check_dqlite("backup", name)
+        if target is self:
+            raise ValueError("the target of a backup cannot be its source")
+        if progress is not None and not callable(progress):
+            raise TypeError(f"progress must be a function, not {shown(progress)}")
+        if isinstance(target, SqliteMethods):
+            target._check_target("backup")
+        elif not isinstance(target, sqlite3.Connection):
+            raise TypeError(f"the target must be a connection of sqlite3 or of quorate, not {shown(target)}")
+        with self._copy() as path, closing(sqlite3.connect(path)) as copy:
+            if isinstance(target, sqlite3.Connection):
+                copy.backup(target, pages=pages, progress=progress, sleep=sleep)
+                return
+            target._restore(path)
+            if progress is not None:
+                # 101 is SQLITE_DONE.
+                progress(101, 0, copy.execute("PRAGMA page_count").fetchone()[0])
+
+    def serialize(self, *, name: str = "main") -> bytes:
+        """Return what is committed in this database of dqlite, as the bytes of an SQLite file."""
+        self._check_dqlite("serialize", name)
+        with self._copy() as path:
+            return path.read_bytes()
+
+    def deserialize(self, data: bytes | bytearray | memoryview, /, *, name: str = "main") -> None:
+        """Write the bytes of an SQLite file to this database of dqlite, which must be empty: all of it, or nothing."""
+        self._check_target("deserialize", name)
+        with tempfile.TemporaryDirectory(prefix="quorate-") as directory:
+            path = Path(directory, "copy")
+            path.write_bytes(data)
+            self._restore(path)
+
+    def _check_dqlite(self, method: str, name: str = "main") -> None:
+        self._check()
+        if not self.pool._is_dqlite:
+            raise NotSupportedError(f"{method} is for dqlite: use the server's own tools, such as pg_dump")
+        if name != "main":
+            raise NotSupportedError(f"{method} is for the database `main`, not {name!r}: open a connection to that one")
+
+    def _check_target(self, method: str, name: str = "main") -> None:
+        self._check_dqlite(method, name)
+        if self.in_transaction:
+            raise ProgrammingError(f"the target of {method} has an open transaction; commit or roll it back")
+
+    def _cluster(self) -> Cluster:
+        return Cluster(self.pool._url, **{**self.pool._cluster_options, "max_message": _LARGEST_MESSAGE})
+
+    @contextmanager
+    def _copy(self) -> Iterator[Path]:
+        """Provide the database as one temporary file."""
+        import sqlite3
+
+        with tempfile.TemporaryDirectory(prefix="quorate-") as directory:
+            path, name = Path(directory, "copy"), self.pool._name
+            with self._cluster() as cluster:
+                for file, data in cluster.dump(name, timeout=self.timeout).items():
+                    Path(f"{path}-wal" if file != name else path).write_bytes(data)
+            with closing(sqlite3.connect(path)) as copy:
+                # This moves the write-ahead log into the file.
+                copy.execute("PRAGMA journal_mode = DELETE")
+            yield path
+
+    def _restore(self, path: Path) -> None:
+        with self._cluster() as cluster:
+            cluster.restore(path, self.pool._name, timeout=self.timeout)

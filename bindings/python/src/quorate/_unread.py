@@ -1,0 +1,123 @@
+"""Rows that a connection has not read to their end when it has to do something else."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+import quorate._errors as errors
+from quorate._interrupt import ConnectionLock, invoke_interruptible
+from quorate._library import library
+from quorate._owner import ConnectionHandle, TransactionHandle
+from quorate._rows import Reader
+from quorate._statements import Statement
+
+if TYPE_CHECKING:
+    from quorate.cursor import Cursor
+
+
+class _Unread(NamedTuple):
+    """The rows that a connection is reading."""
+
+    reader: Reader
+    cursor: weakref.ref[Cursor]
+    """Whose rows they are. It is not kept alive, because it would keep the connection alive."""
+    operation: str
+    alone: bool
+    """Whether the statement is all that the open transaction has done."""
+
+
+class UnreadRows:
+    """The part of a connection that keeps or discards them."""
+
+    _open: _Unread | None
+    _handle: ConnectionHandle | None
+    _transaction: TransactionHandle | None
+    _turn: ConnectionLock
+    _rows_error: errors.Error | None
+
+    if TYPE_CHECKING:
+
+        @property
+        def inherited(self) -> bool: ...
+        def _inside(self) -> ConnectionLock: ...
+        def _has_transaction(self) -> bool: ...
+        def _read(self, operation: str) -> Statement: ...
+        def _end_failed_transaction(self, operation: str, error: BaseException) -> bool: ...
+
+    def _finish_statement(self) -> None:
+        """Let a statement outside of a transaction reach its commit, and discard its unread rows."""
+        opened = self._open
+        if opened is not None and opened.reader.awaits_commit and not self.inherited:
+            with self._inside():
+                self._discard_rows(opened.reader)
+
+    def _keep_open_rows(self) -> None:
+        """Let a cursor keep its unread rows, and their error, before the connection does something else. The rows of a
+        cursor that no longer exists are discarded."""
+        opened, self._open = self._open, None
+        if opened is None:
+            return
+        reader = opened.reader
+        if reader.is_final and reader.is_exported:
+            self._discard(opened, lambda: invoke_interruptible(library.quorate_connection_finish_query, self._handle))
+            return
+        if opened.cursor() is None:
+            # The library may give up a connection with much left to read, and the transaction would be lost.
+            self._discard(opened, reader.drop if self._has_transaction() else reader.close)
+            return
+        error = reader.keep()
+        try:
+            if error is not None:
+                self._ended_by(error, opened)
+        finally:
+            del error
+
+    def _end_cancelled_rows(self) -> None:
+        """End rows whose call an exception has cancelled, so that the next statement does not fail for them."""
+        if self._open is not None and library.quorate_cancel_is_fired(self._turn.rows_handle):
+            with suppress(errors.Error), self._inside():
+                self._keep_open_rows()
+
+    def _discard_rows(self, reader: Reader) -> None:
+        """End rows that their cursor no longer needs."""
+        opened = self._open
+        if opened is None or opened.reader is not reader:
+            reader.close()
+            return
+        self._open = None
+        self._discard(opened, reader.close)
+
+    def _discard(self, opened: _Unread, discard: Callable[[], None]) -> None:
+        try:
+            discard()
+        except errors.Error as error:
+            self._ended_by(error, opened)
+
+    def _ended_by(self, error: errors.Error, opened: _Unread) -> None:
+        """Handle an error that has ended unread rows before something else is done. It is raised only if the program has
+        to know of it now."""
+        self._rows_failed(opened, error)
+        if opened.reader.is_final:
+            # The call that raises it is another one, and to retry that would not run this statement again.
+            error.is_retryable = False
+            error.args = (f"{error}; this is the error of the last statement, whose rows were not read to their end",)
+        if opened.reader.is_final or error.kind == "cancelled" or self._read(opened.operation).writes:
+            try:
+                raise error
+            finally:
+                # See check_call.
+                del error
+        if self._transaction is not None:
+            # A traceback would keep the connection alive.
+            self._rows_error = error.with_traceback(None)
+
+    def _reading(self, reader: Reader, cursor: Cursor, operation: str, alone: bool) -> None:
+        self._open = _Unread(reader, weakref.ref(cursor), operation, alone)
+
+    def _rows_failed(self, opened: _Unread, error: errors.Error) -> None:
+        """Handle an error from the server that has ended the rows."""
+        if opened.alone:
+            self._end_failed_transaction(opened.operation, error)

@@ -1,0 +1,150 @@
+"""The cursor of sqlite3."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any
+
+import quorate
+from quorate import _script
+from quorate._errors import ProgrammingError
+from quorate._library import shown
+from quorate._statements import read, statements
+from quorate._values import Parameters
+from quorate.rows import RowMaker, maker_of
+from quorate.sqlite3._exceptions import translated
+
+if TYPE_CHECKING:
+    from quorate.sqlite3._connection import Connection
+
+
+class Cursor:
+    """Runs statements on its connection, and holds the rows of the last one."""
+
+    arraysize = 1
+    _native: quorate.Cursor | None = None
+
+    def __init__(self, connection: Connection, /) -> None:
+        if not isinstance(getattr(connection, "_native", None), quorate.Connection):
+            raise TypeError(f"a cursor needs a connection of quorate.sqlite3, not {shown(connection)}")
+        self._connection = connection
+        self._native = quorate.Cursor(connection._open())
+        self._description: tuple[tuple[Any, ...], ...] | None = None
+        self._lastrowid: int | None = None
+        self._maker: tuple[object, RowMaker] = None, tuple
+        self.row_factory: Callable[[Any, Any], Any] | None = None
+
+    @property
+    def connection(self) -> Connection:
+        """The connection of the cursor."""
+        return self._connection
+
+    @property
+    def description(self) -> tuple[tuple[Any, ...], ...] | None:
+        """The name of each column and six None, or None if the last statement returns no rows."""
+        return self._description
+
+    @property
+    def lastrowid(self) -> int | None:
+        """The id of the row that was last inserted by `execute`."""
+        return self._lastrowid
+
+    @property
+    def rowcount(self) -> int:
+        """How many rows the last statement has inserted, changed or deleted, or -1 if it was no such statement."""
+        return -1 if self._native is None else self._native.rowcount
+
+    def _open(self) -> quorate.Cursor:
+        if self._native is None:
+            raise ProgrammingError("Base Cursor.__init__ not called.")
+        self._connection._open()
+        if self._native._closed:
+            raise ProgrammingError("Cannot operate on a closed cursor.")
+        return self._native
+
+    def _prepare(self, sql: str) -> quorate.Cursor:
+        native = self._open()
+        if not isinstance(sql, str):
+            raise TypeError(f"a statement must be a str, not {shown(sql)}")
+        if ";" in sql and len(statements(sql.encode(), True)) > 1:
+            raise ProgrammingError("You can only execute one statement at a time. Run several with executescript.")
+        self._description, self._maker = None, (None, tuple)
+        return native
+
+    def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        """Run one statement, and return the cursor."""
+        native = self._prepare(sql)
+        if not hasattr(parameters, "__getitem__"):
+            raise ProgrammingError("parameters are of unsupported type")
+        self._connection._run(native.execute, sql, parameters)
+        self._lastrowid = native.lastrowid or self._lastrowid
+        self._description = tuple((name, None, None, None, None, None, None) for name in native._names()) or None
+        return self
+
+    def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
+        """Run an INSERT, UPDATE, DELETE or REPLACE with each set of parameters, and return the cursor."""
+        native = self._prepare(sql)
+        if not read(sql, True).writes:
+            raise ProgrammingError("executemany() can only execute DML statements.")
+        self._connection._run(native.executemany, sql, iter(seq_of_parameters))
+        return self
+
+    def executescript(self, sql_script: str, /) -> Cursor:
+        """Run several statements, and return the cursor. Unless `autocommit` is set, an open transaction is committed
+        first."""
+        native, script = self._open(), _script.encode(sql_script)
+        self._description = None
+        with translated:
+            self._connection._before_script()
+            _script.run(native, script, self._connection._trace)
+        return self
+
+    def _make(self, native: quorate.Cursor) -> RowMaker:
+        factory = self.row_factory
+        if factory is not self._maker[0]:
+            self._maker = factory, maker_of(factory, native._names(), self)
+        return self._maker[1]
+
+    def fetchone(self) -> Any:
+        """Return the next row, or None if there are no more."""
+        return next(self, None)
+
+    def fetchmany(self, size: int | None = None) -> list[Any]:
+        """Return the next `size` rows (default `arraysize`), or fewer if there are no more."""
+        size = self.arraysize if size is None else size
+        return self._fetch(None if size < 0 else size)
+
+    def fetchall(self) -> list[Any]:
+        """Return all remaining rows."""
+        return self._fetch(None)
+
+    def _fetch(self, size: int | None) -> list[Any]:
+        native = self._open()
+        if self._description is None:
+            return []
+        with translated:
+            rows = native._fetch(size)
+        return rows if self.row_factory is None else list(map(self._make(native), rows))
+
+    def __iter__(self) -> Iterator[Any]:
+        return self
+
+    def __next__(self) -> Any:
+        native = self._open()
+        if self._description is None:
+            raise StopIteration
+        with translated:
+            row = next(native)
+        return row if self.row_factory is None else self._make(native)(row)
+
+    def close(self) -> None:
+        """Discard the remaining rows. The cursor can no longer be used."""
+        if self._native is None or not self._native._closed:
+            with translated:
+                self._open().close()
+
+    def setinputsizes(self, sizes: object, /) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def setoutputsize(self, size: object, column: object = None, /) -> None:
+        """Do nothing, as PEP 249 allows."""

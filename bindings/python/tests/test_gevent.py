@@ -1,0 +1,68 @@
+"""Calls under gevent, each test in a process that it has patched."""
+
+from __future__ import annotations
+
+import pytest
+
+import programs
+
+PATCH = "from gevent import monkey; monkey.patch_all()\n"
+IMPORT = "import sys, gevent, gevent.event, quorate\n"
+
+
+@pytest.mark.parametrize("start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched first", "imported first"])
+def test_the_holder_of_a_lock_commits_while_many_wait(url: str, table: str, start: str) -> None:
+    program = """
+url, table = sys.argv[1:]
+def work():
+    with quorate.connect(url, **({"busy_timeout": 20} if "dqlite" in url else {})) as connection:
+        connection.execute(f"UPDATE {table} SET n = n + 1")
+        gevent.sleep(0.001)
+with quorate.connect(url, autocommit=True) as shared:
+    shared.execute(f"CREATE TABLE {table} AS SELECT 0 AS n")
+    gevent.joinall([gevent.spawn(work) for _ in range(15)], raise_error=True)
+    read = lambda k: shared.execute(f"SELECT n + ? FROM {table}", (k,)).fetchone()[0] - k
+    print({job.value for job in gevent.joinall([gevent.spawn(read, k) for k in range(20)], raise_error=True)})
+"""
+    assert programs.run(start + program, url, table) == "{15}\n"
+
+
+def test_a_timeout_cancels_the_call(picodata: str) -> None:
+    program = """
+SLOW = "SELECT pg_sleep(600)"
+# The first rows arrive at once.
+LATE = "SELECT repeat('x', 1000), CASE WHEN n = 5000 THEN pg_sleep(600) END FROM generate_series(1, 5000) n"
+with quorate.connect(sys.argv[1], autocommit=True, timeout=600) as connection:
+    pool = connection.pool
+    for start, call in (
+        (lambda: SLOW, connection.execute),
+        (lambda: SLOW, lambda sql: pool.exec(sql, timeout=600)),
+        (lambda: connection.execute(LATE), list),
+        (lambda: pool.query(LATE, timeout=600), list),
+    ):
+        begun = start()
+        try:
+            with gevent.Timeout(0.2):
+                call(begun)
+        except gevent.Timeout:
+            print(connection.execute("SELECT 1").fetchone())
+    try:
+        begun.fetchall()
+    except quorate.OperationalError as error:
+        print(error.kind)
+    job = gevent.spawn(connection.execute, SLOW)
+    gevent.sleep(0)
+    job.kill()
+    print(job.dead, connection.execute("SELECT 1").fetchone())
+"""
+    assert programs.run(PATCH + IMPORT + program, picodata) == "(1,)\n" * 4 + "cancelled\nTrue (1,)\n"
+
+
+def test_a_greenlet_waits_for_a_connection_of_the_pool() -> None:
+    program = """
+with quorate.Pool(":memory:", pool_max_conns=1) as pool:
+    held = pool.connection()
+    gevent.spawn(held.close)
+    print(pool.query_row("SELECT 1"))
+"""
+    assert programs.run(PATCH + IMPORT + program) == "(1,)\n"
