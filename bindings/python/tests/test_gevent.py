@@ -66,3 +66,20 @@ with quorate.Pool(":memory:", pool_max_conns=1) as pool:
     print(pool.query_row("SELECT 1"))
 """
     assert programs.run(PATCH + IMPORT + program) == "(1,)\n"
+
+
+def test_a_greenlet_waits_for_a_notification_also_after_a_fork(picodata: str) -> None:
+    program = """
+import os
+def hear():
+    with quorate.connect(sys.argv[1], autocommit=True) as listener:
+        listener.listen("greenlets")
+        gevent.spawn(listener.pool.exec, "NOTIFY greenlets, 'hello'")
+        print(next(listener.notifies()).payload, flush=True)
+hear()
+if os.fork() == 0:
+    hear()
+else:
+    os.wait()
+"""
+    assert programs.run(PATCH + IMPORT + program, picodata) == "hello\n" * 2

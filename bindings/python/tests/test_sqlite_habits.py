@@ -207,12 +207,15 @@ def test_a_close_warns_only_of_writes_that_it_loses(url: str, table: str, begin:
     assert close_after(begin, insert) == close_after(begin, insert, forget=True) == 1
     assert close_after(begin, insert, "COMMIT", begin, f"SELECT * FROM {table}") == 0
     assert close_after(begin, insert, "ROLLBACK") == 0
+    if "dqlite" not in url:
+        assert close_after(begin, "SHOW work_mem", f"LOCK {table}", "DECLARE c CURSOR FOR SELECT 1", "FETCH c", "CLOSE c") == 0
 
 
-def test_a_program_that_ends_without_a_commit_is_told(dqlite: str) -> None:
+def test_a_program_that_ends_without_a_commit_is_told(dqlite: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONWARNINGS", "default")
     program = "import quorate, sys; c = quorate.connect(sys.argv[1]); c.executescript('BEGIN; CREATE TABLE t (n)')"
     for url in (dqlite, ":memory:"):
-        assert "UncommittedWarning" in programs.start(program, url).communicate(timeout=30)[1]
+        assert "uncommitted writes" in programs.start(program, url).communicate(timeout=30)[1]
 
 
 def test_a_relative_directory_stays_where_it_was_opened(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

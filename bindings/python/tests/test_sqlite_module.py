@@ -39,7 +39,7 @@ def program(module: Any, path: Path) -> list[Any]:
         note(lambda: (cursor.fetchall(), cursor.lastrowid, cursor.rowcount, db.total_changes))
         note(lambda: (cursor.execute("SELECT at FROM t").description, cursor.fetchmany(), list(cursor), cursor.lastrowid))
     note(lambda: [line for line in db.iterdump() if not line.startswith("PRAGMA")])
-    for sql in ("SAVEPOINT a", "DELETE FROM t WHERE id = 2", "RELEASE a", "SELECT * FROM missing", "SELEC", "SELECT ?"):
+    for sql in ("SAVEPOINT a", "DELETE FROM t WHERE id = 2", "RELEASE a", "DELETE FROM missing", "SELEC", "SELECT ?"):
         rows(sql)
     rows("INSERT INTO t (id) VALUES (1)")
     for sql in ("INSERT INTO t (id) VALUES (5)", "INSERT OR ROLLBACK INTO t (id) VALUES (1)", "SELECT count(*) FROM t"):

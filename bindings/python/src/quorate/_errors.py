@@ -225,8 +225,8 @@ def _class_of(status: int, code: int | None, sqlstate: str | None) -> type[Error
 # Names of the C interface in the library's own messages, and what a Python program uses instead.
 _WORDS = {
     "use last_insert_id": "use cursor.lastrowid",
-    "run several with quorate_pool_exec, or in a batch": "run them with executescript, or with pool.send_batch",
-    "; run several in a batch": "; run them with executescript, or with pool.send_batch",
+    "run several with quorate_pool_exec, or in a batch": "run them one by one, or with pool.send_batch or executescript",
+    "; run several in a batch": "; run them one by one, or with pool.send_batch or executescript",
     "with quorate_connection_copy": "with cursor.copy",
     "insert rows with a batch": "insert rows with executemany",
 }

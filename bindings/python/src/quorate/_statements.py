@@ -12,6 +12,7 @@ from quorate._library import library
 
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
+_WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK TABLE", "DECLARE CURSOR", "FETCH", "MOVE", "CLOSE CURSOR"}
 
 
 class Statement:
@@ -35,7 +36,7 @@ class Statement:
         self.answers_rows: bool = found.answers_rows
         self.writes: bool = found.changes_rows
         """Whether it inserts, changes or deletes rows."""
-        self.only_reads = self.command in _SETTINGS or (self.answers_rows and not self.writes)
+        self.only_reads = self.command in _WRITE_NOTHING or (self.answers_rows and not self.writes)
         """Whether it writes nothing, as far as its text tells: a function that it calls may write."""
         self.rules_transaction = self.command in ("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "RELEASE")
         """Whether it begins or ends a transaction itself."""

@@ -269,7 +269,12 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
         finally:
             self._return_to_pool()
         if loses_writes:
-            warnings.warn(_UNCOMMITTED, errors.UncommittedWarning, stacklevel)
+            self._warn_of_lost_writes(stacklevel + 1)
+
+    @staticmethod
+    def _warn_of_lost_writes(stacklevel: int) -> None:
+        # A program that is stopped in the middle of a transaction has made no mistake. Python hides this category unless asked.
+        warnings.warn(_UNCOMMITTED, ResourceWarning if end.has_begun else errors.UncommittedWarning, stacklevel)
 
     def _has_uncommitted(self) -> bool:
         if self._handle is None or not self._may_write or self.inherited:
@@ -485,7 +490,7 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
                 # Python prints an error that is raised here.
                 self._finish_statement()
             if loses_writes:
-                warnings.warn(_UNCOMMITTED, errors.UncommittedWarning, stacklevel=2)
+                self._warn_of_lost_writes(stacklevel=3)
 
     def _run(self, operation: str, values: Any = ()) -> Reader:
         turn = self._turn

@@ -61,7 +61,7 @@ _OF_PSYCOPG: dict[str, Callable[[Sequence[str]], RowMaker]] = {
     "namedtuple_row": named_row,
     "scalar_row": lambda columns: lambda values: values[0],
 }
-_takes_cursor: weakref.WeakKeyDictionary[Any, bool] = weakref.WeakKeyDictionary(dict.fromkeys(_OF_PSYCOPG.values(), False))
+_takes_cursor: weakref.WeakKeyDictionary[Any, bool] = weakref.WeakKeyDictionary()
 
 
 def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
@@ -82,6 +82,8 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
 
 def _is_of_sqlite3(factory: Any) -> bool:
     """Return whether a factory needs two arguments."""
+    if factory is tuple_row or factory is dict_row or factory is named_row:
+        return False
     with suppress(KeyError, TypeError):
         return _takes_cursor[factory]
     found = False

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import sqlite3
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Final
+from typing import Any, Final, TypeVar, overload
+from urllib.parse import unquote
 
 import quorate
 import quorate._errors as errors
@@ -21,6 +23,8 @@ from quorate._values import Parameters
 from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._place import Database, place_of
+
+C = TypeVar("C", bound=Cursor)
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
@@ -77,11 +81,11 @@ class Connection:
         # As in sqlite3, a statement takes as long as it needs.
         wanted = {"timeout": "0s", "busy_timeout": max(0.0, float(timeout)), "statement_cache": cached_statements}
         options: dict[str, Any] = {name: value for name, value in wanted.items() if not sets_option(url, name)}
+        own = re.findall(r"[?&]on_connect=([^&]*)", url)
+        settings = ["PRAGMA foreign_keys = OFF", *["PRAGMA query_only = ON"] * is_read_only, *map(unquote, own)]
+        options["on_connect"] = "; ".join(settings)
         native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
-            native.execute("PRAGMA foreign_keys = OFF")
-            if is_read_only:
-                native.execute("PRAGMA query_only = ON")
             self._changes_before = _total_changes(native)
             native._converters = self._converters
             self._native = native
@@ -150,7 +154,11 @@ class Connection:
         """How many rows the connection has inserted, changed or deleted. The count begins anew with a new leader."""
         return max(0, _total_changes(self._open(in_any_thread=True)) - self._changes_before)
 
-    def cursor(self, factory: Callable[[Connection], Any] = Cursor) -> Any:
+    @overload
+    def cursor(self) -> Cursor: ...
+    @overload
+    def cursor(self, factory: Callable[[Connection], C]) -> C: ...
+    def cursor(self, factory: Callable[[Connection], Cursor] = Cursor) -> Cursor:
         """Return a new cursor, which `factory` makes."""
         self._open()
         cursor = factory(self)
@@ -162,19 +170,15 @@ class Connection:
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement on a new cursor, and return the cursor."""
-        return self._cursor().execute(sql, parameters)
+        return Connection.cursor(self).execute(sql, parameters)
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run one statement with each set of parameters on a new cursor, and return the cursor."""
-        return self._cursor().executemany(sql, seq_of_parameters)
+        return Connection.cursor(self).executemany(sql, seq_of_parameters)
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Run several statements on a new cursor, and return the cursor."""
-        return self._cursor().executescript(sql_script)
-
-    def _cursor(self) -> Cursor:
-        cursor: Cursor = Connection.cursor(self)
-        return cursor
+        return Connection.cursor(self).executescript(sql_script)
 
     def commit(self) -> None:
         """Commit the open transaction, unless `autocommit` is True."""
@@ -207,11 +211,18 @@ class Connection:
 
     def _run(self, execute: Callable[[str, Any], object], sql: str, parameters: object) -> None:
         with translated:
-            self._before(sql)
+            has_begun = self._begin_for(sql)
+            self._tell(sql)
             try:
                 execute(sql, parameters)
             except errors.IntegrityError:
                 self._follow_rollback()
+                raise
+            except (ProgrammingError, errors.DataError) as error:
+                # In sqlite3, a statement that cannot run takes no lock.
+                if has_begun and error.outcome != errors.Outcome.UNKNOWN:
+                    with suppress(errors.Error):
+                        self._open().rollback()
                 raise
 
     def _follow_rollback(self) -> None:
@@ -222,20 +233,21 @@ class Connection:
             if native.in_transaction:
                 native._plain_list("SELECT 1", ())
         except errors.Error as error:
-            # A transaction that was lost for any other reason must not be committed in silence.
-            if error.kind == "database" and error.code is None:
+            # After any other loss, `commit` has to fail.
+            if error.kind == "database" and error.code is None and "nothing of it was applied" in str(error):
                 native.rollback()
                 self._keep_open()
 
-    def _before(self, sql: str) -> None:
-        """Begin the transaction that a statement needs."""
+    def _begin_for(self, sql: str) -> bool:
+        """Begin the transaction that a statement needs. Return whether it needed one."""
         native, level = self._open(), self._level
         is_legacy = self._autocommit == LEGACY_TRANSACTION_CONTROL
-        if is_legacy and level is not None and read(sql, True).writes and not native.in_transaction:
-            self._tell(f"BEGIN {level}")
-            # The write takes the lock at once in any mode. In this one, it waits for its turn.
-            native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
-        self._tell(sql)
+        if not is_legacy or level is None or not read(sql, True).writes or native.in_transaction:
+            return False
+        self._tell(f"BEGIN {level}")
+        # The write takes the lock at once in any mode. In this one, it waits for its turn.
+        native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
+        return True
 
     def _before_script(self) -> None:
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
@@ -292,12 +304,16 @@ class Connection:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        if kind is None:
-            self.commit()
-            return
-        # The original exception is raised, not one from the rollback.
-        with suppress(errors.Error):
-            self.rollback()
+        is_committed = False
+        try:
+            if kind is None:
+                self.commit()
+                is_committed = True
+        finally:
+            if not is_committed:
+                # The original exception is raised, not one from the rollback.
+                with suppress(errors.Error):
+                    self.rollback()
 
 
 def _total_changes(native: quorate.Connection) -> int:
