@@ -87,7 +87,12 @@ def test_adapters_apply_to_every_call(url: str, table: str) -> None:
         connection.pool.send_batch([(insert, (point,))])
         quorate.register_adapter(int, lambda number: f"{number};2")
         connection.executemany(insert, [(1,), (1,)])
-        assert connection.execute(f"SELECT v FROM {table}").fetchall() == [("1;2",)] * 7
+        if "dqlite" in url:
+            connection.execute(f"INSERT INTO {table} VALUES (:point)", {"point": point})
+        else:
+            with connection.cursor().copy(f"COPY {table} FROM STDIN") as copy:
+                copy.write_row((point,))
+        assert connection.execute(f"SELECT v FROM {table}").fetchall() == [("1;2",)] * 8
 
 
 @pytest.mark.usefixtures("points")

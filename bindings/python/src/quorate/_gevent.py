@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextvars
 import importlib
+import os
 import re
 import sys
 from collections.abc import Callable
@@ -34,6 +35,8 @@ _NEVER_WAITS = re.compile(
     r"|quorate_(connection_(in_transaction|node|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
 )
 _MOST_THREADS = 100_000
+# In seconds. The pool may have counted on an idle thread that was just ending.
+_RECOUNT_AFTER = 1.0
 
 gevent: Any = None
 """The module, once calls cooperate with it."""
@@ -66,14 +69,18 @@ def wait_for(work: Callable[[], T], cancel: Callable[[], object]) -> tuple[Calla
     if end.has_begun or gevent.getcurrent() is hub:
         # Nothing else can run: the interpreter ends, or this is a signal handler or a finalizer in the event loop.
         return work, None
-    threads = getattr(hub, "quorate_threads", None)
-    if threads is None:
-        threads = hub.quorate_threads = gevent.threadpool.ThreadPool(_MOST_THREADS, hub)
+    # After a fork, gevent renews a pool only at the next turn of its loop.
+    process, threads = getattr(hub, "quorate_threads", (None, None))
+    if threads is None or process != os.getpid():
+        threads = gevent.threadpool.ThreadPool(_MOST_THREADS, hub)
+        hub.quorate_threads = os.getpid(), threads
     result, first = threads.spawn(contextvars.copy_context().run, work), None
     try:
         while not result.ready():
             try:
-                result.wait()
+                result.wait(_RECOUNT_AFTER)
+                if not result.ready():
+                    threads.adjust()
             except BaseException as error:
                 if first is None:
                     first = error

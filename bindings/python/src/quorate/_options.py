@@ -98,6 +98,7 @@ class Options(TypedDict, total=False):
     sslservername: Value
     sslsni: bool | str
     standbys: int | str
+    startup_parameters: Value
     statement_cache: int | str
     stop_timeout: Duration
     store: Value
@@ -111,6 +112,7 @@ class Options(TypedDict, total=False):
     transaction_guard: bool | str
     user: Value
     voters: int | str
+    wait_for_cluster: bool | str
     weight: int | str
 
 

@@ -12,7 +12,7 @@ from quorate._library import library
 
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
-_WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK TABLE", "DECLARE CURSOR", "FETCH", "MOVE", "CLOSE CURSOR"}
+_WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE"}
 
 
 class Statement:

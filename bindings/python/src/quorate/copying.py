@@ -14,10 +14,11 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any
 
 from quorate import _declarations as c
+from quorate._adapters import adapters
 from quorate._errors import DataError, Error, NotSupportedError, ProgrammingError, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library, shown
-from quorate._values import encode, moment_text
+from quorate._values import adapted, encode, moment_text
 
 if TYPE_CHECKING:
     from quorate.connection import Connection
@@ -73,6 +74,8 @@ class Copy:
             if isinstance(row, (str, bytes, Mapping)):
                 raise ProgrammingError(f"a row must be a tuple or a list, not {shown(row)}")
             row = tuple(row)
+        if adapters:
+            row = tuple(adapted(row, "", is_dqlite=False) or ())
         if self._as_text and len(row) == self._columns:
             values = list(row)
             for index, kind, text in self._as_text:
@@ -206,7 +209,7 @@ class Copying:
                     connection._end_failed_transaction(statement, error)
                 raise
             try:
-                connection._may_write = True
+                connection._may_write = connection._may_write or copy._writes
                 yield copy
                 self._rowcount = copy._finish()
             finally:
