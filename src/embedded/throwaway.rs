@@ -24,7 +24,10 @@ const PREFIX: &str = "quorate-throwaway-";
 const MARK: &str = "quorate-throwaway";
 
 /// The directories that this process has open, by the names of their databases.
-static OPEN: PerProcess<Mutex<Option<HashMap<String, Weak<Throwaway>>>>> = PerProcess::new();
+type Open = HashMap<String, Weak<Throwaway>>;
+
+/// `None` until the process has made its first one.
+static OPEN: PerProcess<Mutex<Option<Open>>> = PerProcess::new();
 
 /// A temporary directory, which is removed when this is dropped.
 pub(super) struct Throwaway {

@@ -350,3 +350,14 @@ def test_begin_after_an_error(picodata: str, filled: str) -> None:
         connection.begin()
         connection.execute(f"INSERT INTO {filled} VALUES (4)")
     assert ids(picodata, filled) == [1, 2, 4]
+
+
+@pytest.mark.parametrize("by_text", [False, True])
+def test_a_lost_transaction_that_a_statement_began_can_be_rolled_back(dqlite: str, by_text: bool) -> None:
+    with quorate.connect(dqlite, autocommit=True) as connection:
+        connection.executescript("CREATE TABLE t (n UNIQUE); BEGIN; INSERT INTO t VALUES (1)")
+        for statement in ("INSERT OR ROLLBACK INTO t VALUES (1)", "SELECT 1"):
+            with pytest.raises(quorate.DatabaseError):
+                connection.execute(statement)
+        connection.execute("ROLLBACK") if by_text else connection.rollback()
+        assert connection.execute("SELECT count(*) FROM t").fetchone() == (0,)

@@ -33,7 +33,7 @@ class UnreadRows:
     """The part of a connection that keeps or discards them."""
 
     _open: _Unread | None
-    _handle: ConnectionHandle | None
+    _handle: ConnectionHandle | None = None
     _transaction: TransactionHandle | None
     _turn: ConnectionLock
     _rows_error: errors.Error | None

@@ -229,7 +229,7 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
                     invoke_interruptible(function, self._transaction, self._timeout(), self._turn.handle)
                 else:
                     # The transaction was begun by the text of a statement.
-                    self._run(word).free()
+                    self._exec(word)
             finally:
                 self._free_transaction()
 
@@ -496,6 +496,12 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
         turn = self._turn
         turn.rows_handle = turn.handle
         return self._query.run(self._handle, operation, values, self._timeout(), turn.handle)
+
+    def _exec(self, operation: str) -> None:
+        """Run a statement without rows. Unlike a query, it may be the ROLLBACK of a transaction that was lost."""
+        text, bounds = operation.encode(), (self._timeout(), self._turn.handle)
+        run, result = library.quorate_connection_exec, c.Result()
+        invoke_interruptible(run, self._handle, text, len(text), None, 0, *bounds, byref(result))
 
     def _rows_again(self) -> RowsHandle:
         """Return all rows of the last statement once more."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
-from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, ProgrammingError
+from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._library import shown
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
@@ -161,12 +161,26 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             connection._note_failure(error)
             if not isinstance(error, Error):
                 connection._end_cancelled_rows()
+            elif self._rolls_back_lost(operation, error):
+                return self
             if not alone or not connection._end_failed_transaction(operation, error):
                 raise
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
                 self._run(operation, values, not outside and connection._prepare(operation))
         return self
+
+    def _rolls_back_lost(self, operation: str, error: Error) -> bool:
+        """Run a ROLLBACK that the library has refused as a query, because its transaction is lost. Return whether it is one."""
+        connection = self.connection
+        statement = connection._read(operation)
+        is_refused = error.outcome == Outcome.NOT_SENT and error.kind in ("database", "disconnected")
+        if not is_refused or statement.command != "ROLLBACK":
+            return False
+        with connection._inside():
+            connection._exec(operation)
+            connection._after(statement, 0)
+        return True
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self.connection
@@ -210,6 +224,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         self._check()
         self._forget()
+        if not isinstance(operation, str):
+            raise TypeError(f"a statement must be a str, not {shown(operation)}")
         if adapters or self.connection._converters:
             seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
         many = Many(self.connection, operation)
