@@ -83,3 +83,17 @@ else:
     os.wait()
 """
     assert programs.run(PATCH + IMPORT + program, picodata) == "hello\n" * 2
+
+
+def test_the_statement_hook_has_the_context_of_its_greenlet(picodata: str) -> None:
+    program = """
+import contextvars
+name, seen = contextvars.ContextVar("name"), []
+def work(text):
+    name.set(text)
+    pool.exec(text)
+with quorate.Pool(sys.argv[1], on_statement=lambda report: seen.append(report.sql == name.get())) as pool:
+    gevent.joinall([gevent.spawn(work, f"SELECT {n}") for n in range(5)], raise_error=True)
+print(seen)
+"""
+    assert programs.run(PATCH + IMPORT + program, picodata) == f"{[True] * 5}\n"

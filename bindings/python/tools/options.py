@@ -29,6 +29,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import TypedDict, Union
 
+from quorate._credentials import PasswordFunction
+
 Duration = Union[float, timedelta, str]
 Value = Union[str, float, timedelta, "os.PathLike[str]", Sequence[object]]
 '''
@@ -43,7 +45,7 @@ def of_pools() -> dict[str, str]:
             kind = TYPES.get(parser, "Value") if form in ("field!", "of_node!") else "Value"
             # Two databases may have an option of one name.
             found[name] = kind if found.get(name, kind) == kind else "Value"
-    return found
+    return found | {"password": "str | PasswordFunction"}
 
 
 def of_setter(path: str) -> dict[str, str]:

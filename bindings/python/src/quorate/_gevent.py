@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
-    r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|endpoints|callbacks)_\w+"
+    r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
     r"|quorate_(connection_(in_transaction|node|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
 )
 _MOST_THREADS = 100_000

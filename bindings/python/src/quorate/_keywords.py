@@ -7,6 +7,7 @@ from typing import TypedDict
 from quorate._callbacks import BalanceFunction, DialFunction, EventFunction, LogFunction
 from quorate._options import Options, PoolOptions
 from quorate.notifications import NoticeFunction
+from quorate.reports import StatementHook
 from quorate.rows import RowFactory
 
 
@@ -18,6 +19,7 @@ class _OfCluster(TypedDict, total=False):
 class _OfPool(_OfCluster, total=False):
     on_event: EventFunction | None
     on_notice: NoticeFunction | None
+    on_statement: StatementHook | None
     balance: BalanceFunction | str | None
     transactions: bool | None
 

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import TypedDict, Union
 
+from quorate._credentials import PasswordFunction
+
 Duration = Union[float, timedelta, str]
 Value = Union[str, float, timedelta, "os.PathLike[str]", Sequence[object]]
 
@@ -48,6 +50,7 @@ class Options(TypedDict, total=False):
     keepalives_interval: Duration
     library: Value
     load_balance_hosts: Value
+    log_slow: Duration
     max_message: int | str
     max_protocol_version: Value
     min_protocol_version: Value
@@ -58,7 +61,7 @@ class Options(TypedDict, total=False):
     on_connect: Value
     options: Value
     passfile: Value
-    password: Value
+    password: str | PasswordFunction
     placeholders: Value
     pool_health_check_period: Duration
     pool_max_conn_idle_time: Duration
@@ -69,7 +72,9 @@ class Options(TypedDict, total=False):
     pool_threads: int | str
     probe_delay: Duration
     probe_limit: int | str
+    refresh: bool | str
     refresh_interval: Duration
+    report_values: bool | str
     require_auth: Value
     requirepeer: Value
     requiressl: Value
@@ -160,6 +165,7 @@ class AppOptions(TypedDict, total=False):
     busy_timeout: Duration
     disk_mode: bool | str
     dynamic_trailing: bool | str
+    early_standby: bool | str
     fast_election: bool | str
     library: Value
     moved: Value
