@@ -239,10 +239,16 @@ var effects = map[string]func(t *testing.T, c *pgxpool.Config, field reflect.Val
 		failsWith(t, c, "the field AfterConnect of")
 	},
 	"BeforeConnect": func(t *testing.T, c *pgxpool.Config, _ reflect.Value) {
-		c.BeforeConnect = func(context.Context, *pgx.ConnConfig) error { return errors.New("no token") }
-		failsWith(t, c, "no token")
+		noToken := errors.New("no token")
+		c.BeforeConnect = func(context.Context, *pgx.ConnConfig) error { return noToken }
+		_, err := replacement.NewWithConfig(background, c)
+		is(t, errors.Is(err, noToken), true)
+		c.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error { config.Password = "token"; return nil }
+		is(t, passwordSent(t, c.Copy()), "token")
+		c.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error { config.Database = "other"; return nil }
+		failsWith(t, c, "cannot change Database")
 		c.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error { config.User = "other"; return nil }
-		failsWith(t, c, "cannot change User")
+		failsWith(t, c, `role "other" does not exist`)
 		host := c.ConnConfig.Host
 		c.ConnConfig.Host = "moved.invalid"
 		c.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error { config.Host = host; return nil }

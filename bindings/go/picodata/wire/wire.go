@@ -62,6 +62,14 @@ func (c Config) SetDial(dial func(ctx context.Context, address string) (net.Conn
 	return c.native.SetDial(dial)
 }
 
+// Login is the login of a new connection.
+type Login = capi.ConnConfig
+
+// SetBeforeConnect sets the function that supplies the user and the password of each new connection, before it is dialled.
+func (c Config) SetBeforeConnect(supply func(context.Context, *Login) error) error {
+	return c.native.SetBeforeConnect(supply)
+}
+
 // SetLog sets the function that receives messages, with a level from 1 for errors to 4 for debug messages.
 func (c Config) SetLog(log func(level int, message string)) error { return c.native.SetLog(log) }
 

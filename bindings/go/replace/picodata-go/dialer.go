@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/quorate/quorate/bindings/go/picodata/wire"
 )
 
 // dialer opens the library's connections. It has pgx look up the host, dial and begin TLS, so that each field for these
@@ -23,6 +24,8 @@ type dialer struct {
 	config, defaults *pgxpool.Config
 	// failures has the last error of each address, unless a dial has succeeded since. The library only learns a number.
 	failures sync.Map
+	// changed has the configuration that BeforeConnect has last made for each address.
+	changed sync.Map
 }
 
 // routesOf returns the ways to the servers of a configuration, in their order.
@@ -50,6 +53,12 @@ func splitAddress(address string) (string, uint16, error) {
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
 	return host, uint16(number), err
+}
+
+// joinAddress is the inverse of splitAddress.
+func joinAddress(host string, port uint16) string {
+	_, address := pgconn.NetworkAddress(host, port)
+	return address
 }
 
 // configFor returns the configuration for one server. An instance that was discovered is reached like the first host.
@@ -97,8 +106,8 @@ func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
 		return nil, err
 	}
 	config := d.configFor(host, port)
-	if err := d.beforeConnect(ctx, config); err != nil {
-		return nil, err
+	if changed, ok := d.changed.Load(joinAddress(host, port)); ok {
+		config = changed.(*pgx.ConnConfig).Copy()
 	}
 	for {
 		conn, _, err := connectWithoutLogin(ctx, config, d.defaults)
@@ -119,19 +128,26 @@ func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// beforeConnect calls the program's function, which may change the way to the server, but not the login.
-func (d *dialer) beforeConnect(ctx context.Context, config *pgx.ConnConfig) error {
-	if d.config.BeforeConnect == nil {
-		return nil
+// login has the program's BeforeConnect supply the user and the password of a new connection, and the way to its server.
+func (d *dialer) login(ctx context.Context, login *wire.Login) error {
+	address, config := joinAddress(login.Host, login.Port), d.configFor(login.Host, login.Port)
+	if err := d.beforeConnect(ctx, config); err != nil {
+		d.failures.Store(address, err)
+		return err
 	}
+	d.changed.Store(address, config)
+	login.User, login.Password = config.User, config.Password
+	return nil
+}
+
+// beforeConnect calls the program's function, and refuses changes that would have no effect.
+func (d *dialer) beforeConnect(ctx context.Context, config *pgx.ConnConfig) error {
 	if err := d.config.BeforeConnect(ctx, config); err != nil {
 		return err
 	}
 	before := d.config.ConnConfig
 	var errs []error
 	for name, isChanged := range map[string]bool{
-		"User":          config.User != before.User,
-		"Password":      config.Password != before.Password,
 		"Database":      config.Database != before.Database,
 		"RuntimeParams": !maps.Equal(config.RuntimeParams, before.RuntimeParams),
 	} {

@@ -83,6 +83,9 @@ func open(ctx context.Context, config *pgxpool.Config, opts []PoolOption) (*Pool
 	}
 	err = errors.Join(checkContextWatcher(config, shared.conn), setOnNotice(native, config.ConnConfig.OnNotice, shared.conn),
 		options.apply(native), native.SetDial(p.dialer.dial))
+	if config.BeforeConnect != nil {
+		err = errors.Join(err, native.SetBeforeConnect(p.dialer.login))
+	}
 	if err != nil {
 		return nil, err
 	}
