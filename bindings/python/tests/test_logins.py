@@ -16,7 +16,7 @@ import pytest
 import quorate
 
 import programs
-from clusters import ROOT, wait_for
+from clusters import ROOT, Cluster, wait_for
 from tls_cases import CASES, PLAIN, REFUSED, SERVERS, TLS, Case, table
 from tls_server import PASSWORD, TlsServer
 
@@ -146,6 +146,42 @@ def test_a_pool_outlives_a_change_of_its_password(server: TlsServer, source: str
         assert (server.data.parent / "0.log").read_text().count(refusal) == 1
         file.write_text("*:*:*:*:two")
         assert pool.query_row("SELECT 1") == (1,)
+
+
+@pytest.mark.parametrize("source", ["passfile", "function"])
+def test_changing_passwords_do_not_lock_a_user_of_picodata_out(source: str, tmp_path: Path) -> None:
+    cluster = Cluster("standin", 1)
+    user, right = cluster.url.partition("://")[2].partition("@")[0].split(":")
+    file = tmp_path / "passfile"
+    options: dict[str, Any] = {"passfile": file} if source == "passfile" else {"password": lambda: file.read_text()[8:]}
+
+    def write(password: str) -> None:
+        # The pool's own thread may read the file at any time.
+        draft = tmp_path / "draft"
+        draft.touch(0o600)
+        draft.write_text(f"*:*:*:*:{password}")
+        draft.replace(file)
+
+    def select(password: str) -> object:
+        write(password)
+        try:
+            return pool.query_row("SELECT 1")
+        except quorate.OperationalError as error:
+            return error.sqlstate
+
+    write("wrong")
+    try:
+        with quorate.Pool(cluster.url.replace(f"{user}:{right}", user), **options) as pool:
+            assert [select("wrong"), select(right)] == ["28P01", (1,)]
+            # The connections that are open keep working, so they are closed.
+            write("wrong")
+            pool.reset()
+            assert [select(f"wrong {number}") for number in range(8)] == ["28P01"] * 8
+            write(right)
+            pool.reset()
+            assert select(right) == (1,)
+    finally:
+        cluster.end()
 
 
 def test_a_passfile_may_be_removed_once_the_pool_is_open(server: TlsServer, tmp_path: Path) -> None:
