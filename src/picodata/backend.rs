@@ -248,8 +248,13 @@ impl PicodataBackend {
         call: &Call<'_>,
         visit: impl Fn(&Arc<str>, &Call<'_>) -> Result<()>,
     ) -> Result<()> {
-        for address in servers {
-            match visit(&address, &call.at_most(Deadline::after(SOURCE_TIMEOUT))) {
+        let mut servers = servers.peekable();
+        while let Some(address) = servers.next() {
+            // A slow login must not keep a pool from ever finding its servers.
+            let is_last_chance = servers.peek().is_none() && !self.cluster.is_known();
+            let limit =
+                SOURCE_TIMEOUT.saturating_add(self.source_login().allowance(is_last_chance));
+            match visit(&address, &call.at_most(Deadline::after(limit))) {
                 Ok(()) => return Ok(()),
                 Err(error)
                     if is_final(&error)

@@ -8,6 +8,7 @@ import os
 import subprocess
 import tempfile
 import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -182,6 +183,17 @@ def test_changing_passwords_do_not_lock_a_user_of_picodata_out(source: str, tmp_
             assert select(right) == (1,)
     finally:
         cluster.end()
+
+
+def test_a_slow_function_has_the_whole_dial_timeout(server: TlsServer) -> None:
+    def slow() -> str:
+        # Longer than a server may take to tell its topology.
+        time.sleep(3.2)
+        return PASSWORD
+
+    server.become("no TLS")
+    with quorate.Pool(f"postgres://scram@{server.host}/postgres", password=slow, dial_timeout=25, acquire_timeout=25) as pool:
+        assert pool.query_row("SELECT 1") == (1,)
 
 
 def test_a_passfile_may_be_removed_once_the_pool_is_open(server: TlsServer, tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ pub(crate) mod startup;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::config::Config;
 use crate::config::postgres::{Scheme, Secret};
@@ -131,6 +131,15 @@ impl Login {
     pub(crate) fn share_with(&mut self, other: &Login, address: &str) {
         if self.source.share_with(&other.source, address) {
             self.admission = Arc::clone(&other.admission);
+        }
+    }
+
+    /// Returns the time that a login gets on top of a caller's own limit for one server: the connect timeout if no other
+    /// server is left, or if the program's function takes a part of the time.
+    pub(crate) fn allowance(&self, is_last_chance: bool) -> Duration {
+        match is_last_chance || self.source.has_function() {
+            true => self.options.connect_timeout,
+            false => Duration::ZERO,
         }
     }
 
