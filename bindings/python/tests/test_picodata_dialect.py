@@ -123,7 +123,7 @@ def test_unsupported_options_raise_an_error() -> None:
         (sa.Column("n", sa.Time), "time of day"),
         (sa.Column("n", sa.LargeBinary), "bytes"),
         (sa.Column("n", sa.JSON), "documents"),
-        (sa.Column("n", sa.ARRAY(sa.Integer)), "arrays"),
+        (sa.Column("n", sa.ARRAY(sa.Integer, dimensions=2)), "one dimension"),
     ]
     for column, part in pairs:
         made = sa.Table("made", sa.MetaData(), key(), column)

@@ -16,7 +16,7 @@ from functools import partial, reduce
 from typing import Any
 from weakref import WeakSet
 
-from sqlalchemy import exc, schema, true
+from sqlalchemy import cast, exc, schema, true
 from sqlalchemy import types as sqltypes
 from sqlalchemy.engine import default, reflection
 from sqlalchemy.sql import compiler, operators
@@ -25,6 +25,8 @@ from sqlalchemy.sql.selectable import Join
 
 from quorate.sqlalchemy import unsettled
 from quorate.sqlalchemy.common import OverQuorate
+from quorate.sqlalchemy.picodata_arrays import Array
+from quorate.sqlalchemy.picodata_operands import fractions_beside_integers, grouping_parameters, number_of, of_branches
 
 # PostgreSQL's default level, unless its configuration says otherwise.
 _READ_COMMITTED = "READ COMMITTED"
@@ -48,28 +50,66 @@ class PicodataCompiler(compiler.SQLCompiler):
     # Each SELECT that is being compiled, with its columns.
     _selected: tuple[tuple[Any, list[Any]], ...] = ()
 
-    def visit_bindparam(self, bindparam: Any, *args: Any, cast_binds: bool = False, **kw: Any) -> Any:
+    # The keys of the parameters that are written as literals.
+    _literals: frozenset[str] = frozenset()
+
+    def translate_select_structure(self, select_stmt: Any, **kw: Any) -> Any:
+        self._literals |= grouping_parameters(select_stmt)
+        return select_stmt
+
+    def visit_bindparam(self, bindparam: Any, *args: Any, **kw: Any) -> Any:
+        # A parameter is taken for a text if nothing beside it has a type. `casts` decides for numbers, by their keys.
+        alone = kw.pop("cast_binds", False) or kw.get("within_columns_clause")
+        casts = kw.pop("casts", {})
+        if bindparam.key in self._literals and not kw.get("literal_binds"):
+            kw["literal_execute"] = True
         parent: Any = super()
         text = parent.visit_bindparam(bindparam, *args, **kw)
-        # A parameter is taken for a text if nothing beside it has a type.
-        alone = cast_binds or kw.get("within_columns_clause")
         literal = bindparam.literal_execute or kw.get("literal_binds") or kw.get("literal_execute")
         textual = bindparam.type._type_affinity in (sqltypes.NullType, sqltypes.String, sqltypes.JSON)
-        if not alone or literal or textual or bindparam.expanding:
+        if literal or textual or bindparam.expanding or not casts.get(bindparam.key, alone):
             return text
+        if bindparam.key in casts:
+            return f"CAST({text} AS {casts[bindparam.key].name})"
         return f"CAST({text} AS {self.dialect.type_compiler_instance.process(bindparam.type)})"
 
     def visit_binary(self, binary: Any, *args: Any, **kw: Any) -> Any:
         if isinstance(binary.left, BindParameter) and isinstance(binary.right, BindParameter):
             kw["cast_binds"] = True
+        fractions = fractions_beside_integers(binary)
+        kw["casts"] = {one.key: number_of(one) for one in fractions}
+        if any(one.expanding for one in fractions):
+            # The members of IN have no casts.
+            binary = binary._clone()
+            binary.left = cast(binary.left, sqltypes.DECIMAL)
         parent: Any = super()
         return parent.visit_binary(binary, *args, **kw)
 
     def visit_case(self, clause: Any, **kw: Any) -> Any:
+        results = [result for _, result in clause.whens] + ([] if clause.else_ is None else [clause.else_])
         parent: Any = super()
-        return parent.visit_case(clause, **{**kw, "cast_binds": True})
+        return self._one_of(results, partial(parent.visit_case, clause), kw)
+
+    def visit_coalesce_func(self, fn: Any, **kw: Any) -> str:
+        return self._one_of(fn.clauses, lambda **kw: f"coalesce{self.function_argspec(fn, **kw)}", kw)
+
+    def _one_of(self, results: Any, write: Callable[..., str], kw: dict[str, Any]) -> str:
+        """Compile an expression whose value is one of `results`."""
+        casts, number = of_branches(results)
+        text = write(**{**kw, "cast_binds": True, "casts": casts})
+        return f"CAST({text} AS {number.name})" if number else text
+
+    def visit_getitem_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        if not isinstance(binary.right.type, sqltypes.Integer):
+            raise exc.CompileError("Picodata has no slices of arrays")
+        # An element of NULL is an error, and a parameter is taken for the key of a map.
+        tested, array = (self.process(binary.left, **kw) for _ in range(2))
+        index = self.process(binary.right, **{**kw, "cast_binds": True})
+        return f"CASE WHEN {tested} IS NOT NULL THEN {array}[{index}] END"
 
     def visit_unary(self, unary: Any, *args: Any, **kw: Any) -> Any:
+        if unary.operator in (operators.any_op, operators.all_op):
+            raise exc.CompileError("Picodata has no ANY and no ALL; use in_() for a list of the program")
         if unary.operator is operators.neg:
             # A minus is only allowed before a number.
             return f"(0 - {self.process(unary.element, **kw)})"
@@ -242,7 +282,9 @@ class PicodataTypeCompiler(compiler.GenericTypeCompiler):
         raise exc.CompileError("Picodata's SQL cannot write JSON documents; store them as Text")
 
     def visit_ARRAY(self, type_: Any, **kw: Any) -> str:
-        raise exc.CompileError("Picodata's SQL cannot write arrays")
+        if (type_.dimensions or 1) > 1:
+            raise exc.CompileError("Picodata's arrays have only one dimension")
+        return f"{self.process(type_.item_type, **kw)}[]"
 
     def visit_uuid(self, type_: Any, **kw: Any) -> str:
         return "UUID" if type_.native_uuid else "TEXT"
@@ -314,6 +356,12 @@ _TYPES: dict[str, Callable[[], sqltypes.TypeEngine[Any]]] = {
 }
 
 
+def _reflected(name: str) -> sqltypes.TypeEngine[Any]:
+    if name.endswith("[]"):
+        return sqltypes.ARRAY(_reflected(name.removesuffix("[]")))
+    return _TYPES.get(name, sqltypes.NullType)()
+
+
 class PicodataDialect(OverQuorate, default.DefaultDialect):
     """Picodata through quorate."""
 
@@ -339,7 +387,7 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
     update_returning = False
     delete_returning = False
     use_insertmanyvalues = False
-    colspecs = {sqltypes.DateTime: _DateTime, sqltypes.Date: _Date, sqltypes.JSON: _Document}
+    colspecs = {sqltypes.DateTime: _DateTime, sqltypes.Date: _Date, sqltypes.JSON: _Document, sqltypes.ARRAY: Array}
     construct_arguments = [(schema.Table, {"distributed": None})]
 
     def __init__(self, **kwargs: Any) -> None:
@@ -436,7 +484,7 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
         return [
             {
                 "name": column["name"],
-                "type": _TYPES.get(column["field_type"], sqltypes.NullType)(),
+                "type": _reflected(column["field_type"]),
                 "nullable": column["is_nullable"],
                 "default": None,
             }
