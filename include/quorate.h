@@ -407,6 +407,35 @@ typedef int32_t quorate_retry;
 #endif // __cplusplus
 
 /**
+ * What has become of a row.
+ */
+enum quorate_row_outcome
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    /**
+     * Its statement was not applied, and will not be.
+     */
+    QUORATE_ROW_OUTCOME_NOT_WRITTEN = 0,
+    /**
+     * Its statement was applied. With `ON CONFLICT DO NOTHING`, that may have changed nothing.
+     */
+    QUORATE_ROW_OUTCOME_WRITTEN = 1,
+    /**
+     * Its statement may have been applied, or may still be.
+     */
+    QUORATE_ROW_OUTCOME_UNKNOWN = 2,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_row_outcome quorate_row_outcome;
+#else
+typedef int32_t quorate_row_outcome;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * The role of a node in its cluster.
  */
 enum quorate_node_role
@@ -2150,6 +2179,7 @@ quorate_status quorate_config_new(const char *url,
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
  * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets before statements and `ShardingKey` use it; their maps lag by up to 10 s
+ * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([many rows](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
  * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`
  * - `tier`: the tiers whose instances are used, separated by commas; all by default
  * - `failure_domain`: instances that share the most of `name=value,name=value` are preferred
@@ -4086,7 +4116,11 @@ quorate_status quorate_connection_can_roll_back(const struct quorate_connection 
  * being read on the connection. `cancel` may be NULL.
  *
  * Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
- * was applied. The statements after it in the batch have run too, and are counted.
+ * was applied. The statements after it in the batch may have run too, and are counted. On Picodata,
+ * `quorate_error_row_range` tells which have.
+ *
+ * From Picodata 26.1 on, a batch that repeats one INSERT goes to the masters of its rows, many rows in one statement,
+ * over further connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
  *
  * Since 0.2.0.
  */
@@ -4332,6 +4366,34 @@ int32_t quorate_notification_process_id(const struct quorate_notification *notif
  * Since 0.2.0.
  */
 void quorate_notification_free(struct quorate_notification *notification);
+
+/* ================================
+ * The outcome of each of many rows
+ * ================================
+ *
+ * Picodata has no transactions, so some rows stay written after an error of `quorate_connection_exec_many`. The error
+ * tells which. Rows are counted from 1, over all batches that were added to the same `quorate_many`.
+ */
+
+/**
+ * Returns the number of ranges into which the error divides the rows that were given. Returns 0 for NULL, and for an
+ * error whose own outcome is that of all rows, as on a database with transactions.
+ *
+ * Since 0.2.0.
+ */
+size_t quorate_error_row_ranges(const struct quorate_error *error);
+
+/**
+ * Returns the outcome of the rows in the range `index`, counted from 0, and gets the numbers of its first and its last
+ * row. The ranges follow each other without a gap, and rows after the last one are not written. For NULL, and if there
+ * is no such range, both numbers are 0. `out_first` may be NULL; `out_last` may be NULL.
+ *
+ * Since 0.2.0.
+ */
+quorate_row_outcome quorate_error_row_range(const struct quorate_error *error,
+                                            size_t index,
+                                            uint64_t *out_first,
+                                            uint64_t *out_last);
 
 /* ==============
  * Cancel handles

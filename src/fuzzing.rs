@@ -170,6 +170,11 @@ pub fn statements(data: &[u8]) {
             }
         }
     }
+    if let Some(insert) = sql::RowInsert::of(text) {
+        assert!(sql::inserts_one_row(text, Dialect::Postgres), "{text:?}");
+        assert!(!sql::inserts_one_row(&insert.text(2), Dialect::Postgres));
+        assert_eq!(sql::RowInsert::of(&insert.text(1)), Some(insert));
+    }
     assert!(began.elapsed() < HANGS_AFTER, "{} bytes", text.len());
     if !text.contains('\0') {
         thread_local! {

@@ -129,7 +129,9 @@ pub use crate::connection::notifications::{NotificationIter, Notifications};
 pub use crate::connection::rows::{MappedRows, OptionalRow, Rows, TypedRows};
 pub use crate::connection::transaction::{Savepoint, Transaction};
 pub use crate::connection::{Connection, Statement};
-pub use crate::error::{Error, ErrorField, ErrorKind, NodeCause, Outcome, Result};
+pub use crate::error::{
+    Error, ErrorField, ErrorKind, NodeCause, Outcome, Result, RowOutcome, RowOutcomes, RowRange,
+};
 pub use crate::hook::report::Report;
 pub use crate::hook::span::{Span, SpanAttribute, SpanEvent};
 pub use crate::logging::{Event, LogLevel, Notice};

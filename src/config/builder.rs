@@ -140,6 +140,7 @@ setters! {
     failure_domain: &str,
     sharding: &str,
     sharding_delay: Duration,
+    rows_in_flight: usize,
     topology: bool,
     topology_interval: Duration,
     service_url: &str,

@@ -72,6 +72,14 @@ impl Batch {
         self.items.is_empty()
     }
 
+    /// Returns a batch of the statements that have these indexes.
+    pub(super) fn select(&self, indexes: &[usize]) -> Batch {
+        let items = indexes.iter().filter_map(|index| self.items.get(*index));
+        Batch {
+            items: items.cloned().collect(),
+        }
+    }
+
     pub(crate) fn items(&self) -> &[BatchItem] {
         &self.items
     }

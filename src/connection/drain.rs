@@ -22,7 +22,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 const CANCEL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How long a clean-up may take if the deadline of its call has passed: enough for a server that responds.
-const CLEAN_UP_GRACE: Duration = Duration::from_millis(20);
+pub(super) const CLEAN_UP_GRACE: Duration = Duration::from_millis(20);
 
 impl Connection {
     /// Ends the reading of rows that a failed call has interrupted.

@@ -1,5 +1,6 @@
 //! One statement with many sets of parameters, which are sent in several batches.
 
+use std::iter::repeat_n;
 use std::sync::Arc;
 
 use crate::connection::Connection;
@@ -7,15 +8,16 @@ use crate::connection::batch::{Batch, BatchProgress, BatchResults};
 use crate::connection::bounds::KeepsDeadline;
 use crate::connection::rows::Held;
 use crate::connection::transaction::{begin, end, run_body};
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::connection::trip::Trip;
+use crate::error::{Error, ErrorKind, Outcome, Result, RowOutcome, RowOutcomes};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
-use crate::sql::TransactionMode;
+use crate::sql::{Dialect, TransactionMode};
 use crate::value::ValueRef;
 use crate::value::params::{Params, ParamsRef};
 
-/// The number of statements that [`Connection::exec_many`] sends to the server at once.
+/// The number of statements that [`Connection::exec_many`] sends to dqlite at once.
 const AT_ONCE: usize = 256;
 
 /// What has become of the batches so far. The bindings send theirs through it too.
@@ -37,7 +39,8 @@ pub(crate) struct Many {
 }
 
 impl Many {
-    /// Sends a batch and reads all its results. Returns the first error, with the outcome of all batches together.
+    /// Sends a batch and reads all its results. Returns the first error, with the outcome of all batches together and,
+    /// on Picodata, that of each row.
     pub(crate) fn send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
         let send = |many: &mut Many, connection: &mut Connection| {
             let sent = many.try_send(connection, batch);
@@ -126,31 +129,72 @@ impl Many {
     }
 
     fn try_send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
-        let before = self.statements;
-        let number = |index: usize| before.saturating_add(index as u64 + 1);
-        let started = connection.try_start_batch(batch);
-        started.inspect_err(|error| self.failed = error.item().map(number))?;
+        let mut trip = Trip::new(batch.len());
+        let mut commits_each = self.commits_each(connection);
+        let gathered = match commits_each {
+            true => connection.gather(batch.items(), self.statements == 0, &mut trip),
+            false => Ok(None),
+        };
+        let rows = &mut self.result.rows_affected;
+        *rows = rows.saturating_add(trip.changed);
+        self.applied |= trip.may_have_written();
+        match gathered {
+            Ok(None) => self.send_singly(connection, batch, None, &mut trip),
+            Ok(Some(rows)) if rows.is_empty() => {}
+            Ok(Some(rows)) => {
+                self.send_singly(connection, &batch.select(&rows), Some(&rows), &mut trip);
+            }
+            Err(error) => trip.failed(&[], error),
+        }
+        let Some((index, mut error)) = trip.first_error else {
+            self.statements = self.statements.saturating_add(batch.len() as u64);
+            return Ok(());
+        };
+        self.failed = index.map(|index| self.statements.saturating_add(index as u64 + 1));
+        // The connection may have had no session before.
+        commits_each |= self.commits_each(connection);
+        if commits_each {
+            error = error.with_row_outcomes(RowOutcomes::new(self.statements, trip.outcomes));
+        }
+        // A token tells of one statement, not of all.
+        Err(match batch.len() {
+            1 => error,
+            _ => error.without_token(),
+        })
+    }
+
+    /// Reports whether each row is committed by itself, because the server has no transactions.
+    fn commits_each(&self, connection: &Connection) -> bool {
+        match connection.session.peek() {
+            Some(session) => !session.has_transactions(),
+            None => self.applied && !self.pending,
+        }
+    }
+
+    /// Sends each statement of a batch by itself. `rows` has their indexes in the round trip, if they are a part of it.
+    fn send_singly(
+        &mut self,
+        connection: &mut Connection,
+        batch: &Batch,
+        rows: Option<&[usize]>,
+        trip: &mut Trip,
+    ) {
+        let row = |index| rows.map_or(Some(index), |rows| rows.get(index).copied());
+        if let Err(error) = connection.try_start_batch(batch) {
+            // After gathered rows, the error is that of the first row that is missing.
+            let index = rows.map_or(error.item(), |_| Some(0));
+            return trip.failed(index.and_then(row).as_slice(), error);
+        }
         let mut results = BatchResults::new(Held::Borrowed(connection), batch);
         let (progress, connection) = results.parts();
-        let mut first = None;
         for index in 0..batch.len() {
-            if let Err(error) = self.add_result(progress, connection) {
-                self.failed.get_or_insert(number(index));
-                first.get_or_insert(error);
+            match self.add_result(progress, connection) {
+                Ok(()) => trip.written(row(index).as_slice(), 0),
+                Err(error) => trip.failed(row(index).as_slice(), error),
             }
         }
         self.applied |= progress.has_applied();
         self.pending |= progress.has_pending();
-        if let Some(error) = first {
-            // A token tells of one statement, not of all.
-            return Err(if batch.len() > 1 {
-                error.without_token()
-            } else {
-                error
-            });
-        }
-        self.statements = before.saturating_add(batch.len() as u64);
-        Ok(())
     }
 
     fn add_result(
@@ -219,14 +263,20 @@ impl Connection {
     /// }
     /// ```
     ///
-    /// The timeout applies to each round trip of 256 rows; BEGIN is a part of the first, and COMMIT of the last. A
-    /// [deadline](Connection::set_deadline) applies to all of them together.
+    /// The timeout applies to each round trip of 256 rows (the option `rows_in_flight`); BEGIN is a part of the first,
+    /// and COMMIT of the last. A [deadline](Connection::set_deadline) applies to all of them together.
+    ///
+    /// From Picodata 26.1 on, the rows of an INSERT go to the masters of their buckets, many in one statement, over
+    /// further connections of the pool.
     ///
     /// # Errors
     ///
     /// The first error; it names the row, counted from 1. Picodata has no transactions: the rows before that one stay
-    /// written, and so may up to 255 rows after it. If any row was written, the outcome is `Unknown`. So it is in a
-    /// transaction of the program that has other rows and can still be committed, as on dqlite: roll it back.
+    /// written, and so may up to 255 rows after it (one less than `rows_in_flight`). Only a row that cannot be sent
+    /// keeps the earlier rows of its round trip from being written. [`Error::row_outcomes`] has the outcome of each row.
+    ///
+    /// If any row was written, the outcome is `Unknown`. So it is in a transaction of the program that has other rows
+    /// and can still be committed, as on dqlite: roll it back.
     pub fn exec_many<P: Params>(
         &mut self,
         sql: impl AsRef<str>,
@@ -270,11 +320,15 @@ impl Connection {
             rolls_back,
             ..Many::default()
         };
+        let at_once = match self.dialect() {
+            Dialect::Sqlite => AT_ONCE,
+            _ => self.session.pool.config.postgres.rows_in_flight,
+        };
         loop {
             // The time that the program takes for its rows does not count.
             let left = std::mem::replace(&mut self.deadline, own).and_then(Deadline::remaining);
             let mut batch = Batch::new();
-            let mut part = rows.by_ref().take(AT_ONCE);
+            let mut part = rows.by_ref().take(at_once);
             let queued = part.try_for_each(|params| batch.push(sql, params));
             self.deadline = Some(match left {
                 Some(left) if own.is_none() && (many.statements == 0 || batch.is_empty()) => {
@@ -284,7 +338,11 @@ impl Connection {
             });
             queued.map_err(|error| {
                 let row = many.statements + batch.len() as u64 + 1;
-                let error = many.with_outcome(self, error);
+                let mut error = many.with_outcome(self, error);
+                if many.commits_each(self) {
+                    let unsent = repeat_n(RowOutcome::NotWritten, batch.len() + 1);
+                    error = error.with_row_outcomes(RowOutcomes::new(many.statements, unsent));
+                }
                 many.with_written(error.context(format_args!("row {row}")))
             })?;
             if batch.is_empty() {

@@ -6,7 +6,8 @@
 //! | `transaction_state` | what is known of the open transaction, and what that means for an error |
 //! | `transaction` | transactions and savepoints |
 //! | `retry` | whether a whole transaction is retried, and when |
-//! | `many` | one statement with many sets of parameters |
+//! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
+//! | `gather` | how they go to the masters of Picodata |
 //! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch |
@@ -20,6 +21,7 @@ mod bounds;
 mod copy;
 pub(crate) mod copy_streams;
 mod drain;
+mod gather;
 pub(crate) mod group;
 pub(crate) mod many;
 pub(crate) mod notifications;
@@ -29,6 +31,7 @@ pub(crate) mod retry;
 pub(crate) mod rows;
 pub(crate) mod transaction;
 mod transaction_state;
+mod trip;
 
 use std::cell::OnceCell;
 use std::sync::Arc;

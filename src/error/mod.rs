@@ -1,6 +1,7 @@
 //! The error type of the library: what went wrong, what happened to the statement, and which node reported it.
 
 mod kind;
+mod rows;
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use std::{fmt, io};
 
 pub(crate) use crate::error::kind::Fields;
 pub use crate::error::kind::{ErrorField, ErrorKind, Outcome};
+pub use crate::error::rows::{RowOutcome, RowOutcomes, RowRange};
 
 /// The result of every fallible call of this library.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -63,6 +65,7 @@ struct Detail {
     sqlstate: Option<String>,
     fields: Fields,
     token: Option<String>,
+    rows: Option<RowOutcomes>,
     node: Option<String>,
     causes: Vec<NodeCause>,
     source: Option<Box<dyn StdError + Send + Sync>>,
@@ -90,6 +93,7 @@ impl Error {
                 sqlstate: None,
                 fields: Fields::default(),
                 token: None,
+                rows: None,
                 node: None,
                 causes: Vec::new(),
                 source: None,
@@ -239,6 +243,7 @@ impl Error {
                 sqlstate: detail.sqlstate.clone(),
                 fields: detail.fields.clone(),
                 token: detail.token.clone(),
+                rows: detail.rows.clone(),
                 node: detail.node.clone(),
                 causes: detail.causes.iter().map(NodeCause::copy).collect(),
                 source: None,

@@ -76,6 +76,7 @@ pub(crate) mod pickle;
 mod pool;
 mod raw;
 mod read_ahead;
+mod row_outcomes;
 mod rows;
 mod sharding;
 mod sql;

@@ -106,7 +106,11 @@ pub struct quorate_many {
 /// being read on the connection. `cancel` may be NULL.
 ///
 /// Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
-/// was applied. The statements after it in the batch have run too, and are counted.
+/// was applied. The statements after it in the batch may have run too, and are counted. On Picodata,
+/// `quorate_error_row_range` tells which have.
+///
+/// From Picodata 26.1 on, a batch that repeats one INSERT goes to the masters of its rows, many rows in one statement,
+/// over further connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_exec_many(
     connection: *const quorate_connection,

@@ -22,8 +22,7 @@ use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{discover, has_topology};
 use crate::picodata::sharding::Sharding;
-use crate::pool::capabilities::Instances;
-use crate::pool::capabilities::ShardingSource;
+use crate::pool::capabilities::{InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, RoutingHint, Session, Target};
 use crate::postgres::backend::PostgresBackend;
@@ -576,6 +575,25 @@ impl Instances for PicodataBackend {
 
     fn sharding(&self) -> &dyn ShardingSource {
         &self.sharding
+    }
+
+    fn gathers_rows(&self) -> bool {
+        self.topology && self.sharding.statement_keys().is_some()
+    }
+
+    fn masters_of(
+        &self,
+        statement: (&str, &InsertPlan),
+        refresh: &dyn Fn(),
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Option<Vec<MasterRows>>> {
+        let parts = self.sharding.divide(statement, refresh, session, call)?;
+        let with_master = |(replicaset, rows): (Arc<str>, _)| MasterRows {
+            master: self.cluster.usable_master(&replicaset),
+            rows,
+        };
+        Ok(parts.map(|parts| parts.into_iter().map(with_master).collect()))
     }
 }
 

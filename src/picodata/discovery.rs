@@ -87,7 +87,7 @@ pub(crate) fn table(name: &str) -> String {
     format!("SELECT distribution, format FROM _pico_table WHERE name = {name}")
 }
 
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 

@@ -8,8 +8,9 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
 use crate::pool::inbox::Inbox;
-use crate::value::ValueRef;
+use crate::sql::RowInsert;
 use crate::value::params::{BatchItem, ParamsRef};
+use crate::value::{Value, ValueRef};
 
 /// A backend whose calls may be spread over several servers, as Picodata's are.
 pub(crate) trait Instances {
@@ -29,6 +30,55 @@ pub(crate) trait Instances {
 
     /// Returns the sharding of the tables.
     fn sharding(&self) -> &dyn ShardingSource;
+
+    /// Reports whether [`masters_of`](Instances::masters_of) may find masters. Never blocks.
+    fn gathers_rows(&self) -> bool;
+
+    /// Divides the rows of a statement among the replicasets that have them. Returns `None` if they must be sent one by
+    /// one. Calls `refresh` for what is not known yet, and may ask `session` about the table.
+    fn masters_of(
+        &self,
+        statement: (&str, &InsertPlan),
+        refresh: &dyn Fn(),
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Option<Vec<MasterRows>>>;
+}
+
+/// The rows that belong to one replicaset.
+pub(crate) struct MasterRows {
+    /// The address of its master; `None` if calls cannot go there.
+    pub(crate) master: Option<Arc<str>>,
+    /// Their indexes, in ascending order.
+    pub(crate) rows: Vec<usize>,
+}
+
+/// An INSERT of one row, and rows that it can be sent with. Any session of the pool can send them.
+pub(crate) struct InsertPlan {
+    pub(crate) insert: RowInsert,
+    /// The types of the parameters of a row.
+    pub(crate) types: Box<[postgres_types::Type]>,
+    /// The values of each row, in the order of the parameters.
+    pub(crate) rows: Vec<Vec<Value>>,
+}
+
+/// A session that can send many rows of an INSERT as one statement, as Picodata's can.
+pub(crate) trait GatheredInserts {
+    /// Prepares the statement that all `rows` have, anew if they are the first of a call, and checks that each can be
+    /// sent. Returns `None` for a statement of another form. Runs nothing.
+    fn plan_insert(
+        &mut self,
+        rows: &[BatchItem],
+        is_first: bool,
+        call: &Call<'_>,
+    ) -> Result<Option<InsertPlan>>;
+
+    /// Sends the rows of a plan that have these indexes. After an error nothing was sent. Otherwise the next call must
+    /// be [`finish_insert`](GatheredInserts::finish_insert).
+    fn start_insert(&mut self, plan: &InsertPlan, rows: &[usize], call: &Call<'_>) -> Result<()>;
+
+    /// Waits for the result of the statement that was sent.
+    fn finish_insert(&mut self, call: &Call<'_>) -> Result<ExecResult>;
 }
 
 /// What a database reports about where the rows of its tables are stored.

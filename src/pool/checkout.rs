@@ -117,6 +117,31 @@ impl PoolInner {
             .ok()
     }
 
+    /// Checks out a connection from an endpoint, unless all are in use or it gives none soon.
+    pub(crate) fn lease_if_free(
+        self: &Arc<Self>,
+        address: &Arc<str>,
+        call: &Call<'_>,
+    ) -> Option<Lease> {
+        let endpoint = self.endpoint(address, false).ok()?;
+        let permit = endpoint.queue.try_enter()?;
+        let left = || call.deadline.remaining().unwrap_or(Duration::MAX);
+        let time_limit = || Some((left() / 3).min(MAX_CONNECT_WAIT));
+        let now = Moment::recent();
+        match self.checkout(&endpoint, None, Some(permit), call, &time_limit, now) {
+            Ok(lease) => {
+                self.counters.acquires.add(1);
+                Some(lease)
+            }
+            Err(Unavailable::Failed(error) | Unavailable::Unfinished(error)) => {
+                // The caller goes on without the endpoint.
+                let _ = self.failed(address, error, call);
+                None
+            }
+            Err(Unavailable::Retired | Unavailable::Ejected) => None,
+        }
+    }
+
     /// Searches for a connection, beginning with the result of the first route.
     #[inline(never)]
     fn lease_after_search(

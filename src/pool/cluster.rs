@@ -216,6 +216,15 @@ impl Cluster {
         self.choose_after_failures(&view, target, target.avoid)
     }
 
+    /// Returns the address of a replicaset's master, if calls may go to it.
+    pub(crate) fn usable_master(&self, replicaset: &str) -> Option<Arc<str>> {
+        let view = self.view()?;
+        let master = view.snapshot.master(replicaset)?;
+        let is_usable =
+            master.is_online() && self.filter.admits(master) && !view.is_left_out(master);
+        is_usable.then(|| Arc::clone(&master.address))
+    }
+
     /// Chooses an instance while all of them are healthy.
     fn choose_usual(&self, view: &View, target: &Target<'_>) -> Option<Arc<str>> {
         let usual = &view.usual;

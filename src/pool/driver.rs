@@ -9,7 +9,8 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, Instances, PostgresProtocol, SingleWriter, TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, Instances, PostgresProtocol, SingleWriter,
+    TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::value::ValueRef;
@@ -342,6 +343,10 @@ pub(crate) trait Session: Send {
     }
 
     fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
+        None
+    }
+
+    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
         None
     }
 

@@ -5,12 +5,14 @@
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
 //! | `run` | runs a statement, and retries it where that is harmless |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
+//! | `gathered` | many rows of an INSERT as one statement |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
 
 mod batch;
 mod copy;
+mod gathered;
 mod listen;
 mod prepare;
 mod reset;
@@ -34,7 +36,9 @@ use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
-use crate::pool::capabilities::{Asynchronous, DeferredBegin, PostgresProtocol, TypedParams};
+use crate::pool::capabilities::{
+    Asynchronous, DeferredBegin, GatheredInserts, PostgresProtocol, TypedParams,
+};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Session, UNUSED,
@@ -537,6 +541,10 @@ impl Session for PostgresSession {
 
     fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
         Some(self)
+    }
+
+    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
+        (self.options.server == Server::Picodata).then_some(self)
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {

@@ -18,6 +18,7 @@
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
+//! | `row_insert` | which text inserts many rows as it inserts one? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
@@ -35,6 +36,7 @@ mod operand;
 mod parameter;
 mod placeholder;
 mod redact;
+mod row_insert;
 mod session;
 mod shape;
 mod sharing;
@@ -69,6 +71,7 @@ pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, pyformat_placeholders, rewrite,
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
+pub(crate) use crate::sql::row_insert::RowInsert;
 pub(crate) use crate::sql::session::{
     SessionEffect, changes_session, copies_to_program, defines, drops_prepared, listens,
     only_listens, only_sets_up_session, redefines, session_effect,

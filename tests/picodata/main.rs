@@ -1,6 +1,7 @@
 //! Picodata: on its stand-in, and on PostgreSQL servers with its tables.
 
 mod faults;
+mod many;
 mod on_postgres;
 mod outcomes;
 mod pool;

@@ -32,6 +32,7 @@ const SOURCES: &[&str] = &[
     "copy",
     "notice",
     "notification",
+    "row_outcomes",
     "cancel",
     "hook",
     "callback",
@@ -519,6 +520,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_connection_finish_query",
         "depends on the statement: steps.c",
+    ),
+    (
+        "quorate_error_row_range",
+        "needs Picodata: the conformance suite",
     ),
     ("quorate_many_stays", "has no state: steps.c"),
     (

@@ -66,6 +66,9 @@ type Error struct {
 	// Token is set with the option exactly_once if the outcome of a write is Unknown. It can be stored, and Settle tells
 	// by it whether the write was applied.
 	Token string `json:",omitempty"`
+	// RowOutcomes tells, after ExecMany on Picodata, which rows are written, which are not and which are unknown. It is
+	// nil if Outcome is that of all rows.
+	RowOutcomes RowOutcomes `json:",omitempty"`
 
 	text  string
 	ended error
@@ -109,6 +112,7 @@ func newError(f *capi.Failure) *Error {
 		Routine:          f.Fields.Routine,
 		Retryable:        f.Retryable,
 		Token:            f.Token,
+		RowOutcomes:      newRowOutcomes(f.Rows),
 		text:             f.Text,
 		ended:            f.Ended,
 	}

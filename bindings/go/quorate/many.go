@@ -24,8 +24,9 @@ import (
 // of rows changed; an error names the row that caused it. It does not retry, because next returns each row only once.
 // To retry, call it from Retry, which supplies the rows again.
 //
-// Picodata has no transactions: the rows written before an error stay, and are counted, as are up to 255 after it. If
-// there are any, the outcome of the error is Unknown, and Retry does not write them again.
+// Picodata has no transactions: the rows written before an error stay, and are counted, as are up to 255 after it (one
+// less than the option rows_in_flight). If there are any, the outcome of the error is Unknown, and Retry does not write
+// them again. Error.RowOutcomes tells which they are.
 func ExecMany(ctx context.Context, db *sql.DB, query string, next func() ([]interface{}, error)) (int64, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {

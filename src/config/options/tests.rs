@@ -270,6 +270,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("session_reset", "always"),
     ("sharding", "off"),
     ("sharding_delay", "0s"),
+    ("rows_in_flight", "4096"),
     ("topology_interval", "2s"),
     (
         "service_url",

@@ -306,6 +306,8 @@ pub(crate) struct PostgresConfig {
     pub(crate) sharding: bool,
     /// How long the bucket maps of all instances must be the same before statements are routed by them.
     pub(crate) sharding_delay: Duration,
+    /// The number of rows that `exec_many` sends before it waits for their results.
+    pub(crate) rows_in_flight: usize,
     pub(crate) balance: Balance,
     /// Not used for Picodata, where it is `Any`.
     pub(crate) target_session_attrs: TargetSessionAttrs,
@@ -340,6 +342,7 @@ impl Default for PostgresConfig {
             startup_parameters: Vec::new(),
             sharding: true,
             sharding_delay: Duration::from_secs(15),
+            rows_in_flight: 256,
             balance: Balance::RoundRobin,
             target_session_attrs: TargetSessionAttrs::Any,
             load_balance_hosts: LoadBalanceHosts::Disable,

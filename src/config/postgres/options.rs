@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::config::duration::parse_duration;
 use crate::config::entry::{
-    Fault, OptionEntry, OptionText, duration, entry, field, name, optional, pairs, path, positive,
-    switch, word, words,
+    Fault, OptionEntry, OptionText, count, duration, entry, field, name, optional, pairs, path,
+    positive, switch, word, words,
 };
 use crate::config::postgres::startup;
 use crate::config::postgres::url::parse_service_url;
@@ -34,6 +34,11 @@ macro_rules! ignored {
             |_| None,
         )
     };
+}
+
+fn rows_in_flight(value: &str) -> Result<usize, Fault> {
+    let rows = count(value).ok().filter(|rows| (1..=65_536).contains(rows));
+    rows.ok_or(Fault::Expected("a number from 1 to 65536"))
 }
 
 pub(crate) const OPTIONS: &[OptionEntry] = &[
@@ -190,6 +195,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     ),
     words!("sharding", postgres.sharding, "auto or off", ["auto" => true, "off" => false]),
     field!("sharding_delay", postgres.sharding_delay, duration),
+    field!("rows_in_flight", postgres.rows_in_flight, rows_in_flight),
     field!("topology", postgres.topology, switch),
     field!("topology_interval", refresh_interval, positive),
     entry(

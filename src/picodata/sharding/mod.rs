@@ -20,11 +20,13 @@
 //! | `hash` | the bucket of the values of a key |
 //! | `table` | the distribution key of a table |
 //! | `statements` | the distribution keys of statements, as the sessions of a pool learn them |
+//! | `gather` | which replicaset gets which of many rows |
 //! | `map` | which replicaset has a bucket, and whether the buckets are settled, so that this can be followed |
 //!
 //! Source: Picodata's decision record of 2025-09-12 on query metadata; picopyn 3.2; the responses of a 25.5.7 server
 //! (`tests/data/picodata-bucket-vectors.csv`).
 
+mod gather;
 mod hash;
 mod map;
 mod statements;
@@ -102,6 +104,8 @@ struct Buckets {
     /// because another one is offline, it still tells which buckets are lost: a replicaset that is offline cannot
     /// have handed its buckets on.
     was_settled: AtomicBool,
+    /// Whether all instances have returned this map, for however short a time.
+    is_agreed: AtomicBool,
     count: Option<u64>,
     /// The reason why the map or the count is missing.
     fault: Option<Error>,
@@ -284,8 +288,12 @@ impl Sharding {
             let is_over = settling
                 .get(tier)
                 .is_some_and(|maps| maps.is_over(told, replicasets.len(), self.delay, now));
+            let is_agreed = settling
+                .get(tier)
+                .is_some_and(|maps| maps.is_over(told, replicasets.len(), Duration::ZERO, now));
             drop(settling);
             if let Some(Some(buckets)) = self.tiers.read().get(tier) {
+                buckets.is_agreed.store(is_agreed, Ordering::Relaxed);
                 buckets.is_settled.store(is_over, Ordering::Relaxed);
                 buckets.was_settled.fetch_or(is_over, Ordering::Relaxed);
             }
@@ -302,6 +310,7 @@ impl Sharding {
         drop(settling);
         if !is_same && let Some(Some(buckets)) = self.tiers.read().get(tier) {
             buckets.is_settled.store(false, Ordering::Relaxed);
+            buckets.is_agreed.store(false, Ordering::Relaxed);
             if map.is_some() && map != buckets.map.as_ref() {
                 buckets.was_settled.store(false, Ordering::Relaxed);
             }
@@ -385,12 +394,13 @@ impl Sharding {
             self.tables.lock().keys.clear();
         }
         // An old map is kept, so that calls go on to request a new one, but it is not followed.
-        let map = map.or_else(|| before.and_then(|before| before.map.clone()));
+        let map = map.or_else(|| before.as_ref()?.map.clone());
         let buckets = Arc::new(Buckets {
             read: system::now(),
             map,
             is_settled: AtomicBool::new(is_same && is_followed),
             was_settled: AtomicBool::new(was_settled),
+            is_agreed: AtomicBool::new(is_same && is_set(|before| &before.is_agreed)),
             count,
             fault,
         });

@@ -1,8 +1,8 @@
 //! The distribution keys of statements, as the sessions of a pool learn them.
 
 use std::num::NonZeroUsize;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use lru::LruCache;
 use serde_json::Value as Json;
@@ -26,7 +26,7 @@ pub(crate) struct StatementKey {
     /// The tier; `None` if the server could not determine it.
     pub(crate) tier: Option<Arc<str>>,
     /// The indexes of the parameters, from 0, and their types.
-    key: Vec<(usize, KeyType)>,
+    pub(super) key: Vec<(usize, KeyType)>,
 }
 
 impl StatementKey {
@@ -94,8 +94,10 @@ pub(crate) struct StatementKeys {
 }
 
 /// What is known about one text.
-struct Described {
-    key: StatementKey,
+pub(super) struct Described {
+    pub(super) key: StatementKey,
+    /// Whether rows of its table with the same primary key have the same bucket, once that has been read.
+    pub(super) conflicts_share_bucket: OnceLock<bool>,
     /// The names of its parameters, if the text has them.
     names: Option<ParameterList>,
 }
@@ -115,6 +117,11 @@ impl StatementKeys {
     /// Reports whether a statement was forgotten since the last call.
     pub(super) fn take_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed) && self.is_outdated.swap(false, Ordering::AcqRel)
+    }
+
+    /// Returns what is known about a text.
+    pub(super) fn described(&self, text: &str) -> Option<Arc<Described>> {
+        self.keys.lock().get(text).cloned()
     }
 
     /// Returns the tier and the bucket of a statement with these parameters, or `None` if the statement or
@@ -158,6 +165,7 @@ impl PrepareObserver for StatementKeys {
         if key.is_usable() && key.tier.is_some() && text.len() <= LONGEST {
             let described = Described {
                 key,
+                conflicts_share_bucket: OnceLock::new(),
                 names: names.cloned(),
             };
             keys.put(text.into(), Arc::new(described));

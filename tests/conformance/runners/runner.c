@@ -47,6 +47,12 @@ static quorate_connection *occupied[16];
 static size_t occupied_count;
 /* The token of the last error. */
 static char token[64];
+/* The outcomes of the rows in the last error. */
+static struct {
+    uint64_t first, last;
+    quorate_row_outcome outcome;
+} ranges[16];
+static size_t range_count;
 
 static bool serve(scope on, quorate_error **last);
 
@@ -161,6 +167,9 @@ static void print_error(FILE *reply, const quorate_error *error)
     const char *sqlstate = quorate_error_sqlstate(error, NULL), *text = quorate_error_text(error, &length);
     const char *own = quorate_error_token(error, NULL);
     snprintf(token, sizeof token, "%s", own ? own : "");
+    range_count = quorate_error_row_ranges(error);
+    require(range_count <= sizeof ranges / sizeof *ranges);
+    for (size_t i = 0; i < range_count; i++) ranges[i].outcome = quorate_error_row_range(error, i, &ranges[i].first, &ranges[i].last);
     fprintf(reply, "error %d %d %d ", quorate_error_status(error), quorate_error_outcome(error), quorate_error_is_retryable(error));
     if (sqlstate && *sqlstate) fputs(sqlstate, reply);
     else if (quorate_error_code(error, &code)) fprintf(reply, "%d", code);
@@ -339,6 +348,14 @@ static void run(scope on, call *c, quorate_error **error)
         const char *text = c->text_len ? c->text : token;
         if (quorate_pool_settle(pool, text, c->text_len ? c->text_len : strlen(token), c->timeout, NULL, &applied, error) == OK)
             fprintf(c->reply, "rows bool:%d ;", applied);
+    } else if (IS(c->verb, "outcomes")) {
+        fputs("rows", c->reply);
+        for (size_t i = 0; i < range_count; i++) {
+            const char *name = (const char *[]){"not written", "written", "unknown"}[ranges[i].outcome];
+            fprintf(c->reply, " int64:%" PRIu64 " int64:%" PRIu64, ranges[i].first, ranges[i].last);
+            print_hex(c->reply, " text:", name, strlen(name));
+            fputs(" ;", c->reply);
+        }
     } else if (IS(c->verb, "integer")) {
         if (IN(on, query, STATEMENT(c), &rows, error) == OK) integer(c, rows, error);
     } else if (IS(c->verb, "unread")) {

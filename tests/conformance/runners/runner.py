@@ -124,6 +124,7 @@ class Runner:
     def __init__(self) -> None:
         self.token = ""
         self.notices: list[quorate.Diagnostic] = []
+        self.outcomes: quorate.RowOutcomes | None = None
         self.occupied: list[quorate.Connection] = []
         self.batch: list[tuple[str, Any]] = []
         self.last: quorate.Error | None = None
@@ -161,6 +162,7 @@ class Runner:
                 self.last = None
             except quorate.Error as error:
                 reply, self.last, self.token = failure(error), error, error.token or ""
+                self.outcomes = error.row_outcomes
             if cancellable == "1":
                 canceller.join()
             say(reply)
@@ -200,6 +202,9 @@ class Runner:
             self.pool.ping(timeout=timeout)
         elif verb == "settle":
             return rows([(self.pool.settle(text or self.token, timeout=timeout),)])
+        elif verb == "outcomes":
+            ranges = self.outcomes.ranges if self.outcomes else ()
+            return rows([(one.first, one.last, one.outcome.name.lower().replace("_", " ")) for one in ranges])
         elif verb == "occupy":
             self.occupied.append(self.pool.connection())
         elif verb == "queue":

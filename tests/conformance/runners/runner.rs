@@ -255,6 +255,7 @@ struct Runner {
     batch: Batch,
     /// That of the last error.
     token: String,
+    outcomes: Vec<quorate::RowRange>,
 }
 
 impl Runner {
@@ -278,6 +279,8 @@ impl Runner {
             println!("{}", reply(&result));
             if let Err(error) = &result {
                 self.token = error.token().unwrap_or_default().to_owned();
+                let rows = error.row_outcomes();
+                self.outcomes = rows.map_or_else(Vec::new, |rows| rows.ranges().to_vec());
             }
             last = result.err();
         }
@@ -311,6 +314,13 @@ impl Runner {
                 let token = [&call.text, &self.token][usize::from(call.text.is_empty())];
                 Ok(format!("rows bool:{} ;", u8::from(pool.settle(token)?)))
             }
+            "outcomes" => Ok(self.outcomes.iter().fold("rows".into(), |rows, one| {
+                let outcome = hex(["not written", "written", "unknown"][one.outcome as usize]);
+                format!(
+                    "{rows} int64:{} int64:{} text:{outcome} ;",
+                    one.first, one.last
+                )
+            })),
             "occupy" => {
                 self.occupied.push(pool.acquire()?);
                 Ok(ok(()))

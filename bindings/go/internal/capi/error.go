@@ -77,6 +77,7 @@ type Failure struct {
 	Message   string
 	Retryable bool
 	Token     string
+	Rows      []RowRange
 	// Fields are the other fields of an error from PostgreSQL.
 	Fields Fields
 	Causes []FailureOf
@@ -210,6 +211,7 @@ func newFailure(native *C.quorate_error) *Failure {
 		err.Text, err.Message = goTerms.Replace(err.Text), goTerms.Replace(err.Message)
 	}
 	err.Token = text(C.quorate_error_token(native, &length))
+	err.Rows = rowRanges(native)
 	err.Node = text(C.quorate_error_node(native, &length))
 	err.Fields.Detail = text(C.quorate_error_detail(native, &length))
 	if err.SQLState != "" {

@@ -33,6 +33,8 @@ type Pool struct {
 	// raw reports whether the pool was opened by OpenRawPool.
 	raw       bool
 	reporting reporting
+	// rowsInFlight is the size of a batch of many rows.
+	rowsInFlight int
 }
 
 // poolHandle is the handle of a pool. It has no reference to the Pool: the queue, which is part of the Pool, refers to
@@ -53,7 +55,7 @@ func OpenPool(config *Config) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Pool{poolHandle: &poolHandle{}, warn: config.warn}
+	p := &Pool{poolHandle: &poolHandle{}, warn: config.warn, rowsInFlight: config.rowsInFlight()}
 	if p.reporting, err = config.reporting(); err != nil {
 		return nil, err
 	}

@@ -12,13 +12,10 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
 
-// batch is the number of statements that are sent to the server at once.
-const batch = 256
-
 // ExecMany runs a statement with each row of arguments that next returns before io.EOF. It sends a batch in one round
 // trip, and returns the number of rows changed. An error names the row, counted from 1.
 func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interface{}, error)) (int64, error) {
-	many := capi.NewMany()
+	many, batch := capi.NewMany(), c.conn.RowsInFlight()
 	for ended := false; !ended; {
 		statements := make([]capi.Statement, 0, batch)
 		for len(statements) < batch {

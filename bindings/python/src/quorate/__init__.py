@@ -53,6 +53,7 @@ from quorate._errors import (
 )
 from quorate._keywords import ConnectArguments
 from quorate._library import library as _shared
+from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._settings import IsolationLevel
 from quorate._values import Json
 from quorate.app import App, RolesFunction
@@ -147,6 +148,9 @@ __all__ = [
     "Result",
     "RolesFunction",
     "RowFactory",
+    "RowOutcome",
+    "RowOutcomes",
+    "RowRange",
     "Rows",
     "ShardingKey",
     "Span",

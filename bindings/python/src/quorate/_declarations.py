@@ -65,6 +65,10 @@ RETRY_STOP = 0
 RETRY_AGAIN = 1
 RETRY_REPORT_PREVIOUS = 2
 
+ROW_OUTCOME_NOT_WRITTEN = 0
+ROW_OUTCOME_WRITTEN = 1
+ROW_OUTCOME_UNKNOWN = 2
+
 STAT_MAX_CONNS = 0
 STAT_CONNECTIONS = 1
 STAT_IDLE = 2
@@ -620,6 +624,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_notification_payload": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_notification_process_id": (c_int32, [c_void_p]),
     "quorate_notification_free": (None, [c_void_p]),
+    "quorate_error_row_ranges": (c_size_t, [c_void_p]),
+    "quorate_error_row_range": (c_int32, [c_void_p, c_size_t, POINTER(c_uint64), POINTER(c_uint64)]),
     "quorate_cancel_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),

@@ -10,6 +10,7 @@ from typing import Any
 from quorate import _declarations as c
 from quorate._ending import end
 from quorate._library import library, text_at
+from quorate._row_outcomes import RowOutcomes, of_error
 from quorate._sqlite_codes import NAMES
 
 
@@ -123,6 +124,8 @@ class Error(Exception):
     rows_written: int | None = None
     """For an `executemany` that was not part of a transaction of the program: how many rows it has written despite
     the error. 0 if everything was undone, and None if this does not apply."""
+    row_outcomes: RowOutcomes | None = None
+    """For an `executemany` on Picodata: which rows are written, which are not, and which are unknown."""
     causes: list[tuple[str, Error]]
     """The error of each node, if several were tried."""
 
@@ -258,6 +261,7 @@ def _read(error: int) -> Error:
     made.outcome = Outcome(number_of_outcome) if number_of_outcome in (0, 1) else Outcome.UNKNOWN
     made.is_retryable = library.quorate_error_is_retryable(error)
     made.token = read(library.quorate_error_token(error, byref(length)))
+    made.row_outcomes = of_error(error)
     made.code = code
     made.sqlstate = sqlstate
     fields: dict[str, str | None] = {}

@@ -15,13 +15,14 @@ from quorate._batch import Batch
 from quorate._errors import Error, Outcome, mark_unknown
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
+from quorate._row_outcomes import first_written
 from quorate._statements import read
 from quorate._values import Parameters
 
 if TYPE_CHECKING:
     from quorate.connection import Connection
 
-# How many statements are sent to the server at once.
+# How many statements are sent to dqlite at once. Other databases have the option `rows_in_flight`.
 BATCH = 256
 # The same for statements whose results are not read one by one.
 _LARGE_BATCH = 1024
@@ -86,6 +87,8 @@ class Many:
 
     def _failed(self, error: BaseException, own: bool) -> None:
         """End the transaction if it is that of this call, and give an error the outcome of the whole call."""
+        if not self.connection.pool.has_transactions:
+            self._tell_rows(error)
         if not isinstance(error, Error):
             if own:
                 with suppress(Error):
@@ -98,6 +101,20 @@ class Many:
                 mark_unknown(error)
             if not self.connection.pool.has_transactions:
                 error.rows_written = self.rows
+
+    def _tell_rows(self, error: BaseException) -> None:
+        """Give an exception the outcome of each row, also one of the program's iterator or of a signal handler."""
+        outcomes = first_written(int(self._all.statements))
+        if self._is_sending:
+            failure = error if isinstance(error, Error) else error.__cause__
+            if not isinstance(failure, Error):
+                # It is not known how the round trip has ended.
+                return
+            # Without them, the library has refused the round trip.
+            outcomes = failure.row_outcomes or outcomes
+        # An exception of the program may accept no attributes.
+        with suppress(AttributeError):
+            error.row_outcomes = outcomes  # type: ignore[attr-defined]
 
     def _next(self, parts: Iterator[_Part]) -> _Part | None:
         """Return what the next round trip sends, which has a timeout of its own. If there is none, the end of the
@@ -120,10 +137,13 @@ class Many:
 
     def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
         """Yield what each round trip sends."""
+        pool = self.connection.pool
+        size = pool._rows_in_flight or BATCH
         # If an error undoes everything, only the first error has to be reported.
-        is_one = self.connection.pool.has_transactions and not self._answers_rows
-        while part := list(islice(sets, _LARGE_BATCH if is_one else BATCH)):
-            yield part, (_pickled(part) if is_one else None) or self._queued(part)
+        if pool.has_transactions and not self._answers_rows:
+            size = max(size, _LARGE_BATCH)
+        while part := list(islice(sets, size)):
+            yield part, (None if self._answers_rows else _pickled(part)) or self._queued(part)
 
     def _queued(self, sets: list[Parameters]) -> Batch:
         batch = Batch(self.connection.pool._is_dqlite, self._all.statements)

@@ -217,8 +217,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
         All of them are one transaction, even in autocommit: if one fails, nothing is written. Picodata has no
         transactions: there, the other statements of the same round trip are applied nevertheless. The first error is
-        raised, and its `rows_written` tells how many rows stay. In a transaction of the program that has other rows
-        and can still be committed, as on dqlite, its outcome is UNKNOWN: roll the transaction back.
+        raised; its `rows_written` tells how many rows stay, and its `row_outcomes` which. In a transaction of the
+        program that has other rows and can still be committed, as on dqlite, its outcome is UNKNOWN: roll the
+        transaction back.
 
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """

@@ -131,6 +131,7 @@ class Pool(Owner, Closing):
                 # 0 is no deadline.
                 self._timeout = seconds(config, "timeout") or None
                 self._name = name_of(config)
+                self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))

@@ -28,8 +28,9 @@ var (
 	input    = bufio.NewReader(os.Stdin)
 	db       *sql.DB
 	occupied []*sql.Conn
-	// token is that of the last error.
-	token string
+	// token and outcomes are those of the last error.
+	token    string
+	outcomes quorate.RowOutcomes
 )
 
 func must[T any](value T, err error) T {
@@ -151,7 +152,7 @@ func failure(err error) string {
 	if !errors.As(err, &own) {
 		return fmt.Sprintf("error foreign - 0 - %x", err.Error())
 	}
-	token = own.Token
+	token, outcomes = own.Token, own.RowOutcomes
 	code := "-"
 	if own.SQLState != "" {
 		code = own.SQLState
@@ -260,6 +261,12 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		}
 		applied, err := quorate.Settle(ctx, db, text)
 		return "rows bool:" + bit(applied) + " ;", err
+	case "outcomes":
+		reply := "rows"
+		for _, one := range outcomes {
+			reply += fmt.Sprintf(" int64:%d int64:%d text:%x ;", one.First, one.Last, one.Outcome.String())
+		}
+		return reply, nil
 	case "many":
 		return many(ctx, text, words)
 	case "occupy", "acquire":

@@ -1,0 +1,62 @@
+"""What has become of each of many rows, on a database without transactions."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+from bisect import bisect_left
+from ctypes import byref, c_uint64
+from typing import NamedTuple
+
+from quorate import _declarations as c
+from quorate._library import library
+
+
+class RowOutcome(enum.IntEnum):
+    """What has become of a row."""
+
+    NOT_WRITTEN = c.ROW_OUTCOME_NOT_WRITTEN
+    """Its statement was not applied, and will not be."""
+    WRITTEN = c.ROW_OUTCOME_WRITTEN
+    """Its statement was applied. With ON CONFLICT DO NOTHING, that may have changed nothing."""
+    UNKNOWN = c.ROW_OUTCOME_UNKNOWN
+    """Its statement may have been applied, or may still be."""
+
+
+class RowRange(NamedTuple):
+    """Consecutive rows with the same outcome, from `first` to `last`. Rows are counted from 1."""
+
+    first: int
+    last: int
+    outcome: RowOutcome
+
+
+@dataclasses.dataclass(frozen=True)
+class RowOutcomes:
+    """The outcome of each row of an `executemany` that has failed on Picodata."""
+
+    ranges: tuple[RowRange, ...]
+    """The rows from the first one on, without a gap. Later rows are not written."""
+
+    def of(self, row: int) -> RowOutcome:
+        """Return the outcome of a row, counted from 1."""
+        index = bisect_left(self.ranges, (row + 1,)) - 1
+        return self.ranges[index].outcome if index >= 0 and row <= self.ranges[index].last else RowOutcome.NOT_WRITTEN
+
+    def count(self, outcome: RowOutcome) -> int:
+        """Return how many rows of the ranges have this outcome."""
+        return sum(one.last - one.first + 1 for one in self.ranges if one.outcome == outcome)
+
+
+def first_written(rows: int) -> RowOutcomes:
+    """Return the outcomes of a call that has written its first rows, and no others."""
+    return RowOutcomes((RowRange(1, rows, RowOutcome.WRITTEN),) if rows else ())
+
+
+def of_error(error: int) -> RowOutcomes | None:
+    """Return the outcomes that an error of the library has."""
+    first, last, ranges = c_uint64(), c_uint64(), []
+    for index in range(library.quorate_error_row_ranges(error)):
+        outcome = RowOutcome(library.quorate_error_row_range(error, index, byref(first), byref(last)))
+        ranges.append(RowRange(first.value, last.value, outcome))
+    return RowOutcomes(tuple(ranges)) if ranges else None

@@ -1,0 +1,137 @@
+//! Divides the rows of an INSERT among the replicasets that have their buckets.
+//!
+//! This needs a map on which all instances agree, but not one that is settled: an instance places a row by its own map,
+//! so while all have the same one, it makes no difference to the row which of them receives it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use serde_json::Value as Json;
+
+use crate::error::Result;
+use crate::net::call::Call;
+use crate::picodata::discovery::{self, optional, text};
+use crate::picodata::sharding::hash::KeyType;
+use crate::picodata::sharding::{MAP_AGE, OLDEST, Sharding};
+use crate::pool::capabilities::InsertPlan;
+use crate::pool::driver::{Session, read_rows};
+use crate::system;
+use crate::value::{Value, ValueRef};
+
+impl Sharding {
+    /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. Returns `None`
+    /// if that is not known for every row, or if one statement may write the rows otherwise than several would.
+    ///
+    /// # Errors
+    ///
+    /// The error that broke the connection.
+    pub(crate) fn divide(
+        &self,
+        (sql, plan): (&str, &InsertPlan),
+        refresh: &dyn Fn(),
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Option<Vec<Part>>> {
+        let Some(described) = self.keys.as_ref().and_then(|keys| keys.described(sql)) else {
+            return Ok(None);
+        };
+        if plan.insert.resolves_conflicts {
+            let known = described.conflicts_share_bucket.get().copied();
+            let read = || read_conflicts_share_bucket(&plan.insert.table, session, call);
+            let is_shared = known.map_or_else(read, Ok)?;
+            if !described.conflicts_share_bucket.get_or_init(|| is_shared) {
+                return Ok(None);
+            }
+        }
+        let key = &described.key;
+        let tier = key.tier.as_ref();
+        Ok(tier.and_then(|tier| self.by_replicaset(tier, &key.key, &plan.rows, refresh)))
+    }
+
+    fn by_replicaset(
+        &self,
+        tier: &str,
+        key: &[(usize, KeyType)],
+        rows: &[Vec<Value>],
+        refresh: &dyn Fn(),
+    ) -> Option<Vec<Part>> {
+        let buckets = self.buckets(tier, refresh)?;
+        let age = system::elapsed(buckets.read);
+        if age >= MAP_AGE {
+            refresh();
+        }
+        if age >= OLDEST || !buckets.is_agreed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let (map, count) = (buckets.map.as_ref()?, buckets.count?);
+        let only = map.replicaset(1).filter(|first| {
+            let mut shares = map.shares();
+            map.bucket_count() == Some(count) && shares.all(|(other, _)| *other == ***first)
+        });
+        if let Some(only) = only {
+            return Some(vec![(Arc::clone(only), (0..rows.len()).collect())]);
+        }
+        let doubles = *self.doubles.read();
+        let (mut parts, mut values) = (Vec::<Part>::new(), Vec::new());
+        for (index, row) in rows.iter().enumerate() {
+            values.clear();
+            for (parameter, key_type) in key {
+                values.push((as_stored(row.get(*parameter)?, *key_type)?, *key_type));
+            }
+            let bucket = super::hash::bucket_id(values.iter().copied(), count, doubles).ok()?;
+            let replicaset = map.replicaset(bucket)?;
+            match parts.iter_mut().find(|(known, _)| known == replicaset) {
+                Some((_, indexes)) => indexes.push(index),
+                None => parts.push((Arc::clone(replicaset), vec![index])),
+            }
+        }
+        Some(parts)
+    }
+}
+
+/// The uuid of a replicaset, and the indexes of its rows.
+type Part = (Arc<str>, Vec<usize>);
+
+/// Returns the value that the server reads from a text for a column of another type, as CSV files have them. Returns
+/// `None` for a double with a fraction: its hash depends on the build of Tarantool, which no server reports.
+fn as_stored(value: &Value, key_type: KeyType) -> Option<ValueRef<'_>> {
+    match (value, key_type) {
+        (Value::Float(number), KeyType::Double) if number.fract() != 0.0 => None,
+        (Value::Text(text), KeyType::Integer) => text.parse().ok().map(ValueRef::Int),
+        (Value::Text(text), KeyType::Uuid) => text.parse().ok().map(ValueRef::Uuid),
+        _ => Some(value.as_ref()),
+    }
+}
+
+/// Reports whether two rows of a table that have the same primary key are known to have the same bucket.
+///
+/// A statement writes its rows bucket by bucket, in no particular order of the buckets (`sql/execute.rs`). So only then
+/// does ON CONFLICT keep the same one of them as with a statement for each.
+fn read_conflicts_share_bucket(
+    table: &str,
+    session: &mut dyn Session,
+    call: &Call<'_>,
+) -> Result<bool> {
+    let query = format!(
+        "SELECT t.distribution, i.parts FROM _pico_table AS t JOIN _pico_index AS i ON i.table_id = t.id \
+         WHERE t.name = {} AND i.id = 0",
+        discovery::literal(table)
+    );
+    let mut is_shared = false;
+    optional(read_rows(session, &query, call, |row| {
+        let json = |index| serde_json::from_str(&text(row.get(index)?)?).ok();
+        let found = json(0).zip(json(1));
+        is_shared = found.is_some_and(|(distribution, parts)| is_in_key(&distribution, &parts));
+    }))?;
+    Ok(is_shared)
+}
+
+/// Reports whether all columns of a table's distribution are among the parts of an index.
+fn is_in_key(distribution: &Json, parts: &Json) -> bool {
+    let columns = distribution["ShardedImplicitly"][0].as_array();
+    let is_part = |column: &Json| {
+        let mut parts = parts.as_array().into_iter().flatten();
+        parts.any(|part| part[0] == *column || part["field"] == *column)
+    };
+    columns.is_some_and(|columns| columns.iter().all(is_part))
+}

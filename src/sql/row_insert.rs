@@ -1,0 +1,200 @@
+//! An INSERT of one row, and the text that inserts many rows in the same way.
+
+use std::fmt::Write;
+use std::iter::Peekable;
+
+use crate::sql::dialect::Dialect;
+use crate::sql::token::{Token, TokenKind, Tokens};
+
+/// `INSERT INTO table [(columns)] VALUES (row) [ON CONFLICT DO NOTHING | REPLACE | FAIL] [OPTION (…)]` of Picodata, with
+/// parameters `$n` in its row and nowhere else. The row has no subquery, which could read the rows before it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RowInsert {
+    /// The name of the table, as the server stores it.
+    pub(crate) table: String,
+    /// Whether a row whose key exists is skipped or replaces the other one, instead of failing.
+    pub(crate) resolves_conflicts: bool,
+    /// The largest number of a parameter.
+    pub(crate) width: usize,
+    /// The text up to the row.
+    head: String,
+    /// Each parameter of the row with the text before it.
+    pieces: Vec<(String, usize)>,
+    /// The rest of the row, and the text after it.
+    row_end: String,
+    tail: String,
+}
+
+impl RowInsert {
+    /// Returns `None` for a statement of another form.
+    pub(crate) fn of(sql: &str) -> Option<RowInsert> {
+        let mut scan = Scan {
+            sql,
+            tokens: Tokens::new(sql, Dialect::Postgres).peekable(),
+        };
+        scan.words(&["insert", "into"])?;
+        let mut table = scan.name()?;
+        if scan.take(TokenKind::Dot).is_some() {
+            table = scan.name()?;
+        }
+        if scan.take(TokenKind::Open).is_some() {
+            scan.group(|_| None)?;
+        }
+        scan.words(&["values"])?;
+        let start = scan.take(TokenKind::Open)?.start;
+        let (mut pieces, mut at) = (Vec::new(), start);
+        let end = scan.group(|parameter| {
+            let number: u16 = parameter.text(sql).get(1..)?.parse().ok()?;
+            pieces.push((sql.get(at..parameter.start)?.to_owned(), number.into()));
+            at = parameter.end;
+            (number > 0).then_some(())
+        })?;
+        let mut resolves_conflicts = false;
+        if scan.words(&["on"]).is_some() {
+            scan.words(&["conflict", "do"])?;
+            let resolves = scan
+                .words(&["nothing"])
+                .or_else(|| scan.words(&["replace"]));
+            resolves.or_else(|| scan.words(&["fail"]))?;
+            resolves_conflicts = resolves.is_some();
+        }
+        if scan.words(&["option"]).is_some() {
+            scan.take(TokenKind::Open)?;
+            scan.group(|_| None)?;
+        }
+        scan.take(TokenKind::Semicolon);
+        scan.tokens.next().is_none().then_some(RowInsert {
+            table,
+            resolves_conflicts,
+            width: pieces.iter().map(|(_, number)| *number).max()?,
+            head: sql.get(..start)?.to_owned(),
+            pieces,
+            row_end: sql.get(at..end)?.to_owned(),
+            tail: sql.get(end..)?.to_owned(),
+        })
+    }
+
+    /// Returns the statement for this number of rows. Its parameters are those of one row after the other.
+    pub(crate) fn text(&self, rows: usize) -> String {
+        let mut text = self.head.clone();
+        for row in 0..rows {
+            if row > 0 {
+                text.push(',');
+            }
+            for (before, number) in &self.pieces {
+                // Writing to a string cannot fail.
+                let _ = write!(text, "{before}${}", row * self.width + number);
+            }
+            text.push_str(&self.row_end);
+        }
+        text + &self.tail
+    }
+}
+
+struct Scan<'a> {
+    sql: &'a str,
+    tokens: Peekable<Tokens<'a>>,
+}
+
+impl Scan<'_> {
+    fn take(&mut self, kind: TokenKind) -> Option<Token> {
+        self.tokens.next_if(|token| token.kind == kind)
+    }
+
+    fn words(&mut self, words: &[&str]) -> Option<()> {
+        let mut words = words.iter();
+        words.try_for_each(|word| {
+            let token = self.tokens.next_if(|token| token.is_word(self.sql, word));
+            token.map(drop)
+        })
+    }
+
+    fn name(&mut self) -> Option<String> {
+        let token = self.tokens.next()?;
+        let text = token.text(self.sql);
+        match token.kind {
+            TokenKind::Word => Some(text.to_lowercase()),
+            TokenKind::QuotedName => {
+                let inner = text.strip_prefix('"')?.strip_suffix('"')?;
+                Some(inner.replace("\"\"", "\""))
+            }
+            _ => None,
+        }
+    }
+
+    /// Reads up to the parenthesis that closes an open one, and returns its end. Passes each parameter to `take`.
+    fn group(&mut self, mut take: impl FnMut(Token) -> Option<()>) -> Option<usize> {
+        let mut depth = 1_usize;
+        loop {
+            let token = self.tokens.next()?;
+            let is_query = |word| token.is_word(self.sql, word);
+            match token.kind {
+                TokenKind::Open => depth += 1,
+                TokenKind::Close if depth == 1 => return Some(token.end),
+                TokenKind::Close => depth -= 1,
+                TokenKind::Parameter => take(token)?,
+                TokenKind::Semicolon | TokenKind::Illegal => return None,
+                // Picodata has such parameters too.
+                TokenKind::Operator if token.text(self.sql) == "?" => return None,
+                _ if ["select", "values", "with"].into_iter().any(is_query) => return None,
+                _ => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_row_is_repeated_with_new_numbers() {
+        for (sql, table, resolves, twice) in [
+            (
+                "INSERT INTO T VALUES ($1, $2)",
+                "t",
+                false,
+                "INSERT INTO T VALUES ($1, $2),($3, $4)",
+            ),
+            (
+                r#"insert into public."A""b" (a, "values") values($2::int + ($1), '$1)', $2) on conflict do replace;"#,
+                "A\"b",
+                true,
+                r#"insert into public."A""b" (a, "values") values($2::int + ($1), '$1)', $2),($4::int + ($3), '$1)', $4) on conflict do replace;"#,
+            ),
+            (
+                "INSERT INTO t VALUES ($1) ON CONFLICT DO FAIL OPTION (sql_motion_row_max = 9)",
+                "t",
+                false,
+                "INSERT INTO t VALUES ($1),($2) ON CONFLICT DO FAIL OPTION (sql_motion_row_max = 9)",
+            ),
+        ] {
+            let insert = RowInsert::of(sql).unwrap();
+            assert_eq!(
+                (&*insert.table, insert.resolves_conflicts),
+                (table, resolves)
+            );
+            assert_eq!((&*insert.text(1), &*insert.text(2)), (sql, twice));
+        }
+    }
+
+    #[test]
+    fn other_statements_are_left_alone() {
+        for sql in [
+            "UPDATE t SET a = $1",
+            "INSERT INTO t VALUES (1)",
+            "INSERT INTO t VALUES ($0)",
+            "INSERT INTO t VALUES ($1",
+            "INSERT INTO t VALUES ($1, ?)",
+            "INSERT INTO t VALUES ($1), ($2)",
+            "INSERT INTO t SELECT $1",
+            "INSERT INTO t VALUES ($1, (SELECT max(a) FROM t))",
+            "INSERT INTO t VALUES ($1) RETURNING a",
+            "INSERT INTO t VALUES ($1) ON CONFLICT (a) DO UPDATE SET b = b + 1",
+            "INSERT INTO t VALUES ($1) OPTION (sql_motion_row_max = $2)",
+            "INSERT INTO t VALUES ($1); SELECT 1",
+        ] {
+            assert_eq!(RowInsert::of(sql), None, "{sql}");
+        }
+    }
+}
