@@ -321,6 +321,25 @@ fn picodata_has_the_commands_that_people_know() {
 }
 
 #[test]
+fn an_import_into_picodata_names_the_lines_that_are_missing() {
+    let cluster = PicodataCluster::start(1);
+    let url = cluster.url(0);
+    run(&[&url, CREATE]).good();
+    let directory = TempDir::new();
+    let mut text = String::from("id,name\n\n");
+    (1..=600).for_each(|id| text.push_str(&format!("{},a\n", if id == 300 { 7 } else { id })));
+    let import = format!(".import {} item", write(directory.path(), "a.csv", &text));
+    let ended = run(&[&url, &import]);
+    for part in [
+        "the error is in line 302 of",
+        "511 rows were imported despite the error",
+        "lines that were not imported: 302, 515-602\n",
+    ] {
+        assert!(ended.err.contains(part), "{ended:?}");
+    }
+}
+
+#[test]
 fn a_large_table_of_picodata_is_exported() {
     let cluster = PicodataCluster::start(2);
     let url = cluster.url(0);

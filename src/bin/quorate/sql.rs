@@ -11,6 +11,7 @@ mod import;
 mod input;
 mod interrupt;
 pub(crate) mod output;
+mod picodata;
 mod script;
 mod shell;
 mod terminal;

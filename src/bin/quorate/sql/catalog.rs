@@ -2,10 +2,11 @@
 //! show them.
 
 use quorate::{Database, Pool, Rows, ValueRef};
-use serde_json::Value as Json;
 
 use super::fault::Fault;
 use super::output::text;
+use super::picodata;
+use super::picodata::tables::Table;
 use super::shell::Shell;
 
 /// The kind of server whose catalogue is queried.
@@ -94,8 +95,8 @@ pub(super) fn read_columns(
         Server::Dqlite => DQLITE_COLUMNS,
         Server::Postgres => POSTGRES_COLUMNS,
         Server::Picodata => {
-            let tables = picodata_tables(table, ask)?;
-            return Ok(tables.into_iter().flat_map(|table| table.columns).collect());
+            let tables = picodata::tables::read(table, |sql| ask(sql, &[]))?;
+            return Ok(tables.iter().flat_map(picodata_columns).collect());
         }
     };
     // PostgreSQL knows best which of its names need quotes.
@@ -134,105 +135,18 @@ fn is_true(text: Option<String>) -> bool {
     matches!(text.as_deref(), Some("1" | "true"))
 }
 
-struct PicodataTable {
-    name: String,
-    columns: Vec<Column>,
-    key: Vec<String>,
-    /// The indexes other than that of the key, in the order of their creation.
-    indexes: Vec<PicodataIndex>,
-    distribution: Json,
-}
-
-struct PicodataIndex {
-    name: String,
-    /// `tree`, `hash`, `rtree` or `bitset`.
-    kind: String,
-    columns: Vec<String>,
-    /// A list of objects with one field each: `[{"unique":true},{"hint":false}]`.
-    options: Json,
-}
-
-/// Reads Picodata's tables. Their JSON documents are parsed here, because Picodata's SQL has no functions for them.
-fn picodata_tables(table: &str, ask: Ask<'_>) -> quorate::Result<Vec<PicodataTable>> {
-    const TABLES: &str = "SELECT id, name, format, distribution FROM _pico_table";
-    const INDEXES: &str = "SELECT table_id, id, name, type, parts, opts FROM _pico_index";
-    let mut indexes = ask(INDEXES, &[])?;
-    // The first index of a table is that of its primary key, with the id 0.
-    indexes.sort_by_key(|index| index[1].as_deref().and_then(|id| id.parse::<u64>().ok()));
-    let mut tables = Vec::new();
-    for row in ask(TABLES, &[])? {
-        let [Some(id), Some(name), Some(format), distribution] = &row[..] else {
-            continue;
-        };
-        if name.starts_with("_pico_") || !(table.is_empty() || name.eq_ignore_ascii_case(table)) {
-            continue;
-        }
-        let own = indexes.iter().filter(|index| index[0].as_ref() == Some(id));
-        let (keys, others): (Vec<_>, Vec<_>) =
-            own.partition(|index| index[1].as_deref() == Some("0"));
-        let key = keys.first().map_or_else(Vec::new, |key| indexed(key));
-        let format = document(format);
-        let columns = items(Some(&format))
-            .filter(|column| column["name"] != "bucket_id")
-            .map(|column| {
-                let of = |field: &str| column[field].as_str().unwrap_or_default().to_owned();
-                let kind = match of("field_type").as_str() {
-                    "string" => "text".to_owned(),
-                    "map" => "json".to_owned(),
-                    other => other.to_owned(),
-                };
-                Column {
-                    table: as_typed(Server::Picodata, name),
-                    table_in_sql: quoted(name),
-                    base: kind.clone(),
-                    kind,
-                    is_nullable: column["is_nullable"] == true,
-                    default: None,
-                    is_in_key: key.contains(&of("name")),
-                    name: of("name"),
-                    source: Source::Statement,
-                }
-            })
-            .collect();
-        tables.push(PicodataTable {
-            name: name.clone(),
-            columns,
-            key,
-            indexes: others.into_iter().map(|row| index(row)).collect(),
-            distribution: distribution.as_deref().map_or(Json::Null, document),
-        });
-    }
-    tables.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(tables)
-}
-
-/// Converts a row of `_pico_index`.
-fn index(row: &[Option<String>]) -> PicodataIndex {
-    let text = |column: usize| row[column].clone().unwrap_or_default();
-    PicodataIndex {
-        name: text(2),
-        kind: text(3),
-        columns: indexed(row),
-        options: document(&text(5)),
-    }
-}
-
-/// Returns the columns in a row of `_pico_index`.
-fn indexed(row: &[Option<String>]) -> Vec<String> {
-    let parts = row[4].as_deref().map(document);
-    items(parts.as_ref())
-        .filter_map(|part| part[0].as_str().map(str::to_owned))
-        // A column of the server's own, which no statement names.
-        .filter(|name| name != "bucket_id")
-        .collect()
-}
-
-fn document(text: &str) -> Json {
-    serde_json::from_str(text).unwrap_or(Json::Null)
-}
-
-fn items(document: Option<&Json>) -> impl Iterator<Item = &Json> {
-    document.and_then(Json::as_array).into_iter().flatten()
+fn picodata_columns(table: &Table) -> impl Iterator<Item = Column> {
+    table.columns.iter().map(|column| Column {
+        table: as_typed(Server::Picodata, &table.name),
+        table_in_sql: quoted(&table.name),
+        name: column.name.clone(),
+        kind: column.kind.clone(),
+        base: column.kind.clone(),
+        is_nullable: column.is_nullable,
+        default: None,
+        is_in_key: table.is_in_key(&column.name),
+        source: Source::Statement,
+    })
 }
 
 /// The statements can be run in this order. SQLite creates the tables `sqlite_…` itself, and refuses statements that do.
@@ -289,12 +203,8 @@ fn read_schema(server: Server, table: &str, ask: Ask<'_>) -> quorate::Result<Vec
         Server::Dqlite => DQLITE_SCHEMA,
         Server::Postgres => POSTGRES_SCHEMA,
         Server::Picodata => {
-            let tables = picodata_tables(table, ask)?;
-            let create = |table: &PicodataTable| {
-                let indexes = table.indexes.iter();
-                let indexes: Vec<_> = indexes.map(|one| create_index(table, one)).collect();
-                [vec![create_on_picodata(table)], indexes].concat()
-            };
+            let tables = picodata::tables::read(table, |sql| ask(sql, &[]))?;
+            let create = |table: &Table| table.statements(&|name| as_typed(server, name));
             return Ok(tables.iter().flat_map(create).collect());
         }
     };
@@ -303,68 +213,6 @@ fn read_schema(server: Server, table: &str, ask: Ask<'_>) -> quorate::Result<Vec
         .flatten()
         .flatten()
         .collect())
-}
-
-/// Returns names as a statement for Picodata lists them.
-fn list(names: &[String]) -> String {
-    let names = names.iter().map(|name| as_typed(Server::Picodata, name));
-    names.collect::<Vec<_>>().join(", ")
-}
-
-fn create_index(table: &PicodataTable, index: &PicodataIndex) -> String {
-    let (mut unique, mut options) = ("", Vec::new());
-    let fields = items(Some(&index.options)).filter_map(Json::as_object);
-    for (name, value) in fields.flatten() {
-        match (name.as_str(), value) {
-            ("unique", Json::Bool(true)) => unique = "UNIQUE ",
-            ("unique", _) => {}
-            (_, Json::String(word)) => options.push(format!("{name} = {word}")),
-            _ => options.push(format!("{name} = {value}")),
-        }
-    }
-    let kind = match index.kind.as_str() {
-        "" | "tree" => String::new(),
-        kind => format!("USING {} ", kind.to_uppercase()),
-    };
-    let options = match options.is_empty() {
-        true => String::new(),
-        false => format!(" WITH ({})", options.join(", ")),
-    };
-    format!(
-        "CREATE {unique}INDEX {} ON {} {kind}({}){options};",
-        as_typed(Server::Picodata, &index.name),
-        as_typed(Server::Picodata, &table.name),
-        list(&index.columns)
-    )
-}
-
-fn create_on_picodata(table: &PicodataTable) -> String {
-    let quoted = |name: &str| as_typed(Server::Picodata, name);
-    let mut lines: Vec<_> = table
-        .columns
-        .iter()
-        .map(|column| {
-            let null = if column.is_nullable { "" } else { " NOT NULL" };
-            format!(
-                "{} {}{null}",
-                quoted(&column.name),
-                column.kind.to_uppercase()
-            )
-        })
-        .collect();
-    lines.push(format!("PRIMARY KEY ({})", list(&table.key)));
-    let by: Vec<String> = items(Some(&table.distribution["ShardedImplicitly"][0]))
-        .filter_map(|name| name.as_str().map(str::to_owned))
-        .collect();
-    let distribution = match by.is_empty() {
-        true => "GLOBALLY".to_owned(),
-        false => format!("BY ({})", list(&by)),
-    };
-    format!(
-        "CREATE TABLE {} (\n  {}\n) DISTRIBUTED {distribution};",
-        quoted(&table.name),
-        lines.join(",\n  ")
-    )
 }
 
 /// Reads all rows as texts.

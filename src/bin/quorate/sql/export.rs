@@ -17,6 +17,7 @@ use super::output::Writer;
 use super::output::formats::Csv;
 use super::output::screen::Screen;
 use super::output::text;
+use super::picodata::nanoseconds;
 use super::shell::{Shell, UNLIMITED, begins_with, values};
 
 pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
@@ -26,7 +27,10 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
         && !what.chars().all(char::is_alphabetic);
     let server = shell.server()?;
     let query = match is_query {
-        true => what.to_owned(),
+        true => Query {
+            text: what.to_owned(),
+            times: Vec::new(),
+        },
         false => select(server, &columns_of(shell, what)?),
     };
     let is_output = matches!(path, "-" | "/dev/stdout");
@@ -78,9 +82,15 @@ fn note_missing_rows(shell: &mut Shell) {
     }
 }
 
+struct Query {
+    text: String,
+    /// The indexes of the columns whose nanoseconds are in further columns at the end of a row.
+    times: Vec<usize>,
+}
+
 /// Returns the query for a table's values as `.import` reads them. Leaves out generated columns, which cannot be set.
-fn select(server: Server, columns: &[Column]) -> String {
-    let values: Vec<_> = columns
+fn select(server: Server, columns: &[Column]) -> Query {
+    let mut values: Vec<_> = columns
         .iter()
         .filter(|column| column.source != Source::Expression)
         .map(|column| {
@@ -98,17 +108,21 @@ fn select(server: Server, columns: &[Column]) -> String {
             }
         })
         .collect();
+    let is_time = |index: &usize| server == Server::Picodata && columns[*index].base == "datetime";
+    let times: Vec<_> = (0..columns.len()).filter(is_time).collect();
+    values.extend((times.iter()).map(|index| nanoseconds::as_text(&quoted(&columns[*index].name))));
     let query = format!(
         "SELECT {} FROM {}",
         values.join(", "),
         columns[0].table_in_sql
     );
-    match server {
+    let text = match server {
         // The limits would refuse a table of a few thousand rows.
         Server::Picodata => format!("{query} {UNLIMITED}"),
         Server::Postgres => copy::statement(&query),
         Server::Dqlite => query,
-    }
+    };
+    Query { text, times }
 }
 
 /// Writes the rows of a query to a file or, if `is_output` is true, to standard output. Returns how many there are.
@@ -116,7 +130,7 @@ fn write(
     server: Server,
     connection: &mut Connection,
     interrupt: &Interrupt,
-    query: &str,
+    query: &Query,
     out: &mut dyn Write,
     is_output: bool,
 ) -> Result<u64, Fault> {
@@ -132,12 +146,15 @@ fn write(
         .with_finish(ProgressFinish::AndClear)
         .with_style(style());
     bar.enable_steady_tick(Duration::from_millis(100));
-    if begins_with(query, &["copy"]) {
-        return copy::write(connection, query, (interrupt, &bar), out, failed);
+    if begins_with(&query.text, &["copy"]) {
+        return copy::write(connection, &query.text, (interrupt, &bar), out, failed);
     }
-    let mut rows = connection.query(query, ())?;
+    let mut rows = connection.query(&query.text, ())?;
     let names = rows.columns().clone();
-    let names: Vec<_> = names.names().collect();
+    let names: Vec<_> = names
+        .names()
+        .take(names.len() - query.times.len())
+        .collect();
     if names.is_empty() {
         return Err(Fault::Command("the statement does not return rows".into()));
     }
@@ -151,7 +168,9 @@ fn write(
         if interrupt.was_pressed() {
             return Err(Fault::Cancelled(Outcome::Rejected));
         }
-        csv.row(&values(&row)?, out).map_err(failed)?;
+        let mut values = values(&row)?;
+        nanoseconds::restore(&mut values, &query.times);
+        csv.row(&values, out).map_err(failed)?;
         count += 1;
         if count % 1000 == 0 {
             bar.set_position(count);

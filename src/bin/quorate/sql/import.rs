@@ -21,6 +21,7 @@ use super::fault::Fault;
 use super::input::Input;
 use super::interrupt::Interrupt;
 use super::output::text;
+use super::picodata::{load, nanoseconds};
 use super::shell::Shell;
 
 /// The most rows that are sent at once, and the number of their bytes from which on they are sent.
@@ -92,6 +93,9 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let bar = ProgressBar::new(count)
         .with_finish(ProgressFinish::AndClear)
         .with_style(style());
+    if server == Server::Picodata {
+        return to_picodata(shell, (&file, path), &layout, &checked.exact, &bar);
+    }
     let copies = server == Server::Postgres && copy::suits(shell, &columns[0].table_in_sql)?;
     let (connection, interrupt) = shell.connection()?;
     let mut import = Import {
@@ -99,24 +103,18 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
         layout: &layout,
         interrupt,
         bar: &bar,
-        rows: match server {
-            // Each row has its own result, and stays in the table if another one fails.
-            Server::Picodata => 1,
-            _ => (MAX_PARAMETERS / layout.width()).clamp(1, MAX_ROWS),
-        },
+        rows: (MAX_PARAMETERS / layout.width()).clamp(1, MAX_ROWS),
         done: 0,
         failed: None,
-        has_unknown: false,
     };
     let handle = connection.cancel_handle();
     let is_in_transaction = connection.in_transaction();
-    let result = interrupt.during(handle, || match server {
-        Server::Picodata => import.send(connection),
+    let result = interrupt.during(handle, || match is_in_transaction {
         _ if copies && import.copy(connection)? => Ok(()),
-        _ if is_in_transaction => import.send(connection),
-        _ => import.in_transaction(connection),
+        true => import.send(connection),
+        false => import.in_transaction(connection),
     });
-    let (done, failed, has_unknown) = (import.done, import.failed, import.has_unknown);
+    let (done, failed) = (import.done, import.failed);
     bar.finish_and_clear();
     if let Err(error) = result {
         match failed {
@@ -127,27 +125,51 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
             None => {}
         }
         let is_unknown = error.outcome() == Outcome::Unknown;
-        shell.note(&match (server, is_in_transaction && shell.in_transaction()) {
-            (Server::Picodata, _) if is_unknown || has_unknown => format!(
-                "{done} rows were imported despite the error, and more may have been: check the table before you \
-                 import them again"
-            ),
-            (Server::Picodata, _) => format!(
-                "{done} rows were imported despite the error, because Picodata has no transactions"
-            ),
-            (_, true) => {
-                "the rows before it are part of the open transaction; ROLLBACK undoes them".into()
-            }
-            _ if is_unknown => {
+        shell.note(match is_in_transaction && shell.in_transaction() {
+            true => "the rows before it are part of the open transaction; ROLLBACK undoes them",
+            false if is_unknown => {
                 "the rows may have been imported: check the table before you import them again"
-                    .into()
             }
-            (_, false) => "nothing was imported".into(),
+            false => "nothing was imported",
         });
         return Err(error.into());
     }
     shell.output.done(&format!("ok, {}", text::rows(done)))?;
     Ok(())
+}
+
+/// Sends the rows to Picodata, where each stays in the table if another one fails.
+fn to_picodata(
+    shell: &mut Shell,
+    (file, path): (&Input, &str),
+    layout: &Layout,
+    exact: &[bool],
+    bar: &ProgressBar,
+) -> Result<(), Fault> {
+    let (connection, interrupt) = shell.connection()?;
+    let mut records = layout.rows(file);
+    let rows = std::iter::from_fn(|| records.next().transpose()).map(|record| {
+        bar.inc(1);
+        if interrupt.was_pressed() {
+            return Err((ErrorKind::Cancelled, "cancelled".to_owned()));
+        }
+        let values = record.and_then(|record| layout.values(&record));
+        values.map_err(|text| (ErrorKind::Misuse, text))
+    });
+    let written = interrupt.during(connection.cancel_handle(), || {
+        load::write(connection, (&layout.insert, exact), rows)
+    });
+    bar.finish_and_clear();
+    let stopped = match written {
+        Ok(done) => return Ok(shell.output.done(&format!("ok, {}", text::rows(done)))?),
+        Err(stopped) => stopped,
+    };
+    let mut records = layout.rows(file);
+    let lines = std::iter::from_fn(|| Some(records.next().ok()??.line));
+    for note in stopped.notes(path, lines) {
+        shell.note(&note);
+    }
+    Err(stopped.into_error().into())
 }
 
 /// Opens a file or a pipe. `-` is standard input.
@@ -223,6 +245,8 @@ struct Checked {
     short: Option<(usize, u64)>,
     /// The first line with blanks before the quote of a field.
     late_quote: Option<usize>,
+    /// Whether each column has a time with nanoseconds.
+    exact: Vec<bool>,
 }
 
 /// The layout of a file, and how its rows are inserted.
@@ -369,7 +393,11 @@ impl Layout {
             if interrupt.was_pressed() {
                 return Ok(None);
             }
-            self.values(&record)?;
+            let values = self.values(&record)?;
+            checked.exact.resize(values.len(), false);
+            for (is_exact, value) in checked.exact.iter_mut().zip(&values) {
+                *is_exact |= nanoseconds::has_nanoseconds(value);
+            }
             checked.count += 1;
             if record.has_late_quote {
                 checked.late_quote.get_or_insert(record.line);
@@ -533,8 +561,6 @@ struct Import<'i> {
     done: u64,
     /// The line of the first row that the server rejected, and the number of rows in its statement.
     failed: Option<(usize, u64)>,
-    /// Whether the outcome of a statement is unknown.
-    has_unknown: bool,
 }
 
 impl Import<'_> {
@@ -612,10 +638,7 @@ impl Import<'_> {
         let mut results = connection.send_batch(&batch)?;
         let mut first = None;
         for (line, count) in statements {
-            let result = results.exec();
-            self.has_unknown |=
-                (result.as_ref()).is_err_and(|error| error.outcome() == Outcome::Unknown);
-            match result {
+            match results.exec() {
                 Ok(_) => self.done += count,
                 Err(error) if first.is_none() => {
                     // No row is the cause of a lost connection.
