@@ -5,3 +5,9 @@
 bench-peers:
 	@scripts/install-deps.sh peers
 	python3 benches/peers/run.py
+
+# Many rows into a real Picodata: QUORATE_PICODATA is its program, and ARGUMENTS are those of many_rows.py.
+.PHONY: bench-many-rows
+bench-many-rows: bindings-prefix
+	@scripts/install-deps.sh peers
+	python3 benches/peers/many_rows.py $(ARGUMENTS)
