@@ -77,6 +77,7 @@ impl Batch {
         let items = indexes.iter().filter_map(|index| self.items.get(*index));
         Batch {
             items: items.cloned().collect(),
+            stops_at_error: self.stops_at_error,
         }
     }
 

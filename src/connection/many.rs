@@ -131,7 +131,7 @@ impl Many {
     fn try_send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
         let mut trip = Trip::new(batch.len());
         let mut commits_each = self.commits_each(connection);
-        let gathered = match commits_each {
+        let gathered = match commits_each && !batch.stops_at_error {
             true => connection.gather(batch.items(), self.statements == 0, &mut trip),
             false => Ok(None),
         };

@@ -6,8 +6,8 @@
 //! one by one to find the line.
 
 mod copy;
+mod rows;
 
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::unix::fs::FileTypeExt;
@@ -15,6 +15,7 @@ use std::os::unix::fs::FileTypeExt;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::{Batch, CancelHandle, Connection, Error, ErrorKind, Outcome, TransactionMode, Value};
 
+use self::rows::RowReader;
 use super::catalog::{Column, Server, Source, as_typed, columns_of, quoted};
 use super::csv::{Kind, MAX_RECORD, Record, Records};
 use super::fault::Fault;
@@ -418,13 +419,8 @@ impl Layout {
 
     /// Reads the rows of the file from its beginning.
     fn rows(&self, file: &Input) -> RowReader {
-        RowReader {
-            records: Records::new(file, self.delimiter, MAX_RECORD),
-            header: self.header,
-            fields: self.fields.len(),
-            empty: VecDeque::new(),
-            found: None,
-        }
+        let records = Records::new(file, self.delimiter, MAX_RECORD);
+        RowReader::new(records, self.header, self.fields.len())
     }
 
     fn values(&self, record: &Record) -> Result<Vec<Value>, String> {
@@ -475,44 +471,6 @@ impl Layout {
             }
         }
         Ok(values)
-    }
-}
-
-/// The rows of a file. Spreadsheets save empty rows after the last one, which are not returned. An empty row before it
-/// is a row of NULLs.
-struct RowReader {
-    records: Records,
-    header: usize,
-    /// The number of fields of a row.
-    fields: usize,
-    /// The lines of the empty rows since the last row with a value.
-    empty: VecDeque<usize>,
-    /// The row with a value that follows them.
-    found: Option<Record>,
-}
-
-impl RowReader {
-    fn next(&mut self) -> Result<Option<Record>, String> {
-        while self.found.is_none() {
-            let Some(record) = self.records.next()? else {
-                return Ok(None);
-            };
-            if record.line <= self.header {
-                continue;
-            }
-            match record.fields.iter().all(Option::is_none) {
-                // In a file with several columns, a line without a delimiter is no row.
-                _ if self.fields > 1 && record.is_blank() => {}
-                true => self.empty.push_back(record.line),
-                false => self.found = Some(record),
-            }
-        }
-        let empty = self.empty.pop_front().map(|line| Record {
-            line,
-            fields: vec![None; self.fields],
-            ..Record::default()
-        });
-        Ok(empty.or_else(|| self.found.take()))
     }
 }
 
