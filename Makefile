@@ -25,6 +25,7 @@ help:
 	@echo "make test-damage   damage to each file of a closed directory, at many places"
 	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on two engines"
 	@echo "make test-portable  the tests of Rust and the conformance suite, with the calls that the library makes on macOS"
+	@echo "make test-picodata PICODATA=PATH  recordings, conformance, all languages and the fault campaign on real Picodata clusters"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
@@ -102,3 +103,4 @@ include benches/peers/peers.mk
 include scripts/make/packages.mk
 include scripts/make/simulation.mk
 include tests/conformance/conformance.mk
+include tests/picodata/picodata.mk

@@ -1,17 +1,25 @@
 //! The stand-in for a Picodata cluster (tests/common/picodata) as a program, for the tests of the bindings.
 //!
-//!     standin COUNT
+//!     standin COUNT [FACTOR [26]]
 //!
-//! Starts COUNT instances, each in its own replicaset, and prints `ready` and the connection string. Then runs the
-//! commands that bindings/testing/cluster.py describes, until standard input ends.
+//! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25 or 26. Prints `ready` and the connection
+//! string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
 
 use std::io::BufRead;
 
-use quorate_testing::picodata::{PASSWORD, PicodataCluster, USER};
+use quorate_testing::picodata::{PASSWORD, PicodataCluster, Release, USER};
 
 fn main() {
-    let count = std::env::args().nth(1).and_then(|word| word.parse().ok());
-    let cluster = PicodataCluster::start(count.expect("the number of instances"));
+    let number = |at| std::env::args().nth(at).and_then(|word| word.parse().ok());
+    let cluster = PicodataCluster::builder()
+        .instances(number(1).expect("the number of instances"))
+        .replication_factor(number(2).unwrap_or(1))
+        .release(if number(3) == Some(26) {
+            Release::V26
+        } else {
+            Release::V25
+        })
+        .start();
     let hosts = cluster.addresses().join(",");
     println!("ready picodata://{USER}:{PASSWORD}@{hosts}/any");
     for line in std::io::stdin().lock().lines() {

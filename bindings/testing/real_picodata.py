@@ -8,6 +8,7 @@ import re
 import subprocess
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
@@ -57,6 +58,8 @@ class RealPicodata(Processes):
     """The instances are numbered tier by tier and replicaset by replicaset. The first of a replicaset begins as its master."""
 
     first_port = 4327
+    # A tenth of the default, so that a new cluster has fewer to move.
+    buckets = 300
 
     def __init__(self, directory: Path, host: str, layout: str) -> None:
         self.tiers = parse_layout(layout)
@@ -95,7 +98,9 @@ class RealPicodata(Processes):
     def configuration(self, index: int) -> dict[str, object]:
         tiers: dict[str, dict[str, object]] = {}
         for one in self.tiers:
-            tiers[one.name] = {"replication_factor": one.factor} | ({"replication_mode": "sync"} if one.is_synchronous else {})
+            tiers[one.name] = {"replication_factor": one.factor, "bucket_count": self.buckets}
+            if one.is_synchronous:
+                tiers[one.name]["replication_mode"] = "sync"
         tier, replicaset, _ = self.places[index]
         instance = {
             "name": self.name(index),
@@ -141,7 +146,7 @@ class RealPicodata(Processes):
                     return found
             except (OSError, ServerError) as error:
                 last = f": {error}"
-            time.sleep(0.2)
+            time.sleep(0.4)
         raise TimeoutError(f"waited {DEADLINE:.0f} s for {what}{last}")
 
     def rows(self, sql: str) -> list[list[str]]:
@@ -163,13 +168,16 @@ class RealPicodata(Processes):
         for index in range(self.count):
             self.wait_until_serving(index)
         for tier in self.tiers:
-            self.wait_for(f"the buckets of {tier.name}", lambda tier=tier: self.is_balanced(tier) or None)  # type: ignore[misc]
+            self.wait_for(f"the buckets of {tier.name}", partial(self.even_shares, tier))
 
-    def is_balanced(self, tier: Tier) -> bool:
-        maps = [json.loads(self.ask(index, f"SELECT _pico_bucket('{tier.name}')")[0][0]) for index in range(self.count)]
+    def even_shares(self, tier: Tier) -> dict[str, int] | None:
+        """Return the number of buckets of each replicaset, if they are even and all instances agree."""
+        maps = (json.loads(self.ask(index, f"SELECT _pico_bucket('{tier.name}')")[0][0]) for index in range(self.count))
+        first = next(maps)
         shares: dict[str, int] = {}
-        for part in maps[0]:
+        for part in first:
             owner = part["current_replicaset_uuid"]
             shares[owner] = shares.get(owner, 0) + part["bucket_id_end"] - part["bucket_id_start"] + 1
         is_even = len(shares) == tier.replicasets and max(shares.values()) <= 1.03 * min(shares.values())
-        return is_even and all(one == maps[0] for one in maps) and all(part["state"] == "active" for part in maps[0])
+        is_settled = is_even and all(part["state"] == "active" for part in first) and all(one == first for one in maps)
+        return shares if is_settled else None

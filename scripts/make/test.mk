@@ -3,8 +3,9 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - rust-test - debian-13-quick - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
-#                   |                                                                            +- python-test -+
+#     test-programs - rust-test - debian-13-quick - picodata-recordings -
+#                   |     - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
+#                   |                                                    +- python-test -+
 #                   +- test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
@@ -27,7 +28,8 @@ test: install-deps
 
 stage/rust-test stage/test-libraries: stage/test-programs
 stage/debian-13-quick: stage/rust-test
-stage/conformance: stage/debian-13-quick
+stage/picodata-recordings: stage/debian-13-quick
+stage/conformance: stage/picodata-recordings
 stage/portable-quick: stage/conformance
 stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
@@ -36,7 +38,7 @@ stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
-stage/debian-13-quick stage/portable-quick: HOW = shown
+stage/debian-13-quick stage/picodata-recordings stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test: HOW = logged
 stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle

@@ -1,6 +1,7 @@
 //! [`Pool`], with all its public methods: opening one, its calls, its bounds, its state and its end.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
@@ -352,8 +353,8 @@ impl Pool {
     ///
     /// While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by
     /// its key does not find it, whichever driver writes it. A program that loads data into a new or a changed
-    /// cluster should wait for the end of this: `pool.within(Duration::from_secs(300)).wait_balanced()?`. If the
-    /// buckets stay unevenly distributed, this takes four times as long: a minute.
+    /// cluster should wait for the end of this. If the buckets stay unevenly distributed, this takes four times as
+    /// long: a minute. So the call waits for ten minutes, unless it has a deadline or the option `timeout` is set.
     ///
     /// # Errors
     ///
@@ -362,7 +363,12 @@ impl Pool {
     /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the option `topology` is off. Otherwise the same
     /// as [`acquire`](Pool::acquire).
     pub fn wait_balanced(&self) -> Result<()> {
-        self.on_all(|pool, call| pool.wait_balanced(call))
+        const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
+        let wait = |pool: &Pool| pool.on_all(|pool, call| pool.wait_balanced(call));
+        match self.deadline.is_some() || self.inner().config.is_timeout_given {
+            true => wait(self),
+            false => wait(&self.within(DEFAULT_TIMEOUT)),
+        }
     }
 
     /// Makes a call that concerns all endpoints.

@@ -156,6 +156,8 @@ pub struct Config {
     pub(crate) hosts: Vec<String>,
     pub(crate) name: String,
     pub(crate) timeout: Option<Duration>,
+    /// Whether the program has set `timeout`.
+    pub(crate) is_timeout_given: bool,
     pub(crate) pool: PoolConfig,
     pub(crate) statement_cache: usize,
     pub(crate) placeholders: Placeholders,
@@ -181,6 +183,7 @@ impl Config {
             hosts,
             name,
             timeout: Some(Duration::from_secs(30)),
+            is_timeout_given: false,
             pool: PoolConfig {
                 max_conns: 10,
                 min_conns: 0,

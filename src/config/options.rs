@@ -32,7 +32,11 @@ pub(super) fn all() -> impl Iterator<Item = &'static OptionEntry> {
 
 /// The options of both databases.
 const SHARED: &[OptionEntry] = &[
-    field!("timeout", timeout, limit),
+    entry(
+        "timeout",
+        |c, v| limit(v).map(|v| (c.timeout, c.is_timeout_given) = (v, true)),
+        |c| Some(c.timeout.text()),
+    ),
     field!("acquire_timeout", pool.acquire_timeout, limit),
     field!("pool_max_conns", pool.max_conns, positive_count),
     field!("pool_min_conns", pool.min_conns, count),

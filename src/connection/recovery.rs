@@ -6,6 +6,7 @@
 //!   because it counts bytes.
 //! - A statement that meets the lock of another connection is retried for `busy_timeout`, because dqlite refuses it
 //!   at once instead of waiting, and has not applied it. The writes of one pool take turns (`pool/writers`).
+//! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn.
 //! - In a transaction no statement is retried, except the first one (`transaction_state`): the data that the
 //!   transaction has read may be out of date. [`Pool::transaction`](crate::Pool::transaction) retries the whole
 //!   transaction, and only before the commit was sent.
@@ -227,6 +228,11 @@ impl RecoveringSession {
         if error.has_suspect_text() {
             return self.retry_suspect_text(error, &endpoint, call, retries);
         }
+        let instances = self.pool.backend.instances();
+        if instances.is_some_and(|instances| instances.is_for_another_master(&error)) {
+            retries.refused_by.push(endpoint);
+            return self.move_to_another_master(error, call, &retries.refused_by);
+        }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
             let timeout = busy_timeout.unwrap_or_else(|| self.pool.config.busy_timeout());
             let waited = retries.wait_for_lock(timeout, call);
@@ -270,6 +276,27 @@ impl RecoveringSession {
                  since it may be the cause: see the log of this one",
             )),
         }
+    }
+
+    /// Gets a session with a master that has not refused the statement yet, or returns `error` if none is left. A session
+    /// with Picodata has no state that would be lost.
+    fn move_to_another_master(
+        &mut self,
+        error: Error,
+        call: &Call<'_>,
+        refused_by: &[Arc<str>],
+    ) -> Result<()> {
+        let masters = self.pool.cluster.possible_masters();
+        for address in masters.iter().filter(|one| !refused_by.contains(one)) {
+            // Callers that each keep a connection while they wait for another could wait for each other.
+            self.lease = None;
+            self.lease = self.pool.lease_again(address, call);
+            match &self.lease {
+                Some(lease) if lease.endpoint() == address => return Ok(()),
+                _ => call.check()?,
+            }
+        }
+        Err(error.and("no master that this pool can reach has the rows"))
     }
 
     /// Closes the session, if there is one, and records whether its settings are lost.
@@ -359,6 +386,8 @@ pub(super) struct Retries<'a> {
     has_suspect_text: bool,
     /// Whether a connection has ended after the statement was sent, and a receipt has shown that it was not applied.
     was_lost: bool,
+    /// The instances that have refused the statement because they are not the master of its rows.
+    refused_by: Vec<Arc<str>>,
     /// How long the statement has waited for the lock before.
     waited: Duration,
 }

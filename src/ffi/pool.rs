@@ -267,7 +267,7 @@ pub unsafe extern "C" fn quorate_pool_ping(
 ///
 /// While buckets move, after an instance has joined or left, a newly written row may end up where a lookup by its
 /// key does not go, with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout passes first; the error says
-/// what the call waited for.
+/// what the call waited for. The default timeout of this call is ten minutes, unless the option `timeout` is set.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_wait_balanced(
     pool: *const quorate_pool,

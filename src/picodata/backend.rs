@@ -20,7 +20,7 @@ use crate::logging::{Event, Logger};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
-use crate::picodata::discovery::{discover, has_topology};
+use crate::picodata::discovery::{discover, has_topology, unknown_roles};
 use crate::picodata::sharding::Sharding;
 use crate::pool::capabilities::{InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
@@ -28,6 +28,7 @@ use crate::pool::driver::{AskIdle, Attempt, Backend, Route, RoutingHint, Session
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
+use crate::postgres::outcome::picodata::is_misdirected;
 use crate::postgres::server::Server;
 use crate::sql::{Dialect, inserts_one_row, is_ddl};
 use crate::topology::{Instance, InstanceState, Snapshot};
@@ -465,6 +466,9 @@ impl Backend for PicodataBackend {
         }
         match chosen {
             Some(endpoint) => Ok(Some(Route::to(endpoint))),
+            None if target.avoid.is_empty() && self.cluster.lacks_roles() => {
+                Err(unknown_roles(self.source_login().user()))
+            }
             None if target.avoid.is_empty() => Err(Error::new(
                 ErrorKind::Connect,
                 "no instance with the requested role and tier is online",
@@ -544,6 +548,10 @@ impl Instances for PicodataBackend {
                 .iter()
                 .any(|cause| may_be_restarting(&cause.error))
             && self.is_picodata()
+    }
+
+    fn is_for_another_master(&self, error: &Error) -> bool {
+        is_misdirected(error)
     }
 
     fn discover(&self, call: &Call<'_>) -> Result<()> {

@@ -219,12 +219,13 @@ impl Discovery {
             instance.failure_domain = decode_domain(domain);
             instance.version = shared(version);
             // An expelled instance keeps its name in the tables, and its successor gets the same name.
-            instance.is_master = !expelled
+            if let Some(master) = master.first().and_then(text)
+                && !expelled
                 && !instance.name.is_empty()
-                && master
-                    .first()
-                    .and_then(text)
-                    .is_some_and(|master| *master == *instance.name);
+            {
+                instance.is_master = *master == *instance.name;
+                instance.is_replica = !instance.is_master;
+            }
             self.lacks_masters |= master.is_empty();
         } else if !more.is_empty() {
             return None;
@@ -341,6 +342,16 @@ pub(crate) fn has_topology(session: &mut PostgresSession, call: &Call<'_>) -> Re
         Ok((_, rows)) => Ok(rows > 0),
         Err(failure) => optional(Err(failure.error)).map(|refused| refused.is_some()),
     }
+}
+
+/// Returns the error for the option `role`, if `user` cannot read which instances are masters.
+pub(super) fn unknown_roles(user: &str) -> Error {
+    let user = user.replace('"', "\"\"");
+    let text = format!(
+        "the option role needs the masters of the replicasets, which this user may not read; \
+         as an administrator, run: GRANT READ ON TABLE _pico_replicaset TO \"{user}\""
+    );
+    Error::new(ErrorKind::Config, text)
 }
 
 /// Distinguishes an error that the server returned, which becomes a value, from an error of the connection.

@@ -18,6 +18,9 @@ pub(crate) trait Instances {
     /// again. Never blocks.
     fn may_return(&self, error: &Error) -> bool;
 
+    /// Reports whether an instance has refused a statement, and run nothing, only because another master has its rows.
+    fn is_for_another_master(&self, error: &Error) -> bool;
+
     /// Ensures that the members of the cluster are known, if calls are spread over them. May block until `call` ends.
     fn discover(&self, call: &Call<'_>) -> Result<()>;
 

@@ -179,6 +179,23 @@ impl Cluster {
         instances.filter(|instance| self.filter.admits(instance))
     }
 
+    /// Reports whether calls might go to more instances if their roles were known.
+    pub(crate) fn lacks_roles(&self) -> bool {
+        self.snapshot()
+            .iter()
+            .any(|one| self.filter.lacks_role_of(one))
+    }
+
+    /// Returns the addresses of the instances that receive calls and may be masters.
+    pub(crate) fn possible_masters(&self) -> Vec<Arc<str>> {
+        self.view().map_or_else(Vec::new, |view| {
+            let instances = self
+                .admitted(&view)
+                .filter(|one| !one.is_replica && !view.is_left_out(one));
+            instances.map(|one| Arc::clone(&one.address)).collect()
+        })
+    }
+
     /// Returns the addresses that a pool may have connections to.
     pub(crate) fn addresses(&self) -> Vec<Arc<str>> {
         self.view().map_or_else(Vec::new, |view| {

@@ -19,6 +19,7 @@ use crate::postgres::unasked::Unasked;
 
 /// The size of a message's tag and length, in bytes. The length counts itself but not the tag.
 const HEADER: usize = 5;
+const FLUSH: [u8; HEADER] = *b"H\0\0\0\x04";
 /// The transaction status in a ReadyForQuery: no transaction, an open one, a failed one.
 const IDLE: u8 = b'I';
 const OPEN: u8 = b'T';
@@ -100,6 +101,12 @@ impl Requests<'_> {
     pub(crate) fn share_sync(&mut self) {
         self.messages.truncate(self.messages.len() - HEADER);
         self.count -= 1;
+    }
+
+    /// Like [`share_sync`](Requests::share_sync), but the server still sends its response at once.
+    pub(crate) fn flush_in_place_of_sync(&mut self) {
+        self.share_sync();
+        self.messages.extend_from_slice(&FLUSH);
     }
 }
 

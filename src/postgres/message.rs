@@ -173,7 +173,7 @@ pub(crate) fn write_text(
     let is_binary =
         |value: &ValueRef<'_>| server == Server::Postgres && matches!(value, ValueRef::Blob(_));
     let format = |value| if is_binary(value) { BINARY } else { TEXT };
-    Checks::run_untyped(text, values)?;
+    Checks::run_untyped(text, values, server)?;
     let types = std::iter::repeat_n(&Type::UNKNOWN, values.len());
     parse("", text, types, out)?;
     let start = out.len();

@@ -22,6 +22,7 @@ mod cancellations;
 pub(crate) mod channel;
 pub(crate) mod encryption;
 pub(crate) mod error;
+mod hazards;
 mod hosts;
 pub(crate) mod login;
 pub(crate) mod message;

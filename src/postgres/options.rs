@@ -51,6 +51,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) waits_for_cluster: bool,
     /// The program's parameters for the start-up message.
     pub(crate) startup_parameters: Vec<(String, String)>,
+    /// Whether to refuse what ends or damages a Picodata instance.
+    pub(crate) crash_guard: bool,
     /// Whether the pool has several hosts, and whether it reads Picodata's topology to find more.
     pub(crate) has_several_hosts: bool,
     pub(crate) reads_topology: bool,
@@ -103,6 +105,7 @@ impl ConnectOptions {
             allow_transactions: false,
             waits_for_cluster: true,
             startup_parameters: Vec::new(),
+            crash_guard: true,
             has_several_hosts: false,
             reads_topology: false,
             placeholders: Placeholders::Native,

@@ -9,13 +9,17 @@
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
+//! | `resume` | sends the rest of a batch again that Picodata has skipped after an error |
+//! | `guard` | applies the option `crash_guard` |
 
 mod batch;
 mod copy;
 mod gathered;
+mod guard;
 mod listen;
 mod prepare;
 mod reset;
+mod resume;
 mod run;
 mod shared_sync;
 mod stop;
@@ -53,6 +57,7 @@ use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
 use crate::postgres::session::batch::BatchStatement;
 use crate::postgres::session::prepare::Names;
+use crate::postgres::session::resume::Resumption;
 use crate::postgres::session::shared_sync::QuickTexts;
 use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};
@@ -82,6 +87,7 @@ pub(crate) struct PostgresSession {
     /// The result of the last statement that returned no rows, if it ran as a query or as a batch step.
     written: ExecResult,
     steps: VecDeque<BatchStatement>,
+    resumption: Resumption,
     /// Whether the next prepared statement is sent with a BEGIN before it.
     begins: bool,
     /// Whether the caller of the running query reads only its first row.
@@ -128,6 +134,7 @@ impl PostgresSession {
             reading: RowReader::default(),
             written: ExecResult::default(),
             steps: VecDeque::new(),
+            resumption: Resumption::default(),
             begins: false,
             wants_first_row: false,
             stops_at_error: false,
@@ -156,6 +163,7 @@ impl PostgresSession {
         self.steps.clear();
         self.wants_first_row = false;
         self.stops_at_error = false;
+        self.resumption = Resumption::default();
         if self.channel.is_broken {
             return Err(given_up());
         }
@@ -256,7 +264,7 @@ impl PostgresSession {
         if kind.listens {
             self.check_listen()?;
         }
-        Ok(kind)
+        self.guarded(sql, kind)
     }
 
     /// Updates the session after a statement has run, according to its response. Returns the result of the statement,
@@ -506,16 +514,12 @@ impl Session for PostgresSession {
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         self.begin(call)?;
         self.finish_reset(call)?;
+        self.resumption = Resumption::of(items, self.options.server);
         self.send_batch(items, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        let statement = self.steps.pop_front()?;
-        let after = self.channel.outstanding().saturating_sub(1);
-        self.channel
-            .stream
-            .expect(ResponsePattern::before(after as usize));
-        let taken = self.take_step(statement, call);
+        let taken = self.resumed_step(call)?;
         self.written = match taken {
             Ok(BatchStep::Done(result)) => result,
             _ => ExecResult::default(),

@@ -11,9 +11,10 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::pool::capabilities::OwnParams;
 use crate::pool::copying::no_copy;
 use crate::postgres::channel::Requests;
+use crate::postgres::hazards::UuidGuard;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
-use crate::postgres::outcome::picodata::{self, Reach};
+use crate::postgres::outcome::picodata::Reach;
 use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
@@ -51,6 +52,8 @@ pub(crate) struct Kind {
     pub(crate) changes_rows: bool,
     /// What an error can leave of it.
     pub(crate) atomicity: Atomicity,
+    /// Which of its values are checked for UUIDs that damage Picodata. The session sets it.
+    pub(crate) uuids: UuidGuard,
     /// The number of its statements.
     count: u32,
     /// It may return rows, judging by its text.
@@ -112,9 +115,6 @@ impl Kind {
                 format!("the statement has a NUL at byte {at}; give the value as a parameter"),
             ));
         }
-        if server == Server::Picodata {
-            picodata::check_call(text)?;
-        }
         let shape = sql::shape(text, dialect);
         let statements = shape.statements;
         let reads = matches!(shape.keyword, Keyword::Select | Keyword::Values);
@@ -135,6 +135,7 @@ impl Kind {
                 Server::Postgres => Atomicity::Postgres(commits),
                 Server::Picodata => Atomicity::Picodata(Reach::of(text)),
             },
+            uuids: UuidGuard::default(),
             count,
             answers: shape.is_query() || shape.keyword == Keyword::With,
             preparable: statements == Statements::One
@@ -341,7 +342,7 @@ impl Prepared {
             server,
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
             name: asked.name,
-            checks: Checks::of(&asked.text, &params),
+            checks: Checks::of(&asked.text, &params, server),
             plain_read: asked.kind.is_plain_read.then(|| {
                 let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
                 start.into()
@@ -369,6 +370,7 @@ impl Prepared {
             #[cfg(feature = "postgres")]
             StatementParams::Own(values) => {
                 check_count(self.params.len(), values.len())?;
+                self.kind.uuids.check_own(&self.params, values)?;
                 let name = self.name.as_deref().unwrap_or_default();
                 let (types, out) = (&self.params, &mut *requests.messages);
                 (self.template).write_own(name, self.server, types, values, out)?;
@@ -433,6 +435,7 @@ impl Prepared {
         check_count(self.params.len(), values.len())?;
         check_doubles(self.server, self.params.iter(), &values)?;
         self.checks.run(&values)?;
+        self.kind.uuids.check(self.params.iter(), &values)?;
         Ok(values)
     }
 }

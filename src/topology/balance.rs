@@ -24,6 +24,8 @@ pub(crate) struct Filter {
     pub(crate) role: RoleFilter,
     /// Strict. Empty admits every tier.
     pub(crate) tiers: Vec<String>,
+    /// Strict. An instance whose tier is not known may be of one of them.
+    pub(crate) forbidden_tiers: Vec<String>,
     /// A preference: names and values, compared without regard to case.
     pub(crate) failure_domain: BTreeMap<String, String>,
 }
@@ -34,10 +36,24 @@ impl Filter {
         let role = match self.role {
             RoleFilter::Any => true,
             RoleFilter::Master => instance.is_master,
-            RoleFilter::Replica => !instance.is_master,
+            RoleFilter::Replica => instance.is_replica,
         };
-        role && instance.is_online()
-            && (self.tiers.is_empty() || self.tiers.iter().any(|tier| **tier == *instance.tier))
+        role && self.admits_in_any_role(instance)
+    }
+
+    fn admits_in_any_role(&self, instance: &Instance) -> bool {
+        let is_its = |tier: &String| **tier == *instance.tier;
+        let may_be_its = |tier: &String| is_its(tier) || instance.tier.is_empty();
+        instance.is_online()
+            && (self.tiers.is_empty() || self.tiers.iter().any(is_its))
+            && !self.forbidden_tiers.iter().any(may_be_its)
+    }
+
+    /// Reports whether an instance is left out only because its role is not known.
+    pub(crate) fn lacks_role_of(&self, instance: &Instance) -> bool {
+        self.role != RoleFilter::Any
+            && instance.role().is_none()
+            && self.admits_in_any_role(instance)
     }
 
     /// Returns the instances that a call may go to now: those that are admitted and usable, and of these the
@@ -291,6 +307,8 @@ mod tests {
         let mut all: Vec<_> = (1..=4).map(instance).collect();
         all[0].is_master = true;
         all[1].is_master = true;
+        all.iter_mut()
+            .for_each(|one| one.is_replica = !one.is_master);
         all[1].tier = "hot".into();
         all[3].state = InstanceState::Offline;
         for (index, dc, host) in [(0, "1", "A"), (1, "2", "B"), (2, "1", "C"), (3, "1", "D")] {

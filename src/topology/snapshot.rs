@@ -32,8 +32,12 @@ pub struct Instance {
     pub failure_domain: BTreeMap<String, String>,
     /// The state, which says whether the instance serves.
     pub state: InstanceState,
-    /// Whether the instance is the master of its replicaset, whose writes the other members replicate.
+    /// Whether the instance is the master of its replicaset, whose writes the other members replicate. False if that
+    /// is not known.
     pub is_master: bool,
+    /// Whether the instance is known to be a replica. Neither this nor `is_master` is true if the user may not read
+    /// `_pico_replicaset` and the replicaset has several instances.
+    pub is_replica: bool,
     /// Whether the instance is the raft leader of the cluster.
     pub is_leader: bool,
     /// The version of the server, such as `25.5.7`; empty if unknown.
@@ -95,9 +99,15 @@ impl Instance {
             failure_domain: BTreeMap::new(),
             state,
             is_master: false,
+            is_replica: false,
             is_leader: false,
             version: Arc::default(),
         }
+    }
+
+    /// Returns `master`, `replica`, or `None` if the role is not known.
+    pub fn role(&self) -> Option<&'static str> {
+        (self.is_master.then_some("master")).or(self.is_replica.then_some("replica"))
     }
 
     /// Reports whether the instance serves.

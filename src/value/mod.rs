@@ -46,7 +46,7 @@ pub enum ValueRef<'a> {
     /// A decimal number in its text form, which loses no digit.
     Decimal(&'a str),
     /// A JSON document in its text form. With PostgreSQL and Picodata also an array, both as a column and as a
-    /// parameter: `WHERE id = ANY($1)` accepts `[1,2]`. An array is refused as a member of `IN (…)`.
+    /// parameter: PostgreSQL's `WHERE id = ANY($1)` accepts `[1,2]`. An array is refused as a member of `IN (…)`.
     Json(&'a str),
 }
 

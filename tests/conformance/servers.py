@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import sys
@@ -17,6 +18,7 @@ import dqlite_nodes
 from cluster import STANDIN, loopback
 from picodata_servers import SETTINGS, PicodataServers
 from processes import wait_for
+from real_picodata import RealPicodata
 
 # An election then begins after 1.5 s of silence, which a busy machine does not cause.
 dqlite_nodes.LATENCY_MS = 100
@@ -182,10 +184,31 @@ class StandIn(Server):
         self.process.communicate()
 
 
+class Picodata(Server):
+    """Two replicasets of the real server."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__()
+        self.cluster = RealPicodata(directory, HOST, "2")
+        self.cluster.start()
+        self.addresses = self.cluster.addresses()
+        self.url = self.cluster.url("tester").replace(",".join(self.addresses), "{hosts}")
+
+    def command(self, word: str, index: int) -> None:
+        getattr(self.cluster, word)(index)
+
+    def restore(self) -> None:
+        super().restore()
+        self.cluster.wait_until_balanced()
+
+    def end(self) -> None:
+        self.cluster.end()
+
+
 def start(database: str, directory: Path) -> Server:
     directory.mkdir()
     if database == "picodata":
-        return StandIn()
+        return Picodata(directory) if os.environ.get("QUORATE_PICODATA") else StandIn()
     if database == "postgres":
         return Postgres(directory)
     return Dqlite(directory, 3, 9011) if database == "cluster" else Dqlite(directory, 1, 9001)

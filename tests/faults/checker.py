@@ -48,7 +48,8 @@ def calls(journal: Path) -> Iterator[Call]:
 class Checker:
     """Counts the faults. Any count except `unknown` and `calls` is a fault of the driver or of the database."""
 
-    def __init__(self, found: Found, total: int, limit: float) -> None:
+    def __init__(self, found: Found, total: int, limit: float, has_transactions: bool = True) -> None:
+        self.atomic = ATOMIC if has_transactions else ATOMIC - {"many"}
         self.found = found
         self.total = total
         # The longest time that a call may take, in seconds.
@@ -115,7 +116,7 @@ class Checker:
                 self.fault("lost", f"{name}: {value} of {call.kind}")
             elif outcome == "refused" and times > 0:
                 self.fault("ghost", f"{name}: {value} of {call.kind} was refused, and is there")
-        if call.kind in ATOMIC and len({there[value] > 0 for value in call.values}) > 1:
+        if call.kind in self.atomic and len({there[value] > 0 for value in call.values}) > 1:
             self.fault("torn", f"{name}: a part of {call.values} of {call.kind}")
 
     def counter(self, name: str, too_low: str, seen: int, least: int, most: int) -> None:

@@ -4,6 +4,7 @@
         [--timeout 2] [--exactly-once]
 
 DATABASE is `dqlite`, `postgres`, or `picodata-tables`: three PostgreSQL servers with the tables of a Picodata cluster.
+`picodata` is a real one, of the program QUORATE_PICODATA, in the layout QUORATE_PICODATA_LAYOUT (bindings/testing/cluster.py).
 The campaign needs root, for a network of its own. The seed determines every choice, but not the exact times.
 
 A client is started with a connection string, its name, the seconds to run, and a journal. It writes its own numbers
@@ -16,7 +17,7 @@ into `written`, one by one, in transactions and in batches, counts in `counter`,
 An outcome is `ok`, `ok=NUMBER` for a number that was read, `refused` if the driver
 reports not sent or rejected, `unknown`, or `unknown=TOKEN`.
 
-At the end go-dqlite's shell and psql read the tables, not the driver, and these counts must be 0:
+At the end other programs than the driver read the tables, and these counts must be 0:
 
     lost      acknowledged, but not stored
     doubled   stored more than once
@@ -104,7 +105,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     clients: dict[str, subprocess.Popen[bytes]] = {}
     try:
         servers.start()
-        for sql in fillings(languages):
+        for sql in fillings(servers.tables, languages):
             servers.rows(sql)
         url = servers.url()
         url += f"{'&' if '?' in url else '?'}timeout={arguments.timeout}s&acquire_timeout=0"
@@ -121,7 +122,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
         applied, not_applied = settle(url, directory, arguments)
-        checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE)
+        checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE, servers.has_transactions)
     finally:
         for client in clients.values():
             client.kill()

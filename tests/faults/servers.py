@@ -1,6 +1,6 @@
 """The databases of the campaign. Each server has its own machine in the campaign's network.
 
-The tables are read by programs other than the driver: go-dqlite's shell and psql.
+The tables are read by programs other than the driver: go-dqlite's shell, psql, and the client of bindings/testing/pg_wire.py.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ sys.path.insert(0, str(ROOT / "bindings/testing"))
 from dqlite_nodes import DqliteNodes  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 from processes import wait_for  # noqa: E402
+from real_picodata import RealPicodata, parse_layout  # noqa: E402
 
 TABLES = [
     "CREATE TABLE written (client TEXT, n BIGINT)",
@@ -34,10 +35,10 @@ ACCOUNTS, AMOUNT = 10, 100
 DISK = "256m"
 
 
-def fillings(clients: list[str]) -> list[str]:
+def fillings(tables: list[str], clients: list[str]) -> list[str]:
     accounts = ", ".join(f"({number}, {AMOUNT})" for number in range(ACCOUNTS))
     counters = ", ".join(f"('{client}', 0)" for client in clients)
-    return [*TABLES, f"INSERT INTO account VALUES {accounts}", f"INSERT INTO counter VALUES {counters}"]
+    return [*tables, f"INSERT INTO account VALUES {accounts}", f"INSERT INTO counter VALUES {counters}"]
 
 
 class Machines:
@@ -49,6 +50,9 @@ class Machines:
     residents = 1
     # The number of machines for servers that join and leave.
     guests = 0
+    tables = TABLES
+    # Whether many rows are written together or not at all.
+    has_transactions = True
 
     def host_of(self, index: int) -> str:
         return self.network.host(index)
@@ -231,5 +235,31 @@ class Postgres(PicodataTables):
         return f"{super().url()}&topology=off"
 
 
-Servers = Union[Dqlite, PicodataTables]
-DATABASES: dict[str, type[Servers]] = {"dqlite": Dqlite, "postgres": Postgres, "picodata-tables": PicodataTables}
+class Picodata(Machines, RealPicodata):
+    """A real cluster. A table needs a key there, so a row that is sent twice is refused: it counts as a ghost."""
+
+    layout = os.environ.get("QUORATE_PICODATA_LAYOUT", "3")
+    residents = sum(tier.replicasets * tier.factor for tier in parse_layout(layout))
+    tables = ["CREATE TABLE written (client TEXT, n BIGINT, PRIMARY KEY (client, n))", *TABLES[1:]]
+    has_transactions = False
+    together = "string_agg(n::text, ',')"
+
+    def __init__(self, directory: Path, network: Network) -> None:
+        super().__init__(directory, "", self.layout)
+        self.network = network
+
+    def url(self, user: str = "admin") -> str:
+        return f"{super().url(user)}?placeholders=question"
+
+    def restart(self, index: int) -> None:
+        super().restart(index)
+        self.wait_until_serving(index)
+
+
+Servers = Union[Dqlite, PicodataTables, Picodata]
+DATABASES: dict[str, type[Servers]] = {
+    "dqlite": Dqlite,
+    "postgres": Postgres,
+    "picodata-tables": PicodataTables,
+    "picodata": Picodata,
+}

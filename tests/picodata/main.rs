@@ -1,11 +1,14 @@
 //! Picodata: on its stand-in, and on PostgreSQL servers with its tables.
 
+mod batches;
 mod faults;
+mod guard;
 mod many;
 mod on_postgres;
 mod outcomes;
 mod pool;
 mod real_cluster;
+mod roles;
 mod servers;
 mod sharding;
 mod standin;

@@ -1,7 +1,7 @@
 //! The behaviour of a real Picodata cluster, if there is one: `QUORATE_TEST_PICODATA` is the connection string of a
 //! user who may create tables. They are ignored unless `cargo test` is given `-- --ignored`.
 //!
-//! Everything here was observed on 25.5.7 and on 26.1.5; docs/picodata.md describes the consequences.
+//! Everything here was observed on 25.5.7, 26.1.5 and 26.2.1-rc2; docs/picodata.md describes the consequences.
 
 use std::sync::Once;
 use std::time::{Duration, Instant};
@@ -172,8 +172,8 @@ fn values_of_each_type_come_back() {
         is(&error, ErrorKind::Unsupported, Outcome::NotSent);
     }
     // The solution that the error suggests.
-    let literal = "INSERT INTO {t} (id, d) VALUES (1, '1e300'::double)";
-    assert_eq!(cluster.exec(literal, ()).unwrap(), 1);
+    let literal = "INSERT INTO {t} (id, d) VALUES (1, $1::text::double)";
+    assert_eq!(cluster.exec(literal, ["1e300"]).unwrap(), 1);
     let select = format!("SELECT d FROM {} WHERE id = 1", cluster.table);
     assert_eq!(
         cluster.pool.query_row::<(f64,)>(select, ()).unwrap(),
@@ -188,12 +188,23 @@ fn a_key_gives_the_bucket_of_the_server() {
         ("quorate_key_integer", "INTEGER"),
         ("quorate_key_unsigned", "UNSIGNED"),
         ("quorate_key_text", "TEXT"),
-        ("quorate_key_double", "DOUBLE"),
         ("quorate_key_decimal", "DECIMAL"),
         ("quorate_key_bool", "BOOL"),
         ("quorate_key_uuid", "UUID"),
     ];
-    for (table, kind) in types {
+    compare_buckets(&types);
+}
+
+/// The hash of a fraction is Tarantool's, and differs between its versions: this fails for a Picodata 26 that was built
+/// with the Tarantool of 25.
+#[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
+fn a_double_as_a_key_gives_the_bucket_of_the_server() {
+    compare_buckets(&[("quorate_key_double", "DOUBLE")]);
+}
+
+fn compare_buckets(types: &[(&'static str, &str)]) {
+    for &(table, kind) in types {
         let columns = format!("k {kind} NOT NULL, n INTEGER NOT NULL, PRIMARY KEY (k, n)");
         let cluster = Cluster::open(table, &columns);
         let key = cluster.pool.sharding_key(table).unwrap();
@@ -316,7 +327,8 @@ fn a_block_is_rolled_back_as_a_whole_and_its_outcome_is_rejected() {
         cluster
             .exec("INSERT INTO {t} VALUES ($1, 1)", [id])
             .unwrap();
-        assert_eq!(cluster.exec(&block(raise), (id, 10)).unwrap(), 1);
+        // 26.1 counts the changed rows of a block, 26.2 those that it returns.
+        cluster.exec(&block(raise), (id, 10)).unwrap();
         let rows = block(&format!(
             "RETURN QUERY SELECT n FROM {{t}} WHERE id = $1; {raise}"
         ));
@@ -422,9 +434,13 @@ fn a_call_ends_by_its_deadline_and_the_pool_still_works() {
          OPTION (sql_motion_row_max = 100000000, sql_vdbe_opcode_max = 10000000000)",
         t = cluster.table
     );
+    // Connecting and preparing may take longer than the deadline.
+    let mut connection = cluster.pool.acquire().unwrap();
+    connection.prepare(&slow).unwrap();
+    connection.set_timeout(Some(Duration::from_millis(100)));
     let start = Instant::now();
-    let bounded = cluster.pool.within(Duration::from_millis(100));
-    let error = bounded.query_row::<(i64,)>(&slow, ()).unwrap_err();
+    let error = connection.query_row::<(i64,)>(&slow, ()).unwrap_err();
+    drop(connection);
     is(&error, ErrorKind::Timeout, Outcome::Unknown);
     let handle = CancelHandle::new();
     let error = std::thread::scope(|scope| {

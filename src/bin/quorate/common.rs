@@ -174,6 +174,11 @@ pub(crate) fn temporary_directory(purpose: &str) -> io::Result<PathBuf> {
 /// Returns a pool that connects to one instance of Picodata alone.
 pub(crate) fn instance_pool(pool: &Pool, instance: &Instance) -> quorate::Result<Pool> {
     let mut config = pool.config().with_host(&instance.address);
+    // These choose among instances, and need the topology.
+    for option in ["tier", "forbidden_tiers", "failure_domain", "service_url"] {
+        config.set(option, "")?;
+    }
+    config.set("role", "any")?;
     config.set("topology", "off")?;
     Pool::with_config(config)
 }

@@ -263,6 +263,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("transaction_guard", "off"),
     ("wait_for_cluster", "off"),
     ("startup_parameters", r"search_path=a,\ b TimeZone=UTC"),
+    ("crash_guard", "off"),
+    ("forbidden_tiers", "arbiter,archive"),
     ("balance", "lowest_latency"),
     ("role", "replica"),
     ("tier", "default,hot"),

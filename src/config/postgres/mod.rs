@@ -302,6 +302,8 @@ pub(crate) struct PostgresConfig {
     pub(crate) wait_for_cluster: bool,
     /// The program's parameters for the start-up message.
     pub(crate) startup_parameters: Vec<(String, String)>,
+    /// Whether what ends or damages a Picodata instance is refused.
+    pub(crate) crash_guard: bool,
     /// Whether statements are sent to the master of their bucket, if the server reports it.
     pub(crate) sharding: bool,
     /// How long the bucket maps of all instances must be the same before statements are routed by them.
@@ -340,6 +342,7 @@ impl Default for PostgresConfig {
             transaction_guard: true,
             wait_for_cluster: true,
             startup_parameters: Vec::new(),
+            crash_guard: true,
             sharding: true,
             sharding_delay: Duration::from_secs(15),
             rows_in_flight: 256,
@@ -362,10 +365,17 @@ impl PostgresConfig {
                 "the option requirepeer (PGREQUIREPEER) is not supported: the owner of a unix socket is not checked",
             ));
         }
+        let is_forbidden = |tier: &&String| self.filter.forbidden_tiers.contains(tier);
+        if let Some(tier) = self.filter.tiers.iter().find(is_forbidden) {
+            return Err(bad(format!(
+                "the options tier and forbidden_tiers both name {tier:?}; leave it out of one"
+            )));
+        }
         if !self.topology {
             let needs = [
                 ("role", self.filter.role != RoleFilter::Any),
                 ("tier", !self.filter.tiers.is_empty()),
+                ("forbidden_tiers", !self.filter.forbidden_tiers.is_empty()),
                 ("failure_domain", !self.filter.failure_domain.is_empty()),
                 ("service_url", self.service_url.is_some()),
             ];

@@ -148,6 +148,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         |c, v| startup::parse(v).map(|v| c.postgres.startup_parameters = v),
         |c| named(&startup::text(&c.postgres.startup_parameters)),
     ),
+    field!("crash_guard", postgres.crash_guard, switch),
     entry(
         "balance",
         |c, v| {
@@ -165,18 +166,13 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     ]),
     entry(
         "tier",
-        |c, v| {
-            let tiers: Vec<_> = name(v)?
-                .split(',')
-                .map(|tier| tier.trim().to_owned())
-                .collect();
-            if tiers.iter().any(String::is_empty) && tiers.len() > 1 {
-                return Err(Fault::Expected("a tier, or several with commas between"));
-            }
-            c.postgres.filter.tiers = tiers.into_iter().filter(|t| !t.is_empty()).collect();
-            Ok(())
-        },
+        |c, v| tiers(v).map(|v| c.postgres.filter.tiers = v),
         |c| Some(c.postgres.filter.tiers.join(",")),
+    ),
+    entry(
+        "forbidden_tiers",
+        |c, v| tiers(v).map(|v| c.postgres.filter.forbidden_tiers = v),
+        |c| Some(c.postgres.filter.forbidden_tiers.join(",")),
     ),
     entry(
         "failure_domain",
@@ -367,6 +363,16 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         "UTF8, in which all text is sent"
     ),
 ];
+
+/// Parses the names of tiers, with commas between.
+fn tiers(value: &str) -> Result<Vec<String>, Fault> {
+    let tiers: Vec<_> = name(value)?.split(',').map(str::trim).collect();
+    match tiers[..] {
+        [""] => Ok(Vec::new()),
+        _ if tiers.contains(&"") => Err(Fault::Expected("a tier, or several with commas between")),
+        _ => Ok(tiers.into_iter().map(str::to_owned).collect()),
+    }
+}
 
 /// Returns a name, or `None` if it is empty.
 fn named(name: &str) -> Option<String> {

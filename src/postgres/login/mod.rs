@@ -109,6 +109,7 @@ impl Login {
                 allow_transactions: !own.transaction_guard,
                 waits_for_cluster: own.wait_for_cluster,
                 startup_parameters: own.startup_parameters.clone(),
+                crash_guard: own.crash_guard,
                 has_several_hosts: config.hosts.len() > 1,
                 reads_topology: own.topology,
                 placeholders: config.placeholders,
@@ -272,6 +273,10 @@ impl Login {
     pub(crate) fn check_ever_refused(&self) -> Result<()> {
         let known = || (!self.source.has_function()).then(|| self.source.fingerprint());
         self.admission.check_any_refusal(known)
+    }
+
+    pub(crate) fn user(&self) -> &str {
+        &self.options.user
     }
 
     pub(crate) fn cancellations(&self) -> &Cancellations {

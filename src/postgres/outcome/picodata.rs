@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use message::innermost;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome};
 use crate::postgres::outcome::picodata::message::{Origin, Unwrapped};
 use crate::postgres::server_error::ServerError;
 use crate::sql;
@@ -52,28 +52,6 @@ impl Reach {
             _ => Reach::Anywhere,
         }
     }
-}
-
-/// Returns an error for a CALL with parameters. Picodata panics when it prepares one, which ends the instance (observed on
-/// 26.2.1-rc2; 25.5.10 and 26.1.6 have the same code).
-pub(crate) fn check_call(sql: &str) -> Result<()> {
-    let first = sql
-        .trim_start()
-        .split(|letter: char| !letter.is_ascii_alphabetic())
-        .next();
-    // The search for named placeholders fails at one of another style.
-    let has_none = || {
-        sql::placeholders(sql, Dialect::Postgres).is_ok_and(|found| found.is_empty())
-            && sql::pyformat_placeholders(sql, Dialect::Postgres).is_empty()
-    };
-    if !first.is_some_and(|word| word.eq_ignore_ascii_case("CALL")) || has_none() {
-        return Ok(());
-    }
-    Err(Error::new(
-        ErrorKind::Unsupported,
-        "a CALL with parameters ends the picodata instance that prepares it; write the arguments as literals, \
-         or run the statement of the procedure itself",
-    ))
 }
 
 /// The syntax error, which comes before any step of any statement (`pgproto/backend.rs`).
@@ -167,6 +145,7 @@ const SCHEMA_UNCHANGED: &[&str] = &[
     "global spaces only support ",
     "table engine ",
     "index type ",
+    "unique index for the sharded table must ",
     "specified tier '",
     "unknown parameter: '",
     "routine exists but with a different signature",
@@ -323,6 +302,15 @@ pub(crate) fn is_stale(answer: &ServerError) -> bool {
         }
         _ => false,
     }
+}
+
+/// Reports whether an instance has refused a statement because of `forward=off` (26.2), which the master of its rows would
+/// run. Rows of several replicasets have another text (`enforce_forward_option` in `sql/router.rs`).
+pub(crate) fn is_misdirected(error: &Error) -> bool {
+    let text = error.message();
+    error.outcome() == Outcome::Rejected
+        && text.starts_with("invalid option: cannot satisfy \"forward = off\": ")
+        && text.ends_with("try using \"forward = ro_to_rw\" instead")
 }
 
 /// Reports whether a text says that a storage has no table that matches the plan.

@@ -58,6 +58,12 @@ impl PostgresSession {
             let index = kinds.len();
             let kind = self.kind_within(&equal[0].sql, index + 1 < items.len());
             let kind = kind.map_err(|error| error.with_item(index))?;
+            if kind.uuids.has_literal && self.statements.get(&equal[0].sql).is_none() {
+                let BatchItem { sql, params } = &equal[0];
+                let checked =
+                    params.with_values(|params| self.check_literals(sql, kind, params, call));
+                checked.map_err(|error| error.with_item(index))?;
+            }
             kinds.extend(equal.iter().map(|item| (item, kind)));
         }
         for (item, kind) in &kinds {
@@ -133,6 +139,8 @@ impl PostgresSession {
             true => SyncPlan::single(&planned),
             false => SyncPlan::new(&planned, options.server, in_transaction),
         };
+        let last = kinds.iter().rposition(|(_, kind)| !kind.is_empty);
+        let flushed = last.filter(|_| self.resumption.flushes()).unwrap_or(0);
         let mut steps = self.channel.queue(|requests| {
             let mut steps = VecDeque::with_capacity(kinds.len());
             for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
@@ -146,9 +154,12 @@ impl PostgresSession {
                 );
                 let (mut response, style) = written.map_err(|error| (index, error))?;
                 if let Some(response) = &mut response
-                    && plan.shares(index)
+                    && (plan.shares(index) || index < flushed)
                 {
-                    requests.share_sync();
+                    match index < flushed {
+                        true => requests.flush_in_place_of_sync(),
+                        false => requests.share_sync(),
+                    }
                     response.shares_sync = true;
                 }
                 steps.push_back(BatchStatement {
@@ -334,8 +345,8 @@ impl PostgresSession {
         match failure.cause {
             Cause::Unsendable => failure.error,
             Cause::Answered | Cause::Stale => {
-                // Only a prepared statement can be outdated. The statements after it have already run, so it is not
-                // retried here.
+                // Only a prepared statement can be outdated. On PostgreSQL the statements after it have already run, so it
+                // is not retried; for Picodata, see `resume`.
                 let is_stale = failure.cause == Cause::Stale
                     && statement
                         .prepared
@@ -455,6 +466,7 @@ fn request(
         let (text, names) = rewritten(&item.sql, params, option, dialect)?;
         let values = in_order(params, names.as_ref())?;
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
+        kind.uuids.check(repeat(&Type::UNKNOWN), &values)?;
         let format = [format_of_text(server)];
         message::write_text(&text, &values, server, &format, requests.messages)?;
         let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());

@@ -79,6 +79,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
         let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        self.check_literals(sql, kind, params, call)?;
         self.drain(call)?;
         let is_named = kind.preparable && self.statements.size() > 0;
         let asked = ToDescribe {

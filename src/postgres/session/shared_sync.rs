@@ -85,7 +85,7 @@ pub(crate) struct SyncPlan {
 impl SyncPlan {
     /// `in_transaction` says whether a transaction is open before the batch.
     pub(crate) fn new(batch: &[Planned], server: Server, mut in_transaction: bool) -> Self {
-        // In Picodata each statement is a transaction by itself.
+        // In Picodata each statement is a transaction by itself; see `resume`.
         if server == Server::Picodata || !in_transaction {
             return SyncPlan { shares: Vec::new() };
         }

@@ -174,6 +174,19 @@ fn header(bytes: &[u8]) -> Option<(Vec<usize>, u32, &[u8])> {
     (least <= rest.len()).then_some((sizes, u32::from_be_bytes(oid), rest))
 }
 
+/// Returns the elements of an array in the binary form, up to the first malformed one. NULL is an empty one.
+#[cfg(feature = "postgres")]
+pub(crate) fn elements(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut rest = header(bytes).map_or(&[][..], |(_, _, rest)| rest);
+    std::iter::from_fn(move || {
+        let (len, after) = take(rest)?;
+        let element;
+        (element, rest) =
+            after.split_at_checked(usize::try_from(i32::from_be_bytes(len)).unwrap_or(0))?;
+        Some(element)
+    })
+}
+
 /// Returns the number of elements in an array at each level of nesting, the outermost first, given the length of each
 /// dimension. The list is empty if the array is. Returns `None` if there are too many elements.
 fn sizes(lens: &[usize]) -> Option<Vec<usize>> {

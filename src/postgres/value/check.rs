@@ -4,6 +4,7 @@ use chrono::{NaiveDate, NaiveTime};
 use postgres_types::Type;
 
 use crate::error::Result;
+use crate::postgres::server::Server;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::array::parameter::split_texts;
 use crate::postgres::value::encode::{base, misuse};
@@ -18,14 +19,14 @@ pub(crate) struct Checks(Box<[(usize, Check)]>);
 #[derive(Debug, Clone, Copy)]
 enum Check {
     /// A member of `IN (…)` whose type would take a list as one text.
-    NoList,
+    NoList(Server),
     /// A `date`, or an array of them, without a cast that asks for the date alone.
     NoTimeOfDay,
 }
 
 impl Checks {
     /// Returns the checks for a text as it is sent to the server, whose parameters have these types.
-    pub(crate) fn of(text: &str, types: &[Type]) -> Checks {
+    pub(crate) fn of(text: &str, types: &[Type], server: Server) -> Checks {
         let mut is_cast = vec![false; types.len()];
         let mut checks = Vec::new();
         for operand in sql::operands(text, Dialect::Postgres) {
@@ -39,7 +40,7 @@ impl Checks {
             match operand.role {
                 Role::Cast => *is_cast = true,
                 Role::Member | Role::InnerMember if !takes_lists => {
-                    checks.push((index, Check::NoList));
+                    checks.push((index, Check::NoList(server)));
                 }
                 _ => {}
             }
@@ -53,9 +54,9 @@ impl Checks {
     }
 
     /// Checks the values for a text whose parameters have no known types.
-    pub(crate) fn run_untyped(text: &str, values: &[ValueRef<'_>]) -> Result<()> {
+    pub(crate) fn run_untyped(text: &str, values: &[ValueRef<'_>], server: Server) -> Result<()> {
         match values.iter().any(is_list) {
-            true => Checks::of(text, &vec![Type::UNKNOWN; values.len()]).run(values),
+            true => Checks::of(text, &vec![Type::UNKNOWN; values.len()], server).run(values),
             false => Ok(()),
         }
     }
@@ -69,8 +70,11 @@ impl Checks {
     pub(crate) fn run(&self, values: &[ValueRef<'_>]) -> Result<()> {
         for (index, check) in &self.0 {
             match (check, values.get(*index)) {
-                (Check::NoList, Some(value)) if is_list(value) => {
-                    let cure = "write `= ANY(?)` for IN, and `<> ALL(?)` for NOT IN";
+                (Check::NoList(server), Some(value)) if is_list(value) => {
+                    let cure = match server {
+                        Server::Postgres => "write `= ANY(?)` for IN, and `<> ALL(?)` for NOT IN",
+                        Server::Picodata => "write a parameter for each element: `IN (?, ?)`",
+                    };
                     return Err(list_as_member(*index, cure));
                 }
                 (Check::NoTimeOfDay, Some(value)) if has_time_of_day(value) => {

@@ -28,6 +28,8 @@ pub struct User {
     pub method: Method,
     /// Whether the user may read every table.
     pub privileged: bool,
+    /// The only tables that the user may read besides those of the instances, if the user may not use all.
+    pub granted: Option<Vec<String>>,
     /// The number of failed logins since the last successful one.
     pub failures: u64,
 }
@@ -38,7 +40,16 @@ impl User {
             password: password.to_owned(),
             method,
             privileged: false,
+            granted: None,
             failures: 0,
+        }
+    }
+
+    pub fn may_use(&self, table: &str) -> bool {
+        match &self.granted {
+            _ if matches!(table, "_pico_instance" | "_pico_peer_address") => true,
+            Some(granted) => granted.iter().any(|one| one == table),
+            None => self.privileged || table != "_pico_tier",
         }
     }
 

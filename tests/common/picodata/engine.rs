@@ -30,6 +30,8 @@ pub struct Facts {
     pub leader_uuid: Option<String>,
     /// The names of each instance, its replicaset and its tier, by uuid.
     pub instances: HashMap<String, [String; 3]>,
+    /// The level and the issue of each instance that is not healthy, by uuid.
+    pub issues: HashMap<String, (&'static str, &'static str)>,
     /// The results of `_pico_bucket`, by tier.
     pub buckets: HashMap<String, String>,
     /// The results of instances that have not learned of later moves, by uuid and tier.
@@ -168,7 +170,7 @@ impl Engine {
                     return if *if_exists {
                         Ok(Outcome::Done)
                     } else {
-                        Err(PgError::no_table(name).into())
+                        Err(PgError::missing("table", name).into())
                     };
                 }
                 self.schema(&format!("DROP TABLE {}", super::sql::quote(name)))?;
@@ -217,6 +219,8 @@ impl Engine {
     }
 
     fn schema(&self, sql: &str) -> Result<(), Failure> {
+        // A cached statement would not show that its table is gone.
+        self.db.flush_prepared_statement_cache();
         self.db.execute_batch(sql).map_err(|error| failure(&error))
     }
 
@@ -272,6 +276,11 @@ impl Engine {
         self.schema(&index.definition())?;
         self.schema_version += 1;
         self.describe_index(&table, index);
+        // Statements that were prepared for the table are stale now.
+        let version = self.schema_version;
+        self.tables
+            .entry(table.name)
+            .and_modify(|table| table.version = version);
         Ok(Outcome::Done)
     }
 
@@ -280,7 +289,7 @@ impl Engine {
             return if if_exists {
                 Ok(Outcome::Done)
             } else {
-                Err(PgError::sql(format!("index {name} does not exist")).into())
+                Err(PgError::missing("index", name).into())
             };
         }
         self.schema(&format!("DROP INDEX {}", super::sql::quote(name)))?;
@@ -324,6 +333,12 @@ impl Engine {
             name(facts, uuid, 1)
         })?;
         define("pico_tier_name", 1, |facts, uuid| name(facts, uuid, 2))?;
+        define("pico_instance_health_status", 1, |facts, uuid| {
+            Ok(Value::Text(match facts.issues.get(uuid) {
+                Some((level, issue)) => format!(r#"{{"status":"{level}","issues":["{issue}"]}}"#),
+                None => r#"{"status":"healthy"}"#.to_owned(),
+            }))
+        })?;
         define("version", 0, |_, _| Ok(Value::Text("25.5.7-0".to_owned())))?;
         define("_pico_bucket", 1, |facts, tier| {
             let old = facts.old_buckets.get(&facts.me);
@@ -340,6 +355,14 @@ fn failure(error: &rusqlite::Error) -> Failure {
         && let Some(column) = text.strip_prefix("UNIQUE constraint failed: ")
     {
         return Failure::Duplicate(column.split('.').next().unwrap_or_default().to_owned());
+    }
+    if let rusqlite::Error::SqliteFailure(_, Some(text)) = error
+        && let Some(column) = text.strip_prefix("NOT NULL constraint failed: ")
+    {
+        return Failure::Other(PgError::sql(format!(
+            "invalid transaction: transaction rolled-back: failed to insert space: box error: FieldType: Tuple field \
+             ({column}) type does not match one required by operation: expected a value, got nil"
+        )));
     }
     Failure::Other(refusal(error))
 }

@@ -34,10 +34,17 @@ impl PgError {
         PgError::sql(format!("table with name {name:?} not found"))
     }
 
-    pub fn access_denied(table: &str, user: &str) -> PgError {
-        PgError::sql(format!(
-            "box error: AccessDenied: Read access to space '{table}' is denied for user '{user}'"
-        ))
+    /// `access` is `Read` or `Write`.
+    pub fn access_denied(access: &str, table: &str, user: &str) -> PgError {
+        let text = format!(
+            "box error: AccessDenied: {access} access to space '{table}' is denied for user '{user}'"
+        );
+        PgError::new("XX000", text)
+    }
+
+    /// Returns the error of a change of the schema whose object is missing.
+    pub fn missing(object: &str, name: &str) -> PgError {
+        PgError::new("XX000", format!("{object} {name} does not exist"))
     }
 
     /// Returns an error that happened on another replicaset: a text that contains JSON.

@@ -192,7 +192,7 @@ impl Scope<'_> {
                 .find(|found| *found != Type::Unknown)
                 .unwrap_or(Type::Unknown),
             "exists" => Type::Boolean,
-            "_pico_bucket" => Type::Json,
+            "_pico_bucket" | "pico_instance_health_status" => Type::Json,
             _ => Type::Text,
         }
     }

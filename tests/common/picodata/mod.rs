@@ -48,6 +48,9 @@ pub const PASSWORD: &str = "T0psecret";
 /// The user that may read everything.
 pub const ADMIN: &str = "admin";
 
+/// The user that may only log in, until it is granted more.
+pub const FEW: &str = "few";
+
 pub struct PicodataCluster {
     server: Server,
     ca_pem: Option<String>,
@@ -116,6 +119,9 @@ impl Builder {
             let mut admin = User::new(PASSWORD, Method::Md5);
             admin.privileged = true;
             users.put(ADMIN, admin);
+            let mut few = User::new(PASSWORD, Method::Md5);
+            few.granted = Some(Vec::new());
+            users.put(FEW, few);
             World {
                 engine: Engine::new(),
                 catalog: Catalog {
@@ -202,6 +208,14 @@ impl PicodataCluster {
     /// Returns the index of the raft leader.
     pub fn leader(&self) -> Option<usize> {
         self.server.call(|world| world.catalog.leader)
+    }
+
+    /// Makes `pico_instance_health_status` report an issue of an instance. `level` is `degraded` or `broken`.
+    pub fn report_issue(&self, index: usize, level: &'static str, issue: &'static str) {
+        self.server.call(move |world| {
+            let uuid = world.catalog.instances[index].uuid.clone();
+            world.engine.facts().issues.insert(uuid, (level, issue));
+        });
     }
 
     /// Adds or replaces a user.

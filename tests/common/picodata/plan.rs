@@ -46,6 +46,11 @@ pub enum Action {
         password: String,
         method: String,
     },
+    /// `GRANT … ON TABLE table TO user`
+    Grant {
+        table: String,
+        user: String,
+    },
     Deallocate(Option<String>),
 }
 
@@ -247,6 +252,10 @@ fn action(engine: &Engine, sql: &str, words: &mut Vec<Token>) -> Result<Action, 
         ("commit", "") => Action::Tag("COMMIT"),
         ("rollback", "") => Action::Tag("ROLLBACK"),
         ("set", _) if words.len() > 2 => Action::Tag("SET"),
+        ("grant", _) if words.get(3).is_some_and(|token| token.is("table")) => Action::Grant {
+            table: name_at(4, words)?,
+            user: name_at(6, words)?,
+        },
         ("grant", _) => Action::Tag("GRANT"),
         ("revoke", _) => Action::Tag("REVOKE"),
         ("deallocate", "all") => Action::Deallocate(None),
@@ -377,7 +386,22 @@ fn columns(
                     format!("col_{unnamed}")
                 })
             };
-            let found = declared.unwrap_or_else(|| scope.expression(item.expression));
+            let found = match (
+                declared.unwrap_or_else(|| scope.expression(item.expression)),
+                item.expression,
+            ) {
+                // A parameter without a context is a text.
+                (
+                    Type::Unknown,
+                    [
+                        Token {
+                            kind: Kind::Param(_),
+                            ..
+                        },
+                    ],
+                ) => Type::Text,
+                (found, _) => found,
+            };
             columns.push((name, found));
         }
     }

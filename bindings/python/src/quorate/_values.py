@@ -325,7 +325,8 @@ def _find(value: Any, put: dict[type, _Put]) -> _Put:
     if isinstance(value, enum.Enum):
         text += "; pass its value"
     elif isinstance(value, (tuple, set, frozenset)):
-        text += "; write a `?` for each element" if put is _PUT else "; pass a list, for an array: `= ANY(?)`"
+        text += "; write a `?` for each element"
+        text += "" if put is _PUT else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
     else:
         text += "; convert it, or have register_adapter do so"
     raise ProgrammingError(text)

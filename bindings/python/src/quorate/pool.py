@@ -345,7 +345,7 @@ class Pool(Owner, Closing):
     def wait_balanced(self, *, timeout: float | None = None) -> None:
         """Wait until a Picodata cluster has stopped moving rows: its instances have agreed for 15 s on where each one
         is. A row that is written while rows move may be hard to find again, with any driver. Return at once with
-        dqlite and PostgreSQL.
+        dqlite and PostgreSQL. Without `timeout`, here or as an option of the pool, wait for up to ten minutes.
 
         OperationalError of kind `timeout`: rows are still moving.
         """

@@ -1,5 +1,8 @@
 //! Checks of a Picodata cluster: what its own tables say, and whether each instance replies.
 
+mod health;
+mod replication;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -40,6 +43,18 @@ pub(super) fn check(pool: &Pool, time_limit: Duration, report: &mut Report) {
             "GRANT READ ON TABLE _pico_instance TO …, and the same for _pico_peer_address and _pico_replicaset",
         );
     }
+    if instances
+        .iter()
+        .any(|one| one.is_online() && one.role().is_none())
+    {
+        report.warning(
+            "rights",
+            "cluster",
+            "the user may not read which instances are masters, so the option role cannot be used",
+            "GRANT READ ON TABLE _pico_replicaset TO …",
+        );
+    }
+    replication::check(pool, &instances, time_limit, report);
     if let Err(error) = report_rights(pool, time_limit, report) {
         let text = format!("the user's privileges cannot be read: {}", error.message());
         report.warning("rights", "user", text, "");
@@ -115,19 +130,16 @@ fn is_denied(error: &Error) -> bool {
 fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &mut Report) {
     let subject = one.to_string();
     if !one.is_online() {
-        return report.problem(
-            "not-online",
-            &subject,
-            format!("the cluster reports it as {}", one.state),
-            "start it, or expel it if it is gone for good: picodata expel",
-        );
+        return health::report_offline(pool, one, time_limit, report);
     }
     let start = Instant::now();
-    let answer = instance_pool(pool, one)
-        .and_then(|pool| pool.within(time_limit).query_row::<(i64,)>("SELECT 1", ()));
+    let answer = instance_pool(pool, one).and_then(|own| {
+        own.within(time_limit).query_row::<(i64,)>("SELECT 1", ())?;
+        Ok(own)
+    });
     match answer {
-        Ok(_) => {
-            let role = if one.is_master { "master" } else { "replica" };
+        Ok(own) => {
+            let role = one.role().unwrap_or("role unknown");
             let leads = if one.is_leader { ", leader" } else { "" };
             let time = shown(start.elapsed());
             report.ok(
@@ -137,6 +149,7 @@ fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &m
                     one.version
                 ),
             );
+            health::report_status(&own, one, time_limit, report);
         }
         Err(error) => report.problem(
             "unreachable",

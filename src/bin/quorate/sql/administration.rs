@@ -71,14 +71,7 @@ fn instances(shell: &mut Shell) -> Result<(), Fault> {
     let all = all_instances(shell)?;
     let rows = all.iter().map(|one| {
         // A user who may not read the replicasets does not see their masters.
-        let mut others = all
-            .iter()
-            .filter(|other| other.replicaset == one.replicaset);
-        let role = match one.is_master {
-            true => ValueRef::Text("master"),
-            false if others.any(|other| other.is_master) => ValueRef::Text("replica"),
-            false => ValueRef::Null,
-        };
+        let role = one.role().map_or(ValueRef::Null, ValueRef::Text);
         [
             ValueRef::Text(&one.name),
             ValueRef::Text(&one.address),

@@ -61,7 +61,7 @@ impl Watch for Instances {
             let errors = self.errors.entry(one.address.to_string()).or_default();
             let error = answer.and_then(|answer| answer.as_ref().err());
             *errors += u64::from(error.is_some());
-            let role = if one.is_master { "master" } else { "replica" };
+            let role = one.role().unwrap_or("role unknown");
             picture.nodes.push(Node {
                 name: one.to_string(),
                 role: match (one.is_online(), one.is_leader) {

@@ -14,7 +14,7 @@ use super::super::engine::{Failure, Outcome};
 use super::super::error::PgError;
 use super::super::notices::metadata;
 use super::super::plan::{Action, Plan, plan};
-use super::super::world::{Fault, World};
+use super::super::world::{Fault, Release, World};
 use super::{End, Portal, Session};
 
 impl Session {
@@ -195,15 +195,21 @@ impl Session {
     }
 
     fn plan(&self, world: &World, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
-        let plan = plan(&world.engine, sql, oids)?;
-        let privileged = world
-            .users
-            .get(&self.user)
-            .is_some_and(|user| user.privileged);
-        if !privileged && plan.tables.iter().any(|(name, _)| name == "_pico_tier") {
-            return Err(PgError::access_denied("_pico_tier", &self.user));
-        }
-        Ok(plan)
+        plan(&world.engine, sql, oids)
+    }
+
+    /// Checks the user's rights, which the server does only when a statement runs.
+    fn check_rights(&self, world: &World, plan: &Plan) -> Result<(), PgError> {
+        let user = world.users.get(&self.user);
+        let mut tables = plan.tables.iter().map(|(name, _)| name);
+        let Some(table) = tables.find(|name| !user.is_some_and(|user| user.may_use(name))) else {
+            return Ok(());
+        };
+        let access = match plan.action {
+            Action::Change(..) => "Write",
+            _ => "Read",
+        };
+        Err(PgError::access_denied(access, table, &self.user))
     }
 
     /// Runs a statement. The caller must send the rows; a tag has already been sent.
@@ -223,6 +229,7 @@ impl Session {
         if matches!(fault, Some(Fault::Stall | Fault::Close)) {
             return Ok(None);
         }
+        self.check_rights(world, plan)?;
         if plan.is_ddl() && world.quorum_lost() {
             return Err(PgError::new("XX000", "Timeout: timeout"));
         }
@@ -242,8 +249,12 @@ impl Session {
                 let limit = plan.row_max.unwrap_or(self.row_max);
                 let count = rows.len() as u64;
                 if limit > 0 && count > limit {
+                    let prefix = match world.release {
+                        Release::V25 => "unexpected number of values: ",
+                        Release::V26 => "",
+                    };
                     return Err(PgError::sql(format!(
-                        "unexpected number of values: Exceeded maximum number of rows ({limit}) \
+                        "{prefix}Exceeded maximum number of rows ({limit}) \
                          in virtual table: {}",
                         limit + 1
                     )));
@@ -274,6 +285,16 @@ impl Session {
                 };
                 world.users.put(name, User::new(password, method));
                 self.complete("CREATE ROLE");
+            }
+            (Action::Grant { table, user }, _) => {
+                if let Some(granted) = world
+                    .users
+                    .get_mut(user)
+                    .and_then(|user| user.granted.as_mut())
+                {
+                    granted.push(table.clone());
+                }
+                self.complete("GRANT");
             }
             (Action::Deallocate(None), _) => {
                 self.statements.clear();

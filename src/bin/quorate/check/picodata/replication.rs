@@ -1,0 +1,138 @@
+//! Finds replicas of Picodata that no longer follow their master.
+//!
+//! Such a replica stays online and calls itself healthy, and SQL has no view of replication. So the rows of each table are
+//! counted on the masters and on the replicas (`read_preference`, from 26.1 on). Changes that keep the number of rows
+//! go unnoticed.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use quorate::{Instance, InstanceState, Outcome, Pool, Result};
+use serde_json::Value as Json;
+
+use crate::check::Report;
+use crate::check::postgres::shortened;
+
+pub(super) const ADVICE: &str = "look for errors of the applier in the logs of the replicas; do not restart or replace a master before that is mended";
+/// Vinyl would read all rows to count them. Global tables are copied by raft.
+const TABLES: &str = "SELECT name, distribution FROM _pico_table WHERE engine = 'memtx'";
+/// How long a replica must keep another number of rows than its master, and the pause between two comparisons.
+const PATIENCE: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) fn check(
+    pool: &Pool,
+    instances: &[Instance],
+    time_limit: Duration,
+    report: &mut Report,
+) {
+    // A count would wait for the instances that are offline, which are reported anyway.
+    if instances
+        .iter()
+        .any(|one| one.state == InstanceState::Offline)
+    {
+        return;
+    }
+    let online = || instances.iter().filter(|one| one.is_online());
+    let replicas_of = |one: &Instance| {
+        online()
+            .filter(|other| other.replicaset == one.replicaset)
+            .count()
+            - 1
+    };
+    let mut tiers: BTreeSet<_> = online().map(|one| &*one.tier).collect();
+    tiers.retain(|tier| online().all(|one| *one.tier != **tier || replicas_of(one) > 0));
+    if tiers.is_empty() {
+        return;
+    }
+    let reads = online().map(replicas_of).max().unwrap_or(1);
+    match stale_tables(
+        &Counter {
+            pool,
+            time_limit,
+            reads,
+        },
+        &tiers,
+    ) {
+        Ok(tables) if tables.is_empty() => {}
+        Ok(tables) => {
+            let text = format!(
+                "replicas do not follow their masters: for {} s they have kept another number of rows in {}",
+                PATIENCE.as_secs(),
+                shortened(tables.join(", "))
+            );
+            report.problem("replication", "cluster", text, ADVICE);
+        }
+        // The user's rights are reported by themselves.
+        Err(error) if super::is_denied(&error) => {}
+        Err(error) => {
+            let text = format!(
+                "the replicas cannot be compared with their masters: {}",
+                error.message()
+            );
+            report.warning("replication", "cluster", text, "");
+        }
+    }
+}
+
+fn stale_tables(counter: &Counter<'_>, tiers: &BTreeSet<&str>) -> Result<Vec<String>> {
+    let rows = counter.pool.within(counter.time_limit).query(TABLES, ())?;
+    let tables: Vec<(String, String)> = rows.typed().collect::<Result<_>>()?;
+    let sharded = tables.into_iter().filter(|(_, distribution)| {
+        let distribution = serde_json::from_str(distribution).unwrap_or(Json::Null);
+        distribution["ShardedImplicitly"][2]
+            .as_str()
+            .is_some_and(|tier| tiers.contains(tier))
+    });
+    let mut suspects = Vec::new();
+    for (table, _) in sharded {
+        let counts = counter.other_counts(&table)?;
+        suspects.push((table, counts));
+    }
+    let start = Instant::now();
+    loop {
+        suspects.retain(|(_, counts)| !counts.is_empty());
+        if suspects.is_empty() || start.elapsed() >= PATIENCE {
+            return Ok(suspects.into_iter().map(|(table, _)| table).collect());
+        }
+        std::thread::sleep(PAUSE);
+        for (table, counts) in &mut suspects {
+            // The number of a replica that only lags changes.
+            *counts = &*counts & &counter.other_counts(table)?;
+        }
+    }
+}
+
+struct Counter<'p> {
+    pool: &'p Pool,
+    time_limit: Duration,
+    /// The number of reads that reach every replica: an instance asks those of a replicaset in turn.
+    reads: usize,
+}
+
+impl Counter<'_> {
+    /// Returns the numbers of rows that replicas have and that the masters had neither just before nor just after. Returns
+    /// none if the server refuses: the table is unlogged, or the user may not read it.
+    fn other_counts(&self, table: &str) -> Result<BTreeSet<i64>> {
+        let mut connection = self.pool.within(self.time_limit).acquire()?;
+        let table = table.replace('"', "\"\"");
+        let mut count = |from: &str| {
+            let sql = format!("SELECT count(*) FROM \"{table}\" OPTION (read_preference = {from})");
+            connection
+                .query_row::<(i64,)>(sql, ())
+                .map(|(count,)| count)
+        };
+        let compared = count("leader").and_then(|before| {
+            let mut counts = (0..self.reads)
+                .map(|_| count("replica"))
+                .collect::<Result<BTreeSet<_>>>()?;
+            let after = count("leader")?;
+            counts.retain(|count| !(before.min(after)..=before.max(after)).contains(count));
+            Ok(counts)
+        });
+        match compared {
+            Err(error) if error.outcome() == Outcome::Rejected => Ok(BTreeSet::new()),
+            compared => compared,
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Refuses what ends or damages a Picodata instance, unless the option `crash_guard` is off. No I/O.
+//!
+//! | hazard | effect | source |
+//! | --- | --- | --- |
+//! | CALL with parameters | the instance that prepares it panics | observed on 26.2.1-rc2; 25.5.10 and 26.1.6 have the same code |
+//! | `GRANT admin TO …`, `REVOKE … FROM admin` | the instance panics; 26.2 returns an error | the release notes of 26.2.1 |
+//! | a UUID whose 17th digit is e or f | it is stored, but cannot be decoded: reading the row fails, replication stops, and the master does not start again | observed on 26.2.1-rc2; `tt_uuid_validate` in Tarantool's `lib/core/tt_uuid.h` |
+
+use std::fmt::Write as _;
+
+use postgres_types::Type;
+use uuid::{Uuid, Variant};
+
+use crate::error::{Error, ErrorKind, Result};
+#[cfg(feature = "postgres")]
+use crate::pool::capabilities::OwnParams;
+use crate::postgres::value::array::element_of;
+#[cfg(feature = "postgres")]
+use crate::postgres::{server::Server, value::array, value::encode::encode_own};
+use crate::sql::{self, Dialect};
+use crate::value::ValueRef;
+use crate::value::params::at;
+
+/// Which of a statement's values must be no damaging UUID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct UuidGuard {
+    /// The parameters that may become UUIDs.
+    checks_params: bool,
+    /// The text casts something to UUID, so a text may become one too.
+    casts: bool,
+    /// The text has a literal that would be such a UUID. The server has to tell its type: see [`with_parameters`].
+    pub(crate) has_literal: bool,
+}
+
+fn refusal(text: &str) -> Error {
+    let text = format!("{text}. For a server that is mended, set the option crash_guard to off");
+    Error::new(ErrorKind::Unsupported, text)
+}
+
+/// The value is not repeated, since it may be secret.
+pub(crate) fn damaging_uuid() -> Error {
+    refusal(
+        "picodata stores a UUID whose 17th digit is e or f, but cannot read it again, nor replicate it, nor restart; \
+         keep such values, as hashes are, in a column of the type TEXT",
+    )
+}
+
+/// Returns an error for a statement that ends the instance which receives it.
+pub(crate) fn check_text(sql: &str) -> Result<()> {
+    let first = sql
+        .trim_start()
+        .split(|letter: char| !letter.is_ascii_alphabetic())
+        .next();
+    let begins = |wanted: &str| first.is_some_and(|word| word.eq_ignore_ascii_case(wanted));
+    // The search for named placeholders fails at one of another style.
+    let has_none = || {
+        sql::placeholders(sql, Dialect::Postgres).is_ok_and(|found| found.is_empty())
+            && sql::pyformat_placeholders(sql, Dialect::Postgres).is_empty()
+    };
+    if begins("CALL") && !has_none() {
+        return Err(refusal(
+            "a CALL with parameters ends the picodata instance that prepares it; write the arguments as literals, \
+             or run the statement of the procedure itself",
+        ));
+    }
+    let names_admin = |after: &str| {
+        let names = || {
+            sql.split(|letter: char| letter.is_whitespace() || letter == ';')
+                .filter(|name| !name.is_empty())
+        };
+        let is_admin = |name: &str| name.eq_ignore_ascii_case("admin") || name == "\"admin\"";
+        (names().zip(names().skip(1)))
+            .any(|(word, name)| word.eq_ignore_ascii_case(after) && is_admin(name))
+    };
+    if begins("GRANT") && names_admin("GRANT") || begins("REVOKE") && names_admin("FROM") {
+        return Err(refusal(
+            "the privileges of admin can be neither passed on nor revoked, and the attempt ends a picodata instance before \
+             26.2; grant each privilege, or a role",
+        ));
+    }
+    Ok(())
+}
+
+fn is_damaging(uuid: Uuid) -> bool {
+    uuid.get_variant() == Variant::Future
+}
+
+fn is_damaging_text(text: &str) -> bool {
+    Uuid::try_parse(text).is_ok_and(is_damaging)
+}
+
+/// Reports whether an array, as JSON or in PostgreSQL's form, has such an element.
+fn has_damaging_element(list: &str) -> bool {
+    let mut elements = list.split(['[', ']', '{', '}', ',', '"']);
+    elements.any(|element| is_damaging_text(element.trim()))
+}
+
+impl UuidGuard {
+    /// Returns the guard of a text that may write.
+    pub(crate) fn of(sql: &str) -> Self {
+        let is_target = |before: &str| {
+            let before = before.trim_end();
+            let last = before
+                .rsplit(|letter: char| !letter.is_ascii_alphabetic())
+                .next();
+            before.ends_with("::") || last.is_some_and(|word| word.eq_ignore_ascii_case("AS"))
+        };
+        let lower = sql.to_ascii_lowercase();
+        UuidGuard {
+            checks_params: true,
+            casts: lower
+                .match_indices("uuid")
+                .any(|(at, _)| is_target(&lower[..at])),
+            has_literal: sql.split('\'').skip(1).any(is_damaging_text),
+        }
+    }
+
+    /// Reports whether a value for a parameter of this type may be stored as a UUID.
+    pub(crate) fn may_be_uuid(self, kind: &Type) -> bool {
+        match *element_of(kind).unwrap_or(kind) {
+            Type::UUID | Type::UNKNOWN => self.checks_params,
+            Type::TEXT | Type::VARCHAR => self.casts,
+            _ => false,
+        }
+    }
+
+    /// Returns an error that names the parameter whose value would be stored as a damaging UUID.
+    #[inline]
+    pub(crate) fn check<'t>(
+        self,
+        types: impl Iterator<Item = &'t Type>,
+        values: &[ValueRef<'_>],
+    ) -> Result<()> {
+        if !self.checks_params {
+            return Ok(());
+        }
+        let mut params = values.iter().zip(types);
+        let found = params.position(|(value, kind)| {
+            self.may_be_uuid(kind)
+                && match *value {
+                    ValueRef::Uuid(uuid) => is_damaging(uuid),
+                    ValueRef::Text(text) | ValueRef::Json(text) => has_damaging_element(text),
+                    ValueRef::Blob(bytes) => has_damaging_bytes(bytes),
+                    _ => false,
+                }
+        });
+        found.map_or(Ok(()), |index| Err(at(index, damaging_uuid())))
+    }
+
+    /// Like [`check`](UuidGuard::check), for values that encode themselves.
+    #[cfg(feature = "postgres")]
+    pub(crate) fn check_own(self, types: &[Type], values: OwnParams<'_>) -> Result<()> {
+        for (index, (value, kind)) in values.iter().zip(types).enumerate() {
+            let mut bytes = Vec::new();
+            // Sending the value reports why it cannot be encoded.
+            if !self.may_be_uuid(kind)
+                || encode_own(*value, kind, Server::Picodata, &mut bytes).is_err()
+            {
+                continue;
+            }
+            if has_damaging_bytes(&bytes) || array::elements(&bytes).any(has_damaging_bytes) {
+                return Err(at(index, damaging_uuid()));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Bytes are a UUID, or a text.
+fn has_damaging_bytes(bytes: &[u8]) -> bool {
+    Uuid::from_slice(bytes).is_ok_and(is_damaging)
+        || std::str::from_utf8(bytes).is_ok_and(has_damaging_element)
+}
+
+/// Returns a text with a new parameter in place of each literal that would be a damaging UUID, and the number of
+/// the parameters before these. The types that the server infers for them are those of the literals.
+pub(crate) fn with_parameters(sql: &str) -> (String, usize) {
+    // The scanner would not see those in a block.
+    let numbers = sql.split('$').skip(1).filter_map(|rest| {
+        let digits = rest.split(|letter: char| !letter.is_ascii_digit()).next()?;
+        digits.parse::<u16>().ok()
+    });
+    let own = usize::from(numbers.max().unwrap_or(0));
+    let mut parts = sql.split('\'');
+    let (mut text, mut number) = (parts.next().unwrap_or_default().to_owned(), own);
+    while let Some(part) = parts.next() {
+        if is_damaging_text(part) {
+            number += 1;
+            // Writing to a `String` cannot fail.
+            let _ = write!(text, " ${number} {}", parts.next().unwrap_or_default());
+        } else {
+            text.extend(["'", part]);
+        }
+    }
+    (text, own)
+}

@@ -1,0 +1,116 @@
+//! Keeps the order of a batch on Picodata when one of its statements has to be prepared again.
+//!
+//! Each statement commits by itself there, whatever follows it. So the statements of a batch end with a Flush in place of a
+//! Sync: the server answers each at once, and after an error it skips all the others (`pgproto/client.rs`). They are then sent
+//! again, behind the failed one if that was only outdated. A batch without errors still takes one round trip.
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::stream::ResponsePattern;
+use crate::pool::driver::BatchStep;
+use crate::postgres::server::Server;
+use crate::postgres::session::PostgresSession;
+use crate::value::params::BatchItem;
+
+/// How often the rest of a batch is sent in this way. After that each statement has its own Sync, so that a batch of
+/// failing statements takes time in proportion to its length.
+const ROUNDS: u8 = 4;
+
+/// What it takes to send the rest of a batch again.
+#[derive(Default)]
+pub(crate) struct Resumption {
+    /// The statements that were sent last, if the server skips the rest of them after an error.
+    items: Vec<BatchItem>,
+    rounds: u8,
+    /// The number of results that were left when a statement was last retried. None is retried twice.
+    retried: usize,
+    /// The number of statements that could not be sent again, and the reason.
+    unsent: Option<(usize, Error)>,
+}
+
+impl Resumption {
+    pub(crate) fn of(items: &[BatchItem], server: Server) -> Self {
+        Resumption {
+            items: match server {
+                Server::Picodata => items.to_vec(),
+                Server::Postgres => Vec::new(),
+            },
+            ..Resumption::default()
+        }
+    }
+
+    /// Reports whether the statements end with a Flush, but for the last.
+    pub(crate) fn flushes(&self) -> bool {
+        !self.items.is_empty()
+    }
+}
+
+impl PostgresSession {
+    /// Reads the response to the next statement of the batch, up to its first row or its end.
+    pub(crate) fn resumed_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
+        // The error may have come amid the rows of the statement before.
+        self.resend_skipped(call);
+        loop {
+            if let Some((count @ 1.., error)) = &mut self.resumption.unsent {
+                *count -= 1;
+                return Some(Err(error.copy()));
+            }
+            let left = self.steps.len();
+            let statement = self.steps.pop_front()?;
+            let after = match self.resumption.flushes() {
+                true => self.steps.len(),
+                false => self.channel.outstanding().saturating_sub(1) as usize,
+            };
+            self.channel.stream.expect(ResponsePattern::before(after));
+            let taken = self.take_step(statement, call);
+            match &taken {
+                Err(error) if self.may_retry_step(error, left) => {
+                    self.resumption.retried = left;
+                    self.resend(left, true, call);
+                    continue;
+                }
+                Err(_) => self.resend_skipped(call),
+                Ok(_) => {}
+            }
+            if self.steps.is_empty() {
+                self.resumption.items = Vec::new();
+            }
+            return Some(taken);
+        }
+    }
+
+    fn may_retry_step(&self, error: &Error, left: usize) -> bool {
+        self.resumption.flushes()
+            && self.resumption.retried != left
+            && (error.kind(), error.outcome()) == (ErrorKind::Busy, Outcome::Rejected)
+    }
+
+    /// Sends the statements again that the server has skipped, if it has: it has then answered their Sync.
+    fn resend_skipped(&mut self, call: &Call<'_>) {
+        let is_awaited = self.steps.front().is_some_and(|next| next.syncs > 0);
+        if self.resumption.flushes() && is_awaited && self.channel.outstanding() == 0 {
+            self.resend(self.steps.len(), false, call);
+        }
+    }
+
+    /// Sends the last `count` statements again. A change of the schema that has outdated one may have outdated all.
+    #[cold]
+    fn resend(&mut self, count: usize, is_outdated: bool, call: &Call<'_>) {
+        let mut items = std::mem::take(&mut self.resumption.items);
+        items.drain(..items.len().saturating_sub(count));
+        self.steps.clear();
+        self.reading.end();
+        if is_outdated {
+            items.iter().for_each(|item| self.forget_stale(&item.sql));
+        }
+        self.resumption.rounds += 1;
+        if self.resumption.rounds < ROUNDS {
+            self.resumption.items.clone_from(&items);
+        }
+        if let Err(mut error) = self.send_batch(&items, call) {
+            // The number would count from the first of these statements.
+            error.take_item();
+            self.resumption.unsent = Some((count, error.with_outcome(Outcome::NotSent)));
+        }
+    }
+}

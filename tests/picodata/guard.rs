@@ -1,0 +1,113 @@
+//! What would end or damage an instance is not sent, unless `crash_guard` is off.
+
+use crate::common::picodata::PicodataCluster;
+use quorate::{Batch, ErrorKind, Outcome, Pool, Result, ValueRef};
+use uuid::Uuid;
+
+const ODD: &str = "00000000-0000-0000-f000-000000000001";
+const INSERT: &str = "INSERT INTO item (id, u) VALUES (1, $1)";
+
+fn start(options: &str) -> (PicodataCluster, Pool) {
+    let cluster = PicodataCluster::start(1);
+    let pool = Pool::open(&format!("{}?{options}", cluster.url(0))).unwrap();
+    pool.exec("CREATE TABLE item (id INT PRIMARY KEY, u UUID, t TEXT)", ())
+        .unwrap();
+    (cluster, pool)
+}
+
+#[track_caller]
+fn is_refused<T: std::fmt::Debug>(result: Result<T>) {
+    let error = result.unwrap_err();
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Unsupported, Outcome::NotSent),
+        "{error}"
+    );
+    assert!(
+        error.message().contains("crash_guard") && !error.message().contains(ODD),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_damaging_uuid_is_refused_in_every_form_and_call() {
+    let (_cluster, pool) = start("");
+    let uuid = Uuid::parse_str(ODD).unwrap();
+    let (plain, braced) = (
+        uuid.simple().to_string(),
+        format!("{{{}}}", ODD.to_uppercase()),
+    );
+    let texts = [ODD, &plain, &braced].map(ValueRef::Text);
+    for value in [ValueRef::Uuid(uuid), ValueRef::Blob(uuid.as_bytes())]
+        .into_iter()
+        .chain(texts)
+    {
+        is_refused(pool.exec(INSERT, [value]));
+        is_refused(pool.exec("UPDATE item SET u = $1", [value]));
+        is_refused(pool.acquire().unwrap().exec_many(INSERT, [[value]]));
+        // The types of a statement are not known before its table is.
+        let mut batch = Batch::new();
+        batch
+            .queue("CREATE TABLE late (u UUID PRIMARY KEY)", ())
+            .unwrap();
+        batch
+            .queue("INSERT INTO late VALUES ($1)", [value])
+            .unwrap();
+        is_refused(pool.send_batch(&batch));
+    }
+    is_refused(pool.exec("UPDATE item SET u = $1::text::uuid", [ODD]));
+    for sql in [
+        "INSERT INTO item (id, t, u) VALUES (1, 'it''s', '{}')",
+        "UPDATE item SET u = '{}'",
+        "CALL p('{}')",
+    ] {
+        let sql = sql.replace("{}", ODD);
+        is_refused(pool.exec(&sql, ()));
+        let mut batch = Batch::new();
+        batch.queue(sql, ()).unwrap();
+        is_refused(pool.send_batch(&batch));
+    }
+    assert_eq!(
+        pool.query_row::<(i64,)>("SELECT count(*) FROM item", ())
+            .unwrap(),
+        (0,)
+    );
+}
+
+#[test]
+fn only_the_digits_e_and_f_are_refused_and_only_for_a_uuid() {
+    let (_cluster, pool) = start("");
+    for digit in 0..16_i64 {
+        let text = ODD.replace('f', &format!("{digit:x}"));
+        let done = pool.exec("INSERT INTO item (id, u) VALUES ($1, $2)", (digit, &text));
+        assert_eq!(done.is_ok(), digit < 14, "{text}");
+    }
+    pool.exec("INSERT INTO item (id, t) VALUES (20, $1)", [ODD])
+        .unwrap();
+    pool.exec(
+        format!("INSERT INTO item (id, t) VALUES ($1, '{ODD}')"),
+        [21],
+    )
+    .unwrap();
+    let count = format!("SELECT count(*) FROM item WHERE t = '{ODD}'");
+    assert_eq!(pool.query_row::<(i64,)>(count, ()).unwrap(), (2,));
+}
+
+#[test]
+fn the_privileges_of_admin_are_left_alone() {
+    let (_cluster, pool) = start("");
+    is_refused(pool.exec("grant admin to few", ()));
+    is_refused(pool.exec("REVOKE READ TABLE FROM \"admin\";", ()));
+    pool.exec("REVOKE READ TABLE FROM admin2", ()).unwrap();
+}
+
+#[test]
+fn the_guard_can_be_lifted() {
+    let (_cluster, pool) = start("crash_guard=off");
+    pool.exec(INSERT, [ODD]).unwrap();
+    // The stand-in has no procedures.
+    assert_eq!(
+        pool.exec("CALL p($1)", [1]).unwrap_err().kind(),
+        ErrorKind::Database
+    );
+}
