@@ -63,6 +63,8 @@ pub(crate) struct InsertPlan {
     pub(crate) types: Box<[postgres_types::Type]>,
     /// The values of each row, in the order of the parameters.
     pub(crate) rows: Vec<Vec<Value>>,
+    /// Whether they are the first rows of their call.
+    pub(crate) is_first: bool,
 }
 
 /// A session that can send many rows of an INSERT as one statement, as Picodata's can.

@@ -103,6 +103,14 @@ fn each_master_gets_its_rows_in_few_statements() {
 }
 
 #[test]
+fn the_first_rows_of_a_new_pool_wait_for_the_map() {
+    let (cluster, _) = ready(2, "");
+    let pool = Pool::open(&format!("{}?rows_in_flight=2048", cluster.url(0))).unwrap();
+    load(&pool, INSERT, 1..=2048).unwrap();
+    assert!(rows_by_instance(&cluster, "item").iter().sum::<usize>() >= 2046);
+}
+
+#[test]
 fn names_question_marks_and_keys_as_texts_are_gathered() {
     let (cluster, pool) = ready(2, "");
     let rows = (1..=100).map(|id| {

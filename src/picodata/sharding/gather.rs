@@ -5,18 +5,26 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use serde_json::Value as Json;
 
 use crate::error::Result;
+use crate::net::backoff::Backoff;
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::picodata::discovery::{self, optional, text};
 use crate::picodata::sharding::hash::KeyType;
-use crate::picodata::sharding::{MAP_AGE, OLDEST, Sharding};
+use crate::picodata::sharding::{Buckets, MAP_AGE, OLDEST, Sharding};
 use crate::pool::capabilities::InsertPlan;
 use crate::pool::driver::{Session, read_rows};
 use crate::system;
 use crate::value::{Value, ValueRef};
+
+/// How long the first rows of a call wait for a map that is not read yet: for each row, about as long as a statement of
+/// its own would take.
+const WAIT_FOR_ROW: Duration = Duration::from_millis(1);
+const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 impl Sharding {
     /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. Returns `None`
@@ -44,8 +52,32 @@ impl Sharding {
             }
         }
         let key = &described.key;
-        let tier = key.tier.as_ref();
-        Ok(tier.and_then(|tier| self.by_replicaset(tier, &key.key, &plan.rows, refresh)))
+        Ok(key.tier.as_ref().and_then(|tier| {
+            if plan.is_first {
+                let rows = u32::try_from(plan.rows.len()).unwrap_or(u32::MAX);
+                let limit = WAIT_FOR_ROW.saturating_mul(rows).min(LONGEST_WAIT);
+                let left = call.deadline.remaining().unwrap_or(Duration::MAX);
+                self.wait_for_map(
+                    tier,
+                    refresh,
+                    &call.at_most(Deadline::after(limit.min(left / 4))),
+                );
+            }
+            self.by_replicaset(tier, &key.key, &plan.rows, refresh)
+        }))
+    }
+
+    /// Waits until the worker has read and compared the maps of a tier, or the call ends.
+    fn wait_for_map(&self, tier: &str, refresh: &dyn Fn(), call: &Call<'_>) {
+        let is_read = |buckets: Arc<Buckets>| {
+            buckets.was_compared.load(Ordering::Acquire) && system::elapsed(buckets.read) < OLDEST
+        };
+        if self.buckets(tier, refresh).is_some_and(is_read) {
+            return;
+        }
+        refresh();
+        let mut backoff = Backoff::new(WAIT_FOR_ROW, 8 * WAIT_FOR_ROW);
+        while backoff.pause(call).is_ok() && !self.buckets(tier, refresh).is_some_and(is_read) {}
     }
 
     fn by_replicaset(

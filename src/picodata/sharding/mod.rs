@@ -106,6 +106,8 @@ struct Buckets {
     was_settled: AtomicBool,
     /// Whether all instances have returned this map, for however short a time.
     is_agreed: AtomicBool,
+    /// Whether the maps of the instances have ever been compared.
+    was_compared: AtomicBool,
     count: Option<u64>,
     /// The reason why the map or the count is missing.
     fault: Option<Error>,
@@ -294,6 +296,7 @@ impl Sharding {
             drop(settling);
             if let Some(Some(buckets)) = self.tiers.read().get(tier) {
                 buckets.is_agreed.store(is_agreed, Ordering::Relaxed);
+                buckets.was_compared.store(true, Ordering::Release);
                 buckets.is_settled.store(is_over, Ordering::Relaxed);
                 buckets.was_settled.fetch_or(is_over, Ordering::Relaxed);
             }
@@ -401,6 +404,7 @@ impl Sharding {
             is_settled: AtomicBool::new(is_same && is_followed),
             was_settled: AtomicBool::new(was_settled),
             is_agreed: AtomicBool::new(is_same && is_set(|before| &before.is_agreed)),
+            was_compared: AtomicBool::new(is_set(|before| &before.was_compared)),
             count,
             fault,
         });

@@ -52,6 +52,7 @@ impl GatheredInserts for PostgresSession {
             insert,
             types: prepared.params.clone(),
             rows: ordered,
+            is_first,
         }))
     }
 
