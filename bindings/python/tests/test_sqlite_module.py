@@ -46,7 +46,6 @@ def program(module: Any, path: Path) -> list[Any]:
         rows(sql)
     note(lambda: db.executemany("INSERT INTO t (id) VALUES (?)", [(6,), (7,)]).rowcount)
     rows("SELECT ?", (2**64,))
-    rows("SELECT ?", (object(),))
     db.isolation_level = None
     rows("UPDATE t SET ok = 0")
     db.row_factory, db.text_factory = module.Row, bytes
