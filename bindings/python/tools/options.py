@@ -45,7 +45,7 @@ def of_pools() -> dict[str, str]:
             kind = TYPES.get(parser, "Value") if form in ("field!", "of_node!") else "Value"
             # Two databases may have an option of one name.
             found[name] = kind if found.get(name, kind) == kind else "Value"
-    return found | {"password": "str | PasswordFunction"}
+    return found | {"password": "str | PasswordFunction", "timeout": "Duration"}
 
 
 def of_setter(path: str) -> dict[str, str]:

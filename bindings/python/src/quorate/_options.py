@@ -32,6 +32,7 @@ class Options(TypedDict, total=False):
     client_encoding: Value
     connect_timeout: Value
     convert_types: bool | str
+    crash_guard: bool | str
     dbname: Value
     dial_timeout: Duration
     disk_mode: bool | str
@@ -40,6 +41,7 @@ class Options(TypedDict, total=False):
     failure_domain: Value
     fallback_application_name: Value
     fast_election: bool | str
+    forbidden_tiers: Value
     group_commit: Value
     gssdelegation: Value
     gssencmode: Value
@@ -82,6 +84,7 @@ class Options(TypedDict, total=False):
     role: Value
     role_management: bool | str
     roles_interval: Duration
+    rows_in_flight: Value
     service_url: Value
     session_reset: Value
     sharding: Value
