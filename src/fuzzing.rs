@@ -27,7 +27,9 @@ use crate::net::socket::Socket;
 use crate::node_store::yaml;
 use crate::picodata::discovery::{Discovery, Leader, decode_schema, decode_tier};
 use crate::picodata::sharding::{BucketMap, Distribution, StatementKey, StatementKeys};
+use crate::pool::copying::{CopyRequest, Copying};
 use crate::pool::driver::{Attempt, BatchStep, NextRow, Session};
+use crate::pool::inbox::Inbox;
 use crate::postgres::login::admission::Admission;
 use crate::postgres::login::connect;
 use crate::postgres::message;
@@ -391,6 +393,55 @@ fn use_session(session: &mut dyn Session) {
 
 /// Treats bytes as everything that a PostgreSQL server sends.
 pub fn postgres_session(data: &[u8]) {
+    with_postgres_session(data, use_session);
+}
+
+/// Like [`postgres_session`], for a session that copies in both directions and waits for notifications.
+pub fn postgres_copy(data: &[u8]) {
+    with_postgres_session(data, |session| {
+        let (call, inbox) = (call(), Arc::new(Inbox::default()));
+        let listening = session.asynchronous().expect("BUG: no notifications");
+        listening.deliver_to(Arc::downgrade(&inbox));
+        for sql in ["COPY t TO STDOUT", "COPY t FROM STDIN"] {
+            let copying = session.copying().expect("BUG: no COPY");
+            if let Err(error) = run_copy(copying, sql, data, &call) {
+                assert!(!error.to_string().is_empty());
+            }
+        }
+        let listening = session.asynchronous().expect("BUG: no notifications");
+        while listening.receive_notification(&inbox, &call).is_ok() {
+            assert!(inbox.take().is_some());
+        }
+        assert!(call.check().is_ok(), "the session has hung");
+    });
+}
+
+/// Runs a COPY to its end. A row that is written has `data` in each column.
+fn run_copy(session: &mut dyn Copying, sql: &str, data: &[u8], call: &Call<'_>) -> Result<()> {
+    let request = CopyRequest {
+        sql,
+        direction: None,
+        chooses_format: false,
+    };
+    let (start, mut buffer) = (session.start_copy(&request, call)?, Vec::new());
+    let Some(mut encoder) = start.encoder else {
+        while session.receive_copy(&mut buffer, call)?.is_none() {
+            buffer.clear();
+        }
+        return Ok(());
+    };
+    let text = String::from_utf8_lossy(data);
+    let row = vec![ValueRef::Text(&text); start.columns.min(8)];
+    if encoder.row(&row, &mut buffer).is_err() {
+        return session.abort_copy(call);
+    }
+    // No value ends its row or its field.
+    let ends = buffer.iter().filter(|byte| b"\t\r\n".contains(byte));
+    assert!(start.is_binary || ends.count() == row.len().max(1));
+    session.finish_copy(call).map(drop)
+}
+
+fn with_postgres_session(data: &[u8], run: impl FnOnce(&mut dyn Session)) {
     static OPTIONS: OnceLock<Arc<ConnectOptions>> = OnceLock::new();
     let options = OPTIONS.get_or_init(|| {
         let mut options = ConnectOptions::new(Server::Postgres, "user");
@@ -402,7 +453,7 @@ pub fn postgres_session(data: &[u8]) {
     let admission = Admission::default();
     let mut turn = admission.turn(Instant::now(), Attempt::ALONE);
     match connect::start(socket, "", options, &mut turn, &call()) {
-        Ok(mut session) => use_session(&mut session),
+        Ok(mut session) => run(&mut session),
         Err(refused) => assert!(!refused.error.to_string().is_empty()),
     }
 }

@@ -77,6 +77,7 @@ targets!(
     node_store,
     parameter_sets,
     postgres,
+    postgres_copy,
     postgres_session,
     request,
     response,

@@ -100,3 +100,38 @@ impl Input {
         (len > 0).then(|| self.take(len))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate::Database;
+
+    use super::*;
+
+    #[test]
+    fn the_data_is_the_same_in_any_portions() {
+        const LINES: [&str; 7] = [
+            "\n", "a\\.\n", "\\\\.\n", "\\.x\n", " \\.\r\n", "\\\n", "'; --\n",
+        ];
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..1000 {
+            let data: String = (0..random.usize(..6))
+                .map(|_| LINES[random.usize(..LINES.len())])
+                .collect();
+            let text = format!("\n{data}\\.{}rest", ["\n", "\r\n"][random.usize(..2)]);
+            let (mut input, mut rest, mut found) =
+                (Input::new(Database::Picodata), &*text, String::new());
+            input.begin_data();
+            while input.is_in_data() {
+                if let Some(part) = input.data() {
+                    found.push_str(part);
+                    continue;
+                }
+                let (part, after) = rest.split_at(random.usize(1..=rest.len().min(9)));
+                input.push(part);
+                rest = after;
+            }
+            input.push(rest);
+            assert_eq!((found, input.rest()), (data, "rest"));
+        }
+    }
+}
