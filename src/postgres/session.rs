@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! | --- | --- |
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
-//! | `run` | runs a statement, and retries it where that is harmless |
+//! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
 //! | `gathered` | many rows of an INSERT as one statement |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
@@ -23,14 +23,12 @@ mod resume;
 mod run;
 mod shared_sync;
 mod stop;
+mod typed_params;
 mod types;
 mod unread_rows;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-
-#[cfg(feature = "postgres")]
-use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -38,8 +36,6 @@ use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
-#[cfg(feature = "postgres")]
-use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{
     Asynchronous, DeferredBegin, GatheredInserts, PostgresProtocol, TypedParams,
 };
@@ -63,7 +59,6 @@ use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Dialect, Effect, SessionEffect, is_blank};
-use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef, check_count};
 use crate::value::row::{Cell, Columns};
 
@@ -585,51 +580,5 @@ impl DeferredBegin for PostgresSession {
             true => BeginStatus::Open,
             false => BeginStatus::Lost,
         }
-    }
-}
-
-impl TypedParams for PostgresSession {
-    #[cfg(feature = "postgres")]
-    fn exec_own(
-        &mut self,
-        sql: &str,
-        params: OwnParams<'_>,
-        call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        self.begin(call)?;
-        if is_blank(sql, self.dialect) {
-            return check_count(0, params.len()).map(|()| ExecResult::default());
-        }
-        self.run_to_end(sql, StatementParams::Own(params), call)
-    }
-
-    #[cfg(feature = "postgres")]
-    fn query_own(
-        &mut self,
-        sql: &str,
-        params: OwnParams<'_>,
-        call: &Call<'_>,
-    ) -> Result<Arc<[Type]>> {
-        self.begin(call)?;
-        self.written = ExecResult::default();
-        if is_blank(sql, self.dialect) {
-            self.reading.begin_empty();
-            return check_count(0, params.len()).map(|()| Arc::default());
-        }
-        let prepared = self.run_for_rows(sql, StatementParams::Own(params), call)?;
-        self.reading.shape = prepared.shape.as_sent();
-        let columns = &prepared.shape.columns;
-        let types = (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
-        Ok(types.map(|number| self.type_of(number)).collect())
-    }
-
-    fn exec_each(
-        &mut self,
-        sql: &str,
-        sets: &[&[ValueRef<'_>]],
-        call: &Call<'_>,
-    ) -> Result<Option<ExecResult>> {
-        self.begin(call)?;
-        self.run_each(sql, sets, call)
     }
 }
