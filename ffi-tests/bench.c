@@ -1,6 +1,8 @@
 /* Does the same as examples/ffi_bench.rs, through the C ABI: `point N` runs N point queries on one connection, `row
  * N` does it with one call for each, and `pool N` checks out a connection for each. `scan` reads a million rows of
- * three columns in bulk, and `setup` creates the data. Prints nanoseconds. */
+ * three columns in bulk, and `setup` creates the data. Prints nanoseconds.
+ *
+ * QUORATE_BENCH_HOOK adds work for each statement: `log` a log of slow ones, `empty` a hook, `span` a hook that asks for the span. */
 #include "test.h"
 #include <time.h>
 
@@ -90,9 +92,27 @@ static void scan(quorate_pool *pool)
     quorate_rows_free(rows);
 }
 
+static void hook(void *wants_span, const quorate_report *report)
+{
+    CHECK(!wants_span || quorate_report_span(report));
+}
+
+static quorate_pool *open_hooked(const char *work)
+{
+    quorate_config *config = NULL;
+    quorate_pool *pool = NULL;
+    if (!work) return open_pool();
+    if (strcmp(work, "log") == 0) return open_with("log_slow", "1m");
+    OK(quorate_config_new(TEXT(url()), &config, &error));
+    OK(quorate_config_set_statement_hook(config, NULL, hook, strcmp(work, "span") == 0 ? &error : NULL, NULL, &error));
+    OK(quorate_pool_open_config(config, &pool, &error));
+    quorate_config_free(config);
+    return pool;
+}
+
 int main(int argc, char **argv)
 {
-    quorate_pool *pool = open_pool();
+    quorate_pool *pool = open_hooked(getenv("QUORATE_BENCH_HOOK"));
     uint64_t start = nanoseconds();
     CHECK(argc > 1);
     if (strcmp(argv[1], "point") == 0) {

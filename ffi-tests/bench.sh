@@ -62,6 +62,9 @@ for url in "dqlite://$host:9201/c" "$postgres?topology=off&placeholders=question
         echo "$database, $what: $native instructions of user code in Rust, $abi through the C ABI" \
             "($(((1000 * (abi - native)) / native)) per mille more)"
     done
+    for hook in log empty span; do
+        echo "$database, pool with the hook \"$hook\": $(export QUORATE_BENCH_HOOK=$hook && per_query pool "$work/bench") instructions"
+    done
     for turn in 1 2 3; do
         native=$(target/release/examples/ffi_bench scan)
         abi=$("$work/bench" scan)

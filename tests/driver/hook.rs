@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate::{Batch, Config, Outcome, Pool, Report, TransactionMode};
 
 use crate::common::cluster::Cluster;
-use crate::common::wait_for;
+use crate::common::{shell, wait_for};
 
 const LONG: Duration = Duration::from_secs(60);
 const INSERT: &str = "INSERT INTO t VALUES (?)";
@@ -202,6 +202,18 @@ fn a_panic_of_the_hook_does_not_hide_the_result() {
     config.set_statement_hook(|_| panic!("in the hook"));
     let pool = Pool::with_config(config).unwrap();
     assert_eq!(pool.query_row::<i64>("SELECT 7", ()).unwrap(), 7);
+}
+
+#[test]
+fn slow_statements_go_to_standard_error_if_the_program_takes_no_messages() {
+    let cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app?log_slow=1ns", cluster.address(0));
+    let ended = shell::pipe(&[&url], "SELECT 'secret' AS a;\n");
+    let is_logged = |line: &str| {
+        line.starts_with("quorate: slow statement: duration=")
+            && line.ends_with("returned=1 changed=0: SELECT ? AS a")
+    };
+    assert!(ended.err.lines().any(is_logged), "{ended:?}");
 }
 
 #[cfg(feature = "postgres")]

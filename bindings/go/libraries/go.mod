@@ -65,6 +65,7 @@ require (
 	github.com/olekukonko/ll v0.1.4-0.20260115111900-9e59c2286df0 // indirect
 	github.com/olekukonko/tablewriter v1.1.3 // indirect
 	github.com/puzpuzpuz/xsync/v3 v3.5.1 // indirect
+	github.com/quorate/quorate/bindings/go/otelquorate v0.0.0-00010101000000-000000000000
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2 // indirect
 	github.com/riverqueue/river/rivershared v0.51.2 // indirect
 	github.com/rogpeppe/go-internal v1.16.0 // indirect
@@ -94,3 +95,5 @@ require (
 )
 
 tool entgo.io/ent/cmd/ent
+
+replace github.com/quorate/quorate/bindings/go/otelquorate => ../otelquorate

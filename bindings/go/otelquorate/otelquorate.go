@@ -4,7 +4,7 @@
 //	err = connector.SetStatementHook(otelquorate.Hook())
 //	db := sql.OpenDB(connector)
 //
-// The packages picodata and dqlite take the hook by their option WithStatementHook. Each span has the kind client and the
+// The packages picodata, dqlite and dqlite/app take the hook by their option WithStatementHook. Each span has the kind client and the
 // standard attributes of databases, and is a child of the span in the context of its call.
 package otelquorate
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/bindings/go/dqlite/app"
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 	"github.com/quorate/quorate/bindings/go/otelquorate"
 	"github.com/quorate/quorate/bindings/go/picodata"
@@ -110,6 +111,21 @@ func TestAWriteThroughAFailover(t *testing.T) {
 		span.Events[0].Time.Before(span.StartTime) || span.Events[0].Time.After(span.EndTime) {
 		t.Errorf("after the end of %s: %+v", old, span)
 	}
+}
+
+func TestAnAppTakesTheHook(t *testing.T) {
+	tr := newTracing()
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	address := listener.Addr().String()
+	must(0, listener.Close())
+	node := must(app.New(t.TempDir(), app.WithAddress(address), app.WithStatementHook(tr.hook())))
+	defer node.Close()
+	ctx := tr.start()
+	must(0, node.Ready(ctx))
+	db := must(node.Open(context.Background(), "app"))
+	defer db.Close()
+	must(db.ExecContext(ctx, "CREATE TABLE fruit (name TEXT)"))
+	tr.expect(t, ctx, "CREATE TABLE")
 }
 
 func TestSpans(t *testing.T) {

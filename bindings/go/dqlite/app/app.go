@@ -105,6 +105,7 @@ func (a *App) open(dir string) error {
 	options := []driver.Option{
 		driver.WithLogFunc(a.options.log),
 		driver.WithTracing(a.options.tracing),
+		dqlite.WithStatementHook(a.options.hook),
 		dqlite.WithBusyTimeout(a.options.busy.Milliseconds()),
 	}
 	if a.options.leaderConns != nil {

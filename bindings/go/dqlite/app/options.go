@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/cluster"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
 // Option configures an App.
@@ -21,6 +22,7 @@ type options struct {
 	ctx         context.Context
 	log         client.LogFunc
 	tracing     client.LogLevel
+	hook        quorate.StatementHook
 	leaderConns *int64
 	roles       func(leader client.NodeInfo, cluster []client.NodeInfo) error
 	// listen and dialTLS are the TLS configurations. Both or neither are set.
@@ -126,6 +128,11 @@ func WithLogFunc(log client.LogFunc) Option {
 // WithTracing logs each statement, with the time that it took, at the given level.
 func WithTracing(level client.LogLevel) Option {
 	return func(o *options) { o.tracing = level }
+}
+
+// WithStatementHook sets the function that gets a report of each statement on the databases that Open returns.
+func WithStatementHook(hook quorate.StatementHook) Option {
+	return func(o *options) { o.hook = hook }
 }
 
 // WithFailureDomain sets the number of the node's failure domain. Voters are spread over the domains. The default is
