@@ -2100,7 +2100,7 @@ quorate_status quorate_config_new(const char *url,
  *
  * Options of all databases:
  *
- * - `timeout` (default 30s): the deadline of each call that sets none; 0 is no deadline
+ * - `timeout` (default 30s): the deadline of each call that sets none; 0 is no deadline. For `wait_balanced`, the default is 10m
  * - `acquire_timeout` (default 10s): the longest time that a call waits for a connection, including the lookup of the leader; 0 is no separate limit
  * - `pool_max_conns` (default 10): the maximum number of connections to one node
  * - `pool_min_conns` (default 0): the number of connections that are kept open
@@ -2109,7 +2109,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_max_conn_idle_time` (default 30m): the idle time after which a connection is closed (checked every 30 s); 0 is never
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
- * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
+ * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
  * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against attackers who listen
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
@@ -2129,6 +2129,7 @@ quorate_status quorate_config_new(const char *url,
  * - `busy_timeout` (default 5s): how long a statement outside of a transaction and of a batch is retried while another connection holds the lock; 0 is no retry
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
+ * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and times; `off` returns the integers and texts that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
@@ -2174,14 +2175,16 @@ quorate_status quorate_config_new(const char *url,
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
+ * - `crash_guard` (default on): whether statements and values that end or damage a Picodata instance are refused; see [Picodata](picodata.md#what-ends-or-damages-an-instance)
  * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read yet; `off` returns that error at once
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
  * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets before statements and `ShardingKey` use it; their maps lag by up to 10 s
  * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([many rows](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
- * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`
+ * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`; the user must be allowed to read `_pico_replicaset`
  * - `tier`: the tiers whose instances are used, separated by commas; all by default
+ * - `forbidden_tiers`: the tiers whose instances get no calls, separated by commas
  * - `failure_domain`: instances that share the most of `name=value,name=value` are preferred
  * - `topology` (default on): whether the instances are learned from the cluster; `off` uses only the given hosts
  * - `topology_interval` (default 500ms): how often the list of instances is read; after an error, it is read at once
@@ -2470,7 +2473,7 @@ quorate_status quorate_pool_ping(const struct quorate_pool *pool,
  *
  * While buckets move, after an instance has joined or left, a newly written row may end up where a lookup by its
  * key does not go, with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout passes first; the error says
- * what the call waited for.
+ * what the call waited for. The default timeout of this call is ten minutes, unless the option `timeout` is set.
  *
  * Since 0.2.0.
  */

@@ -9,7 +9,7 @@
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
-//! | `resume` | sends the rest of a batch again that Picodata has skipped after an error |
+//! | `resume` | sends the rest of a batch again that Picodata has skipped after an error; `resumption`: what is kept for that |
 //! | `guard` | applies the option `crash_guard` |
 
 mod batch;
@@ -20,6 +20,7 @@ mod listen;
 mod prepare;
 mod reset;
 mod resume;
+mod resumption;
 mod run;
 mod shared_sync;
 mod stop;
@@ -53,7 +54,7 @@ use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
 use crate::postgres::session::batch::BatchStatement;
 use crate::postgres::session::prepare::Names;
-use crate::postgres::session::resume::Resumption;
+use crate::postgres::session::resumption::Resumption;
 use crate::postgres::session::shared_sync::QuickTexts;
 use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Kind, Prepared, StatementParams};

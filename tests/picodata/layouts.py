@@ -89,8 +89,20 @@ class TwoTiers(unittest.TestCase):
     def test_d_the_check_finds_replicas_that_have_stopped(self) -> None:
         pool = self.pool(crash_guard="off")
         pool.exec("CREATE TABLE odd (id INT PRIMARY KEY, u UUID)")
+        pool.exec("CREATE UNLOGGED TABLE scratch (id INT PRIMARY KEY)")
+        pool.exec("INSERT INTO scratch VALUES (1)")
         self.assertEqual(findings(self.cluster.url()), {})
         pool.exec("INSERT INTO odd VALUES (1, ?)", ("00000000-0000-0000-f000-000000000001",))
+        self.assertIn("odd", findings(self.cluster.url()).get("replication", ""))
+
+        def refusal() -> quorate.Error | None:
+            try:
+                pool.query_row("SELECT count(*) FROM odd OPTION (read_preference = replica)")
+            except quorate.Error as error:
+                return error
+            return None
+
+        self.cluster.wait_for("the cluster to give up on the replica", refusal)
         self.assertIn("odd", findings(self.cluster.url()).get("replication", ""))
 
 

@@ -8,42 +8,11 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::BatchStep;
-use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
-use crate::value::params::BatchItem;
 
 /// How often the rest of a batch is sent in this way. After that each statement has its own Sync, so that a batch of
 /// failing statements takes time in proportion to its length.
 const ROUNDS: u8 = 4;
-
-/// What it takes to send the rest of a batch again.
-#[derive(Default)]
-pub(crate) struct Resumption {
-    /// The statements that were sent last, if the server skips the rest of them after an error.
-    items: Vec<BatchItem>,
-    rounds: u8,
-    /// The number of results that were left when a statement was last retried. None is retried twice.
-    retried: usize,
-    /// The number of statements that could not be sent again, and the reason.
-    unsent: Option<(usize, Error)>,
-}
-
-impl Resumption {
-    pub(crate) fn of(items: &[BatchItem], server: Server) -> Self {
-        Resumption {
-            items: match server {
-                Server::Picodata => items.to_vec(),
-                Server::Postgres => Vec::new(),
-            },
-            ..Resumption::default()
-        }
-    }
-
-    /// Reports whether the statements end with a Flush, but for the last.
-    pub(crate) fn flushes(&self) -> bool {
-        !self.items.is_empty()
-    }
-}
 
 impl PostgresSession {
     /// Reads the response to the next statement of the batch, up to its first row or its end.

@@ -57,7 +57,7 @@ pub(super) fn check(
         Ok(tables) if tables.is_empty() => {}
         Ok(tables) => {
             let text = format!(
-                "replicas do not follow their masters: for {} s they have kept another number of rows in {}",
+                "replicas do not follow their masters: for {} s they have had another number of rows, or no answer, for {}",
                 PATIENCE.as_secs(),
                 shortened(tables.join(", "))
             );
@@ -111,9 +111,9 @@ struct Counter<'p> {
 }
 
 impl Counter<'_> {
-    /// Returns the numbers of rows that replicas have and that the masters had neither just before nor just after. Returns
-    /// none if the server refuses: the table is unlogged, or the user may not read it.
-    fn other_counts(&self, table: &str) -> Result<BTreeSet<i64>> {
+    /// Returns the numbers of rows that replicas have and that the masters had neither just before nor just after. `None`
+    /// stands for a refusal: vshard stops asking a replica whose replication has been broken for a while.
+    fn other_counts(&self, table: &str) -> Result<BTreeSet<Option<i64>>> {
         let mut connection = self.pool.within(self.time_limit).acquire()?;
         let table = table.replace('"', "\"\"");
         let mut count = |from: &str| {
@@ -122,17 +122,23 @@ impl Counter<'_> {
                 .query_row::<(i64,)>(sql, ())
                 .map(|(count,)| count)
         };
-        let compared = count("leader").and_then(|before| {
-            let mut counts = (0..self.reads)
-                .map(|_| count("replica"))
-                .collect::<Result<BTreeSet<_>>>()?;
-            let after = count("leader")?;
-            counts.retain(|count| !(before.min(after)..=before.max(after)).contains(count));
-            Ok(counts)
-        });
-        match compared {
-            Err(error) if error.outcome() == Outcome::Rejected => Ok(BTreeSet::new()),
-            compared => compared,
+        let before = match count("leader") {
+            // The user may not read the table, it is gone, or the server has no such option.
+            Err(error) if error.outcome() == Outcome::Rejected => return Ok(BTreeSet::new()),
+            before => before?,
+        };
+        let mut counts = BTreeSet::new();
+        for _ in 0..self.reads {
+            match count("replica") {
+                // Such a table is not replicated.
+                Err(error) if error.message().ends_with("when querying unlogged tables") => {}
+                Err(error) if error.outcome() == Outcome::Rejected => _ = counts.insert(None),
+                found => _ = counts.insert(Some(found?)),
+            }
         }
+        let after = count("leader")?;
+        let expected = before.min(after)..=before.max(after);
+        counts.retain(|count| count.is_none_or(|count| !expected.contains(&count)));
+        Ok(counts)
     }
 }
