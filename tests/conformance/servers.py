@@ -18,7 +18,7 @@ import dqlite_nodes
 from cluster import STANDIN, loopback
 from picodata_servers import SETTINGS, PicodataServers
 from processes import wait_for
-from real_picodata import RealPicodata
+from real_picodata import PASSWORD, RealPicodata
 
 # An election then begins after 1.5 s of silence, which a busy machine does not cause.
 dqlite_nodes.LATENCY_MS = 100
@@ -193,6 +193,7 @@ class Picodata(Server):
         self.cluster.start()
         self.addresses = self.cluster.addresses()
         self.url = self.cluster.url("tester").replace(",".join(self.addresses), "{hosts}")
+        self.variables = {"user": "tester", "password": PASSWORD}
 
     def command(self, word: str, index: int) -> None:
         getattr(self.cluster, word)(index)

@@ -436,7 +436,7 @@ fn a_call_ends_by_its_deadline_and_the_pool_still_works() {
     );
     // Connecting and preparing may take longer than the deadline.
     let mut connection = cluster.pool.acquire().unwrap();
-    connection.prepare(&slow).unwrap();
+    connection.prepare(&*slow).unwrap();
     connection.set_timeout(Some(Duration::from_millis(100)));
     let start = Instant::now();
     let error = connection.query_row::<(i64,)>(&slow, ()).unwrap_err();
