@@ -32,6 +32,7 @@ help:
 	@echo "make test-released   the tests of the last release, against today's library and bindings"
 	@echo "make directory-load  eight processes open a directory, write and close it, for a minute"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
+	@echo "make bench-many-rows  many rows into a real Picodata (QUORATE_PICODATA), beside picodata-go and picopyn"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make bench-proofs  what it costs on PostgreSQL to be certain of outcomes, values and sessions"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"

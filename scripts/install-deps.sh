@@ -256,6 +256,8 @@ peers)
     need_go
     need_libpq
     need_venv
+    # Measures the peak memory of a program.
+    [ -x /usr/bin/time ] || need "GNU time" time
     ;;
 fuzz)
     need_fuzz

@@ -143,8 +143,8 @@ def main() -> int:
             if not options.kill:
                 compare(cluster, options, Path(directory))
                 return 0
-            victims = range(cluster.count)
-            return not all([kill_amid_load(cluster, one, options.rows[0], (256, 4096)[one % 2]) for one in victims])
+            agreed = [kill_amid_load(cluster, one, options.rows[0], (256, 4096)[one % 2]) for one in range(cluster.count)]
+            return 0 if all(agreed) else 1
         finally:
             cluster.end()
 

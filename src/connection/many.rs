@@ -36,6 +36,8 @@ pub(crate) struct Many {
     pub(crate) pending: bool,
     /// Whether the caller rolls back after any error.
     pub(crate) rolls_back: bool,
+    /// Whether [`send_each`](Many::send_each) must not let sets share a request.
+    pub(crate) separately: bool,
 }
 
 impl Many {
@@ -90,10 +92,13 @@ impl Many {
         sql: &str,
         sets: &[&[ValueRef<'_>]],
     ) -> Result<()> {
-        let done = connection.run(sql, |session, call| match session.typed_params() {
-            Some(session) => session.exec_each(sql, sets, call),
-            None => Ok(None),
-        });
+        let done = match self.separately {
+            true => Ok(None),
+            false => connection.run(sql, |session, call| match session.typed_params() {
+                Some(session) => session.exec_each(sql, sets, call),
+                None => Ok(None),
+            }),
+        };
         match done {
             Ok(Some(result)) => {
                 self.statements = self.statements.saturating_add(sets.len() as u64);

@@ -100,6 +100,9 @@ pub struct quorate_many {
     /// Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
     /// other rows are in the transaction and it can still be committed.
     pub rolls_back: bool,
+    /// Input of `quorate_connection_exec_many_pickle`: whether each set is a statement by itself, as those of a batch
+    /// are. If not, an error of PostgreSQL undoes all sets of the call.
+    pub separately: bool,
 }
 
 /// Sends the next batch of many rows, reads all its results, and adds them to `many`. Ends rows and results that are
@@ -150,6 +153,7 @@ impl quorate_many {
             applied: self.applied,
             pending: self.pending,
             rolls_back: self.rolls_back,
+            separately: self.separately,
         }
     }
 
@@ -168,6 +172,7 @@ impl quorate_many {
             applied: all.applied,
             pending: all.pending,
             rolls_back: all.rolls_back,
+            separately: all.separately,
         };
         sent.map_err(|error| described(error, self))
     }

@@ -196,6 +196,28 @@ fn a_row_that_cannot_be_sent_keeps_its_round_trip_from_being_sent() {
 }
 
 #[test]
+fn a_uuid_that_damages_an_instance_is_not_gathered() {
+    const DAMAGING: &str = "00000000-0000-4000-e000-000000000000";
+    let (cluster, pool) = ready(1, "");
+    let create = "CREATE TABLE marks (id INTEGER PRIMARY KEY, mark UUID)";
+    pool.exec(create, ()).unwrap();
+    let mut connection = pool.acquire().unwrap();
+    let rows = (1..=64).map(|id| (id, (id == 40).then_some(DAMAGING)));
+    let as_value = connection.exec_many("INSERT INTO marks VALUES ($1, $2)", rows);
+    let literal = format!("INSERT INTO marks VALUES ($1, '{DAMAGING}')");
+    let as_literal = connection.exec_many(literal, (1..=64).map(|id| (id,)));
+    for error in [as_value.unwrap_err(), as_literal.unwrap_err()] {
+        assert!(error.message().contains("crash_guard"), "{error}");
+    }
+    let runs = cluster.counters(0).runs;
+    assert!(
+        !runs
+            .keys()
+            .any(|text| text.starts_with("INSERT INTO marks"))
+    );
+}
+
+#[test]
 fn only_the_rows_of_a_failed_statement_are_unknown() {
     let remote = format!(
         r#"sbroad: box error: ProcLua: {{"code":32,"message":"Error on replicaset 7f45: Failed to execute '.proc_sql_execute': {DUPLICATE}"}}"#

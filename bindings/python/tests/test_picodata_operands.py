@@ -93,7 +93,7 @@ def test_numbers_of_several_types_are_combined(connection: sa.Connection) -> Non
         c.i.in_([7.5, 8.0]),
         c.i.not_in([7.0, 7.5]),
         c.i * 0.5 == 4,
-        c.i / 2 > 3.5,
+        c.i / 2.0 > 3.5,
         func.abs(c.i) > 7.5,
         func.coalesce(c.i, 0.5) > 7,
     ]

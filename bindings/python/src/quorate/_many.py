@@ -39,7 +39,7 @@ class Many:
     def __init__(self, connection: Connection, operation: str) -> None:
         self.connection = connection
         self.operation = operation
-        self._all = c.Many()
+        self._all = c.Many(separately=not connection.pool.has_transactions)
         """What the library knows of the round trips so far."""
         self._is_sending = False
         """Whether a round trip is under way, whose error has the outcome of all of them."""
