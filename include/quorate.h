@@ -1604,6 +1604,11 @@ typedef struct quorate_many {
      * other rows are in the transaction and it can still be committed.
      */
     bool rolls_back;
+    /**
+     * Input of `quorate_connection_exec_many_pickle`: whether each set is a statement by itself, as those of a batch
+     * are. If not, an error of PostgreSQL undoes all sets of the call.
+     */
+    bool separately;
 } quorate_many;
 
 /**

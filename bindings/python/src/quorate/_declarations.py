@@ -334,6 +334,7 @@ class Many(ctypes.Structure):
         ("applied", c_bool),
         ("pending", c_bool),
         ("rolls_back", c_bool),
+        ("separately", c_bool),
     ]
 
 
