@@ -15,6 +15,7 @@ use rustix::event::PollFlags;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::net::early_reads::EarlyReads;
 use crate::net::socket::{Idle, READ_SLEEP_MARGIN, Socket, disconnected};
 use crate::system;
 
@@ -85,6 +86,7 @@ pub(crate) struct Stream {
     /// Whether to wait before the next read, because the response cannot be there yet. Saves a
     /// read that would find nothing.
     wait_first: bool,
+    early_reads: EarlyReads,
     answers: ResponsePattern,
     /// The number of reads that have received parts of a response without letting them gather.
     part_reads: u32,
@@ -117,6 +119,7 @@ impl Stream {
             written: 0,
             base: 0,
             wait_first: false,
+            early_reads: EarlyReads::default(),
             answers: ResponsePattern::One,
             part_reads: 0,
             is_silent: false,
@@ -138,15 +141,20 @@ impl Stream {
     /// arrived.
     ///
     /// A server on the same machine has often responded by then: the kernel lets it run on the processor of the thread
-    /// that has woken it. The caller then need not wait in its event loop, which takes a fifth of the time of a query.
+    /// that has woken it. The caller then need not wait in its event loop, which takes a fifth of the time of a query. A
+    /// server on another machine never has, so the read is left out while it is in vain.
     pub(crate) fn submit(&mut self) -> Result<Submission> {
         let is_whole = self.flush_some()?;
         self.wait_first = false;
         Ok(match is_whole {
             false => Submission::Part,
+            true if !self.early_reads.is_due() => Submission::Whole,
             true => match self.fill_now() {
                 Ok(false) => Submission::Whole,
-                Ok(true) => Submission::Answered,
+                Ok(true) => {
+                    self.early_reads = EarlyReads::default();
+                    Submission::Answered
+                }
                 Err(error) => {
                     self.early_error = Some(error);
                     Submission::Answered
