@@ -119,7 +119,11 @@ pub unsafe extern "C" fn quorate_rows_fetch_raw(
         let (mut used, mut needed) = (0, 0);
         let count = inside.read_rows(max_rows, |row, index| {
             let places = &mut values[index * width..][..width];
-            let size = split(row.data(), width, |_, _| {})?;
+            // Converted values may follow the row. They are copied with it if there is room, which saves a pass.
+            let size = match row.data().len() {
+                whole if whole <= room.len() => whole,
+                _ => split(row.data(), width, |_, _| {})?,
+            };
             if size > room.len() {
                 needed = size;
                 return Ok(false);

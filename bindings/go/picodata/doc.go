@@ -1,5 +1,5 @@
-// Package picodata is a driver for Picodata with the interface of picodata-go, and therefore of pgx's pool. A program
-// that uses picodata-go switches to it by changing its imports.
+// Package picodata is a driver for Picodata with the interface of picodata-go, and therefore of pgx's pool. It does not
+// import pgx, and has types of its own under pgx's names. A program that needs pgx's types uses the module replace/picodata-go.
 //
 //	pool, err := picodata.New(ctx, "postgres://app:secret@10.0.0.1:4327")
 //	err = pool.QueryRow(ctx, "SELECT name, stock FROM items WHERE id = $1", 2).Scan(&name, &stock)

@@ -35,8 +35,10 @@ func newBatch(statements []Statement, b *bounds) (*C.quorate_batch, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The batch copies the parameters.
+	room := make([]param, 16)
 	for i := range statements {
-		r := newRequest(place{C.QG_BATCH, unsafe.Pointer(batch)}, statements[i].SQL, statements[i].Args, b)
+		r := newRequestIn(room, place{C.QG_BATCH, unsafe.Pointer(batch)}, statements[i].SQL, statements[i].Args, b)
 		answer := C.qg_queue(r.call, r.sql, r.params)
 		if err := failed(unbounded, answer.status, answer.error); err != nil {
 			C.quorate_batch_free(batch)
@@ -108,8 +110,8 @@ func (r *Results) Query() (*Rows, error) {
 	}
 	// The rows only borrow the batch's context. The batch keeps its timeout and its cancel handle.
 	rows, err := startRows(bounds{ctx: r.bounds.ctx}, r.mu, nil, r.warn,
-		func(memory C.uintptr_t) C.qg_answer {
-			return C.qg_results_query(r.handle, memory, firstRows, C.bool(r.raw))
+		func(memory *rowsMemory) C.qg_answer {
+			return C.qg_results_query(r.handle, memory.address(), firstRows, C.bool(r.raw))
 		})
 	r.rows = rows
 	return rows, err

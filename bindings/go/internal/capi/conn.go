@@ -147,8 +147,8 @@ func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 		return nil, err
 	}
 	defer c.mu.Unlock()
-	rows, err := startRows(b, &c.mu, nil, c.pool.warn, func(memory C.uintptr_t) C.qg_answer {
-		return query(newRequest(c.place(), sql, args, &b), c, &b, memory, c.pool.raw)
+	rows, err := startRows(b, &c.mu, nil, c.pool.warn, func(memory *rowsMemory) C.qg_answer {
+		return query(newRequestIn(memory.params[:], c.place(), sql, args, &b), c, &b, memory.address(), c.pool.raw)
 	})
 	if err == nil && rows.handle != nil {
 		c.rows, rows.started, rows.open = rows.handle, rows.handle, &c.rows

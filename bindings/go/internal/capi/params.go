@@ -20,8 +20,9 @@ type param struct {
 // param must have the same layout as quorate_value.
 var _ [unsafe.Sizeof(param{})]struct{} = [unsafe.Sizeof(C.quorate_value{})]struct{}{}
 
-// pack returns parameters in the form that qg_resolve expects: a param for each, and then their bytes.
-func pack(args []value.Value) *C.char {
+// pack returns parameters in the form that qg_resolve expects: a param for each, and then their bytes. It uses room if
+// they fit.
+func pack(args []value.Value, room []param) *C.char {
 	if len(args) == 0 {
 		return nil
 	}
@@ -30,14 +31,15 @@ func pack(args []value.Value) *C.char {
 	for i := range args {
 		size += len(args[i].Name) + len(args[i].Bytes) + len(args[i].Suffix)
 	}
-	memory := make([]param, len(args)+(size+paramSize-1)/paramSize)
+	memory := room
+	if count := len(args) + (size+paramSize-1)/paramSize; count > len(room) {
+		memory = make([]param, count)
+	}
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(&memory[0])), len(memory)*paramSize)
 	end := len(args) * paramSize
 	for i := range args {
 		arg, native := &args[i], &memory[i]
-		native.kind = int32(arg.Kind)
-		native.nameLength = uint32(len(arg.Name))
-		native.name = uintptr(end)
+		*native = param{kind: int32(arg.Kind), nameLength: uint32(len(arg.Name)), name: uintptr(end)}
 		end += copy(bytes[end:], arg.Name)
 		switch arg.Kind {
 		case value.Bool, value.Int, value.Date:
@@ -76,6 +78,11 @@ type request struct {
 }
 
 func newRequest(at place, sql string, args []value.Value, b *bounds) request {
+	return newRequestIn(nil, at, sql, args, b)
+}
+
+// newRequestIn is newRequest with room for the parameters, which is in use as long as the request.
+func newRequestIn(room []param, at place, sql string, args []value.Value, b *bounds) request {
 	call := C.qg_call{
 		where:      at.where,
 		object:     address(at.object),
@@ -84,7 +91,7 @@ func newRequest(at place, sql string, args []value.Value, b *bounds) request {
 		timeout_ms: b.timeout,
 		cancel:     address(unsafe.Pointer(b.handle())),
 	}
-	return request{call, stringData(sql), pack(args)}
+	return request{call, stringData(sql), pack(args, room)}
 }
 
 // address returns a pointer to C's memory as a number; see qg_call.

@@ -239,8 +239,8 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 		return nil, closedPool()
 	}
 	at := place{C.QG_POOL, unsafe.Pointer(p.handle)}
-	return startRows(b, new(sync.Mutex), &p.queue, p.warn, func(memory C.uintptr_t) C.qg_answer {
-		return query(newRequest(at, sql, args, &b), nil, &b, memory, p.raw)
+	return startRows(b, nil, &p.queue, p.warn, func(memory *rowsMemory) C.qg_answer {
+		return query(newRequestIn(memory.params[:], at, sql, args, &b), nil, &b, memory.address(), p.raw)
 	})
 }
 

@@ -35,7 +35,12 @@ type waiter struct {
 	ready chan error
 	// settled reports whether a result has been, or is being, sent to ready.
 	settled bool
+	// timer is nil until a wait has had a time limit. It is stopped between waits, and its channel is empty.
+	timer *time.Timer
 }
+
+// waiters has waiters to use again: while a pool is full, every call needs one.
+var waiters = sync.Pool{New: func() interface{} { return &waiter{ready: make(chan error, 1)} }}
 
 // enter waits until there is room, and returns how long that took.
 func (q *queue) enter(ctx context.Context) (waited time.Duration, err error) {
@@ -49,7 +54,9 @@ func (q *queue) enter(ctx context.Context) (waited time.Duration, err error) {
 		q.mu.Unlock()
 		return 0, nil
 	}
-	t := &waiter{ready: make(chan error, 1)}
+	t := waiters.Get().(*waiter)
+	defer waiters.Put(t)
+	t.settled = false
 	q.waiting = append(q.waiting, t)
 	q.scheduleRecheck()
 	q.mu.Unlock()
@@ -72,9 +79,18 @@ func (q *queue) wait(ctx context.Context, t *waiter) error {
 	limit, option := q.timeLimit(ctx)
 	var expired <-chan time.Time
 	if limit > 0 {
-		timer := time.NewTimer(limit)
-		defer timer.Stop()
-		expired = timer.C
+		if t.timer == nil {
+			t.timer = time.NewTimer(limit)
+		} else {
+			t.timer.Reset(limit)
+		}
+		defer func() {
+			// It may have fired, or be about to.
+			if !t.timer.Stop() {
+				t.timer = nil
+			}
+		}()
+		expired = t.timer.C
 	}
 	var failure error
 	select {
@@ -136,8 +152,9 @@ func (q *queue) admit() {
 
 // room returns how many goroutines may be inside. It asks the library again after a while, not for each call.
 func (q *queue) room() int {
-	if now := time.Now(); now.Sub(q.asked) >= capacityMaxAge {
-		q.known, q.asked = q.capacity(), now
+	// Since reads one clock, and Now two.
+	if time.Since(q.asked) >= capacityMaxAge {
+		q.known, q.asked = q.capacity(), time.Now()
 	}
 	return q.known
 }

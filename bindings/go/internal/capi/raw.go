@@ -58,6 +58,9 @@ func (c *Cell) Raw() []byte {
 	return []byte{}
 }
 
+// HaveArrived reports whether all rows are in memory.
+func (r *Rows) HaveArrived() bool { return r.handle == nil }
+
 // CommandTag returns the server's command tag for raw rows that were closed.
 func (r *Rows) CommandTag() string { return r.tag }
 

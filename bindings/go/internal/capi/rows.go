@@ -27,8 +27,9 @@ const bytesKept = 1024 * 1024
 
 // Rows are the result set of a query. Only one goroutine at a time may use them.
 type Rows struct {
-	// mu is the mutex of the connection, if the rows belong to a Conn.
+	// mu is the mutex of the connection, if the rows belong to a Conn, and otherwise ownMu.
 	mu     *sync.Mutex
+	ownMu  sync.Mutex
 	handle *C.quorate_rows
 	// memory is that of place. Both are nil after the memory was given back.
 	memory *C.qg_rows_buffer
@@ -72,7 +73,11 @@ type rowsMemory struct {
 	heading *heading
 	// tag is the last command tag, which the next rows often have too.
 	tag string
+	// params has room for the parameters of most statements, so that they need no allocation.
+	params *[16]param
 }
+
+func (m *rowsMemory) address() C.uintptr_t { return address(unsafe.Pointer(m.native)) }
 
 // heading describes columns. It is never changed.
 type heading struct {
@@ -85,43 +90,61 @@ type heading struct {
 	raw []RawColumn
 }
 
-var freeBuffers = make(chan *rowsMemory, 64)
+// freeBuffers holds the memory that is not in use. The last that was given back is taken first, because it is most likely
+// still in the processor's cache.
+var freeBuffers struct {
+	sync.Mutex
+	kept  [64]*rowsMemory
+	count int
+}
 
 func takeMemory() (*rowsMemory, error) {
-	select {
-	case memory := <-freeBuffers:
+	freeBuffers.Lock()
+	if freeBuffers.count > 0 {
+		freeBuffers.count--
+		memory := freeBuffers.kept[freeBuffers.count]
+		freeBuffers.Unlock()
 		return memory, nil
-	default:
 	}
+	freeBuffers.Unlock()
 	memory := C.qg_rows_buffer_new(valuesAtFirst, bytesAtFirst)
 	if memory == nil {
 		return nil, Errorf(KindInternal, "out of memory for rows")
 	}
-	return &rowsMemory{native: memory}, nil
+	return &rowsMemory{native: memory, params: new([16]param)}, nil
 }
 
 func giveMemory(memory *rowsMemory) {
 	if memory.native.buffer.bytes_capacity <= bytesKept && memory.native.values_capacity <= 16*valuesAtFirst {
-		select {
-		case freeBuffers <- memory:
+		freeBuffers.Lock()
+		hasRoom := freeBuffers.count < len(freeBuffers.kept)
+		if hasRoom {
+			freeBuffers.kept[freeBuffers.count] = memory
+			freeBuffers.count++
+		}
+		freeBuffers.Unlock()
+		if hasRoom {
 			return
-		default:
 		}
 	}
 	C.qg_rows_buffer_free(memory.native)
 }
 
-// startRows returns the rows of the query that begin runs. begin has already read the first of them.
+// startRows returns the rows of the query that begin runs. begin has already read the first of them. mu is nil if no
+// one else uses their connection.
 func startRows(b bounds, mu *sync.Mutex, queue *queue, warn func(string),
-	begin func(memory C.uintptr_t) C.qg_answer) (*Rows, error) {
+	begin func(memory *rowsMemory) C.qg_answer) (*Rows, error) {
 	r := &Rows{mu: mu, bounds: b, queue: queue, warn: warn, row: -1, wanted: firstRows}
+	if mu == nil {
+		r.mu = &r.ownMu
+	}
 	memory, err := takeMemory()
 	if err != nil {
 		r.finish()
 		return nil, err
 	}
 	r.memory, r.place = memory.native, memory
-	answer := begin(address(unsafe.Pointer(memory.native)))
+	answer := begin(memory)
 	r.handle = (*C.quorate_rows)(answer.handle)
 	if answer.status != C.QUORATE_STATUS_OK && r.handle == nil {
 		err := failed(b.ctx, answer.status, answer.error)

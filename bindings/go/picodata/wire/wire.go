@@ -167,12 +167,18 @@ type Rows struct{ native *capi.Rows }
 // Columns returns the columns. The slice must not be changed.
 func (r Rows) Columns() []Column { return r.native.RawColumns() }
 
+// HaveArrived reports whether the rows are all in memory, so that their connection can be released.
+func (r Rows) HaveArrived() bool { return r.native.HaveArrived() }
+
 // Next advances to the next row. It returns false at the end and after an error, which Close returns.
 func (r Rows) Next() bool { return r.native.Next() }
 
-// Value returns the bytes of a column in the current row, or nil for NULL. They are memory of the library, and must not be
-// used after the next call of Next or Close.
-func (r Rows) Value(column int) []byte { return r.native.Cell(column).Raw() }
+// Cell is a value of a row. Its method Raw returns the bytes, or nil for NULL.
+type Cell = capi.Cell
+
+// Cells returns the current row. The cells and their bytes are memory of the library, and must not be used after the next
+// call of Next or Close.
+func (r Rows) Cells() []Cell { return r.native.Cells() }
 
 // Close ends the reading, and returns the command tag or the error of the statement.
 func (r Rows) Close() (string, error) {

@@ -41,6 +41,11 @@ func (b *batchResults) send(batch *pgx.Batch) error {
 	if b.isTraced = p.trace.batch != nil; b.isTraced {
 		b.ctx = p.trace.batch.TraceBatchStart(b.ctx, p.trace.conn, pgx.TraceBatchStartData{Batch: batch})
 	}
+	count := 0
+	for _, query := range b.queries {
+		count += len(query.Arguments)
+	}
+	b.call.room = make([]wire.Value, count)
 	statements := make([]wire.Statement, len(b.queries))
 	for i, query := range b.queries {
 		s, err := p.newStatement(b.ctx, query.SQL, query.Arguments)

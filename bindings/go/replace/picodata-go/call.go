@@ -20,6 +20,8 @@ type call struct {
 	conn wire.Conn
 	// isHeld reports whether conn is checked out.
 	isHeld bool
+	// room is memory for parameters.
+	room []wire.Value
 }
 
 // begin checks out the connection at once if a tracer wants to know of that.
@@ -112,7 +114,7 @@ options:
 func (c *call) bind(ctx context.Context, s statement) ([]wire.Value, error) {
 	p := c.pool
 	if isUntyped(s.mode) {
-		return p.encode(ctx, nil, s.args)
+		return c.encode(ctx, nil, s.args)
 	}
 	types := p.types.get(s.sql)
 	if types == nil {
@@ -121,7 +123,7 @@ func (c *call) bind(ctx context.Context, s statement) ([]wire.Value, error) {
 			return nil, err
 		}
 	}
-	values, refused := p.encode(ctx, types, s.args)
+	values, refused := c.encode(ctx, types, s.args)
 	if refused == nil || len(types) != len(s.args) {
 		return values, refused
 	}
@@ -132,7 +134,7 @@ func (c *call) bind(ctx context.Context, s statement) ([]wire.Value, error) {
 	if err != nil || slices.Equal(current, types) {
 		return nil, refused
 	}
-	return p.encode(ctx, current, s.args)
+	return c.encode(ctx, current, s.args)
 }
 
 // describe asks a connection for the types of the parameters of a text, which it gets with blanks after it.

@@ -29,11 +29,15 @@ func valueOf(column *wire.Column, data []byte) ([]byte, error) {
 	if !isDecimalText(column) || data == nil {
 		return data, nil
 	}
+	return binaryDecimal(data)
+}
+
+func binaryDecimal(text []byte) ([]byte, error) {
 	var number pgtype.Numeric
-	if err := number.Scan(string(data)); err != nil {
+	if err := number.Scan(string(text)); err != nil {
 		return nil, err
 	}
-	return pgtype.NumericCodec{}.PlanEncode(nil, column.Type, pgtype.BinaryFormatCode, number).Encode(number, nil)
+	return pgtype.NumericCodec{}.PlanEncode(nil, pgtype.NumericOID, pgtype.BinaryFormatCode, number).Encode(number, nil)
 }
 
 // scanAsText scans a binary value from its text. In the modes Exec and SimpleProtocol, pgx receives all values as text.

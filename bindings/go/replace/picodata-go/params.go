@@ -18,14 +18,14 @@ import (
 // with a type, by which it finds the instance of a row and refuses what Picodata would store wrongly.
 
 // encode returns the parameters for arguments. types are the OIDs of the parameters; without them, all are sent as text.
-func (p *Pool) encode(ctx context.Context, types []uint32, args []any) ([]wire.Value, error) {
+func (c *call) encode(ctx context.Context, types []uint32, args []any) ([]wire.Value, error) {
 	if types != nil && len(types) != len(args) {
 		return nil, fmt.Errorf("expected %d arguments, got %d", len(types), len(args))
 	}
 	if len(args) == 0 {
 		return nil, nil
 	}
-	values := make([]wire.Value, len(args))
+	p, values := c.pool, c.newValues(len(args))
 	arePlain := types != nil
 	for i := 0; arePlain && i < len(args); i++ {
 		arePlain = encodePlain(&values[i], types[i], args[i])
@@ -59,6 +59,16 @@ func (p *Pool) encode(ctx context.Context, types []uint32, args []any) ([]wire.V
 		}
 	}
 	return values, nil
+}
+
+// newValues returns zero values, which take no allocation of their own if the call has room for them.
+func (c *call) newValues(count int) []wire.Value {
+	if count > len(c.room) {
+		return make([]wire.Value, count)
+	}
+	values := c.room[:count:count]
+	c.room = c.room[count:]
+	return values
 }
 
 // encodePlain stores an argument that needs no conversion, and reports whether it is one.

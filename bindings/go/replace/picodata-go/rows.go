@@ -34,6 +34,10 @@ type rows struct {
 
 func (r *rows) start(native wire.Rows) {
 	r.native, r.columns, r.isStarted = native, native.Columns(), true
+	// As in a call on the pool, rows that have all arrived need no connection. A tracer expects its release after their end.
+	if r.call.isHeld && r.call.pool.trace.release == nil && native.HaveArrived() {
+		r.call.end()
+	}
 }
 
 // fail closes the rows with an error, unless they have one. It returns err.
@@ -137,7 +141,7 @@ func (r *rows) scan(dest []any) error {
 	if len(r.codec.plans) < len(dest) {
 		r.codec.plans = make([]scanPlan, len(dest))
 	}
-	plans := r.codec.plans
+	plans, cells := r.codec.plans, r.native.Cells()
 	for i, target := range dest {
 		if target == nil {
 			continue
@@ -146,7 +150,7 @@ func (r *rows) scan(dest []any) error {
 		if known.target != kind || known.oid != column.Type || known.isBinary != column.IsBinary {
 			*known = scanPlan{column.Type, column.IsBinary, kind, r.codec.types.PlanScan(column.Type, formatOf(column), target)}
 		}
-		data, err := valueOf(column, r.native.Value(i))
+		data, err := valueOf(column, cells[i].Raw())
 		if err == nil {
 			err = known.plan.Scan(data, target)
 		}
@@ -179,7 +183,7 @@ func (r *rows) Values() ([]any, error) {
 	values := make([]any, len(r.columns))
 	for i := range values {
 		column := &r.columns[i]
-		data, err := valueOf(column, r.native.Value(i))
+		data, err := valueOf(column, r.native.Cells()[i].Raw())
 		known, isKnown := r.codec.types.TypeForOID(column.Type)
 		switch {
 		case data == nil:
@@ -205,7 +209,7 @@ func (r *rows) RawValues() [][]byte {
 	}
 	values := make([][]byte, len(r.columns))
 	for i := range values {
-		data, err := valueOf(&r.columns[i], r.native.Value(i))
+		data, err := valueOf(&r.columns[i], r.native.Cells()[i].Raw())
 		if err != nil {
 			_ = r.fail(err)
 			return nil
