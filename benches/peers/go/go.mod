@@ -3,6 +3,7 @@ module github.com/quorate/quorate/benches/peers/go
 go 1.25.0
 
 require (
+	example.org/original v1.1.0
 	github.com/canonical/go-dqlite/v3 v3.0.4
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/picodata/picodata-go v1.1.0
@@ -24,3 +25,8 @@ require (
 )
 
 replace github.com/quorate/quorate/bindings/go => ../../../bindings/go
+
+replace github.com/picodata/picodata-go => ../../../bindings/go/replace/picodata-go
+
+// The original has another path here, so that one program can run it beside its replacement.
+replace example.org/original => github.com/picodata/picodata-go v1.1.0

@@ -5,11 +5,12 @@ import (
 	"database/sql"
 	"fmt"
 
+	original "example.org/original"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
-	original "github.com/picodata/picodata-go"
+	replacement "github.com/picodata/picodata-go"
 
 	"github.com/quorate/quorate/bindings/go/picodata"
 	_ "github.com/quorate/quorate/bindings/go/quorate"
@@ -29,20 +30,26 @@ func postgresWorks(url string, plan plan) []work {
 	must(db.Close())
 	peer := "pgxpool " + version("github.com/jackc/pgx/v5")
 	open := func(url string) (peerPool, error) { return pgxpool.New(context.Background(), url) }
-	return append(sqlWorks(postgresDialect, sources, plan), poolWorks(url, peer, open, plan)...)
+	return append(sqlWorks(postgresDialect, sources, plan), poolWorks(url, peer, open, nil, plan)...)
 }
 
-// picodataWorks compares point queries of package picodata with those of picodata-go, on a PostgreSQL server that has
-// the tables of Picodata's topology. picodata-go chooses an instance, and leaves all else to pgxpool.
+// picodataWorks compares the module that replaces picodata-go, and point queries of package picodata, with picodata-go, on a
+// PostgreSQL server that has the tables of Picodata's topology. picodata-go chooses an instance, and leaves all else to pgxpool.
 func picodataWorks(url string, plan plan) []work {
 	db := postgresSources(url)[0].pool(1)
-	postgresDialect.fill(db, pointRows)
+	postgresDialect.fill(db, plan.rows)
 	must(db.Close())
-	peer := "picodata-go " + version("github.com/picodata/picodata-go")
+	peer := "picodata-go " + version("example.org/original")
 	open := func(url string) (peerPool, error) { return original.New(context.Background(), url) }
-	point := poolWorks(url, peer, open, plan)[0]
-	point.database = "postgres with Picodata's topology"
-	return []work{point}
+	replace := func(url string) (peerPool, error) { return replacement.New(context.Background(), url) }
+	works := append(poolWorks(url, peer, open, nil, plan)[:1], poolWorks(url, peer, open, replace, plan)...)
+	for i := range works {
+		works[i].database = "postgres with Picodata's topology"
+		if i > 0 {
+			works[i].database += ", the replacement module"
+		}
+	}
+	return works
 }
 
 // peerPool is a pool of pgx or of picodata-go.
@@ -54,8 +61,9 @@ type peerPool interface {
 	Close()
 }
 
-// poolWorks returns the works that compare package picodata with the pool of a peer. The point query is the first.
-func poolWorks(url, peer string, open func(url string) (peerPool, error), plan plan) []work {
+// poolWorks returns the works that compare the pool of a peer with its replacement, or with package picodata if replace is
+// nil. The point query is the first.
+func poolWorks(url, peer string, open, replace func(url string) (peerPool, error), plan plan) []work {
 	const point = "SELECT id, price, name FROM item WHERE id = $1"
 	const insert = "INSERT INTO entry (value) VALUES ($1)"
 	const scanned = "SELECT id, price, name FROM item"
@@ -63,7 +71,13 @@ func poolWorks(url, peer string, open func(url string) (peerPool, error), plan p
 	both := func(ours func(*picodata.Pool) func(int, int) error, theirs func(peerPool) func(int, int) error) []contender {
 		return []contender{
 			{driver: "quorate", ours: true, open: func(callers int) (func(int, int) error, func()) {
-				pool, err := picodata.New(ctx, fmt.Sprintf("%s?pool_max_conns=%d", url, min(callers, connections)))
+				url := fmt.Sprintf("%s?pool_max_conns=%d", url, min(callers, connections))
+				if replace != nil {
+					pool, err := replace(url)
+					must(err)
+					return theirs(pool), pool.Close
+				}
+				pool, err := picodata.New(ctx, url)
 				must(err)
 				return ours(pool), pool.Close
 			}},
