@@ -30,9 +30,9 @@ const MAX_PARAMETERS: usize = 4096;
 const MAX_BYTES: usize = 1 << 20;
 
 impl Connection {
-    /// Writes the rows of a batch that can be gathered, and records their results. Returns the indexes of the rows that
-    /// remain to be sent one by one, in ascending order, or `None` if it has sent nothing and all remain. `is_first`
-    /// says that no rows of the same call were sent before.
+    /// Writes the rows of a batch that can be gathered, and records their results. Returns the rows that remain to be
+    /// sent one by one, or `None` if it has sent nothing and all remain. `is_first` says that no rows of the same call
+    /// were sent before.
     ///
     /// # Errors
     ///
@@ -42,7 +42,7 @@ impl Connection {
         rows: &[BatchItem],
         is_first: bool,
         trip: &mut Trip,
-    ) -> Result<Option<Vec<usize>>> {
+    ) -> Result<Option<Remaining>> {
         let has_one_text = rows.is_sorted_by(|one, next| one.sql == next.sql);
         if rows.len() < FEWEST_ROWS || !has_one_text {
             return Ok(None);
@@ -58,7 +58,7 @@ impl Connection {
         let (_running, call) = self.cancel.enter(deadline);
         let pool = &self.session.pool;
         let mut own = self.session.lease.as_mut();
-        let mut remaining = Vec::new();
+        let mut remaining = Remaining::default();
         // The connection's own lease may be the only one that the pool has for its instance.
         let is_own = |part: &MasterRows, own: &Lease| part.master.as_ref() == Some(own.endpoint());
         let leases = parts.iter().map(|part| match &own {
@@ -74,7 +74,7 @@ impl Connection {
                     rows: &part.rows,
                     sent: 0,
                 }),
-                None => remaining.extend(&part.rows),
+                None => remaining.add(&part.rows, false),
             }
         }
         let mut writing = Writing {
@@ -92,10 +92,12 @@ impl Connection {
             }
         }
         let mut remaining = writing.remaining;
-        remaining.sort_unstable();
+        remaining.rows.sort_unstable();
         // The rows before a failed one are written. Those after it might wait for the same lost instance.
-        remaining.retain(|row| trip.failed_row().is_none_or(|failed| *row < failed));
-        if remaining.is_empty() {
+        remaining
+            .rows
+            .retain(|row| trip.failed_row().is_none_or(|failed| *row < failed));
+        if remaining.rows.is_empty() {
             self.next_call = None;
         }
         Ok(Some(remaining))
@@ -132,6 +134,28 @@ impl Connection {
     }
 }
 
+/// The rows that were not written, and are to be sent one by one.
+#[derive(Default)]
+pub(super) struct Remaining {
+    /// Their indexes.
+    rows: Vec<usize>,
+    /// The first of them for each master that may be lost. Another instance would wait for it.
+    trials: Vec<usize>,
+}
+
+impl Remaining {
+    fn add(&mut self, rows: &[usize], has_responded: bool) {
+        self.rows.extend(rows);
+        self.trials.extend(rows.first().filter(|_| !has_responded));
+    }
+
+    /// Returns the indexes in ascending order, in batches. Each row of a master that may be lost is sent only after
+    /// its first one has a result, so that they do not all become unknown.
+    pub(super) fn batches(&self) -> impl Iterator<Item = &[usize]> {
+        self.rows.split_inclusive(|row| self.trials.contains(row))
+    }
+}
+
 /// A master that is being written to.
 struct Master<'m> {
     lease: &'m mut Lease,
@@ -155,8 +179,7 @@ struct Writing<'w> {
     /// Until when responses are read after the call has ended.
     grace: Option<Deadline>,
     trip: &'w mut Trip,
-    /// The rows that were not written, and are to be sent one by one.
-    remaining: Vec<usize>,
+    remaining: Remaining,
 }
 
 impl Writing<'_> {
@@ -167,7 +190,7 @@ impl Writing<'_> {
         };
         master.sent = rows.len();
         if self.call.check().is_err() {
-            self.remaining.extend(master.rows);
+            self.remaining.add(master.rows, false);
             return false;
         }
         let inserts = master.inserts();
@@ -222,7 +245,7 @@ impl Writing<'_> {
         }
         let (logger, count) = (&self.pool.config.logger, master.rows.len());
         logger.debug(format_args!("{error}; sending {count} rows one by one"));
-        self.remaining.extend(master.rows);
+        (self.remaining).add(master.rows, error.outcome() == Outcome::Rejected);
     }
 }
 

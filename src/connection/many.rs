@@ -145,9 +145,14 @@ impl Many {
         self.applied |= trip.may_have_written();
         match gathered {
             Ok(None) => self.send_singly(connection, batch, None, &mut trip),
-            Ok(Some(rows)) if rows.is_empty() => {}
-            Ok(Some(rows)) => {
-                self.send_singly(connection, &batch.select(&rows), Some(&rows), &mut trip);
+            Ok(Some(remaining)) => {
+                for rows in remaining.batches() {
+                    self.send_singly(connection, &batch.select(rows), Some(rows), &mut trip);
+                    let last = rows.last().and_then(|row| trip.outcomes.get(*row));
+                    if last != Some(&RowOutcome::Written) && trip.has_lost_contact() {
+                        break;
+                    }
+                }
             }
             Err(error) => trip.failed(&[], error),
         }

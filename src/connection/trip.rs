@@ -9,6 +9,7 @@ pub(super) struct Trip {
     pub(super) changed: u64,
     /// The error of the first row that has one, with the index of that row if it is known.
     pub(super) first_error: Option<(Option<usize>, Error)>,
+    has_lost_contact: bool,
 }
 
 impl Trip {
@@ -17,6 +18,7 @@ impl Trip {
             outcomes: vec![RowOutcome::NotWritten; rows],
             changed: 0,
             first_error: None,
+            has_lost_contact: false,
         }
     }
 
@@ -32,6 +34,7 @@ impl Trip {
         if error.outcome() == Outcome::Unknown {
             self.set(rows, RowOutcome::Unknown);
         }
+        self.has_lost_contact |= error.outcome() != Outcome::Rejected;
         let row = rows.first().copied();
         if (self.first_error.as_ref()).is_none_or(|(first, _)| row < *first) {
             self.first_error = Some((row, error));
@@ -41,6 +44,11 @@ impl Trip {
     /// Returns the index of the first row that has failed.
     pub(super) fn failed_row(&self) -> Option<usize> {
         self.first_error.as_ref()?.0
+    }
+
+    /// Reports whether an error has another cause than a row, so that further rows would fail as well.
+    pub(super) fn has_lost_contact(&self) -> bool {
+        self.has_lost_contact
     }
 
     /// Reports whether a row is written, or may be.

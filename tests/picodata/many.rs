@@ -270,6 +270,27 @@ fn a_master_without_a_free_connection_gets_its_rows_through_another_instance() {
 }
 
 #[test]
+fn one_row_tries_the_way_to_a_master_that_cannot_be_reached() {
+    let (cluster, pool) = ready(2, "pool_max_conns=1");
+    let (_held, mut own) = (pool.acquire().unwrap(), pool.acquire().unwrap());
+    let index = usize::from(own.node() == cluster.address(1));
+    let fault = Fault::Refuse("XX000", "Timeout: timeout".into());
+    // Rows that are passed on to the other master fail as if that were lost.
+    cluster.inject(index, "item VALUES ($1, $2) ", fault, 256);
+    let rows = (1..=256).map(|id| (id, "a"));
+    let error = own.exec_many(format!("{INSERT} "), rows).unwrap_err();
+    drop(own);
+    check_account(&pool, &error, 256);
+    let others = (1..).zip(masters(&cluster, &pool, 256));
+    let others = others.filter(|(_, master)| *master != index);
+    let rows = error.row_outcomes().unwrap();
+    assert_eq!(
+        others.filter(|(row, _)| rows.of(*row) == Unknown).count(),
+        1
+    );
+}
+
+#[test]
 fn conflicts_are_gathered_only_if_the_key_decides_the_bucket() {
     let (cluster, pool) = ready(1, "");
     let create = "CREATE TABLE other (id INTEGER PRIMARY KEY, name TEXT) DISTRIBUTED BY (name)";
