@@ -24,8 +24,6 @@ import (
 // latency makes an election take about two seconds, which a busy machine does not cause by itself.
 const latency = 100 * time.Millisecond
 
-var random = rand.New(rand.NewSource(time.Now().UnixNano()))
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -41,7 +39,7 @@ func patiently(t *testing.T) context.Context {
 
 // newAddresses returns three addresses on a loopback host of their own.
 func newAddresses() []string {
-	host := fmt.Sprintf("127.%d.%d.%d", 1+random.Intn(250), random.Intn(256), 1+random.Intn(250))
+	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.Intn(250), rand.Intn(256), 1+rand.Intn(250))
 	return []string{host + ":9001", host + ":9002", host + ":9003"}
 }
 

@@ -90,7 +90,7 @@ func answers(t *testing.T, isOriginal bool) []answer {
 	}
 	must(t, lines.Err())
 	if err := program.Wait(); err != nil {
-		t.Fatalf("with go-dqlite: %v; after %d calls: %v\n%s", isOriginal, len(all), err, &errors)
+		t.Fatalf("after %d calls: %v\n%s", len(all), err, &errors)
 	}
 	return all
 }
@@ -109,7 +109,14 @@ func documented(t *testing.T) map[string]bool {
 }
 
 func TestTheSameCallsGiveTheSameAnswersButForThoseInTheManual(t *testing.T) {
-	theirs, ours := answers(t, true), answers(t, false)
+	var theirs, ours []answer
+	hasRun := t.Run("run", func(t *testing.T) {
+		t.Run("go-dqlite", func(t *testing.T) { t.Parallel(); theirs = answers(t, true) })
+		t.Run("quorate", func(t *testing.T) { t.Parallel(); ours = answers(t, false) })
+	})
+	if !hasRun {
+		return
+	}
 	if len(ours) != len(theirs) {
 		t.Fatalf("%d calls, and %d with go-dqlite", len(ours), len(theirs))
 	}
