@@ -124,7 +124,20 @@ impl DqliteBackend {
         ask: AskIdle<'_>,
         call: &Call<'_>,
     ) -> Result<(Arc<str>, Channel)> {
-        let leader = self.leader(ask, call)?.endpoint;
+        self.channel_to(self.leader(ask, call)?.endpoint, call)
+    }
+
+    /// Returns the address of the leader, which has just confirmed that it leads.
+    pub(crate) fn confirmed_leader(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<Arc<str>> {
+        let route = self.leader(ask, call)?;
+        match route.session {
+            // A lookup has opened it.
+            Some(_) => Ok(route.endpoint),
+            None => Ok(self.channel_to(route.endpoint, call)?.0),
+        }
+    }
+
+    fn channel_to(&self, leader: Arc<str>, call: &Call<'_>) -> Result<(Arc<str>, Channel)> {
         match self.prober.channel(&leader, call) {
             Ok(channel) => Ok((leader, channel)),
             Err(error) => {

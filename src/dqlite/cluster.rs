@@ -201,10 +201,7 @@ impl ClusterClient {
                     .ok_or_else(knows_no_leader)
             });
         }
-        self.retry(|backend, call| {
-            let (leader, _) = backend.leader_channel(NO_POOL, call)?;
-            Ok(leader.to_string())
-        })
+        self.retry(|backend, call| Ok(backend.confirmed_leader(NO_POOL, call)?.to_string()))
     }
 
     /// Returns the nodes of the cluster, as the leader lists them. If no leader is found within 3 seconds, or within

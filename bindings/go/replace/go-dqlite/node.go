@@ -125,7 +125,6 @@ func (n *Node) Start() error { return n.node.Start() }
 //
 // Deprecated: use ReconfigureMembershipExt, which keeps the roles.
 func (n *Node) Recover(cluster []NodeInfo) error {
-	//lint:ignore SA1019 This method is deprecated with it.
 	return n.node.Recover(adapt.CoreNodes(cluster))
 }
 
@@ -139,7 +138,6 @@ func GenerateID(address string) uint64 { return core.GenerateID(address) }
 //
 // Deprecated: use ReconfigureMembershipExt, which keeps the roles.
 func ReconfigureMembership(dir string, cluster []NodeInfo) error {
-	//lint:ignore SA1019 This function is deprecated with it.
 	return core.ReconfigureMembership(dir, adapt.CoreNodes(cluster))
 }
 

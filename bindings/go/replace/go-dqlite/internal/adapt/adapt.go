@@ -20,6 +20,8 @@ var ClientDefaults = [][2]string{
 	{"max_message", "4294967295"},
 	{"backoff_factor", "100ms"},
 	{"backoff_cap", "1s"},
+	// A node that is slow to connect to gets the whole time of an attempt.
+	{"probe_delay", "15s"},
 	{"refresh", "off"},
 	{"busy_timeout", "0"},
 }

@@ -65,6 +65,13 @@ func clients() {
 	ask("an outsider", outsider)
 	try("change by an outsider", func(ctx context.Context) error { return outsider.Remove(ctx, 1) })
 	call("connections of a client", func(context.Context) (interface{}, error) { return dialled, nil })
+	call("the connections of FindLeader", func(ctx context.Context) (interface{}, error) {
+		dialled = nil
+		found := must(client.FindLeader(ctx, storeOf(first), noting))
+		defer found.Close()
+		_, err := found.Cluster(ctx)
+		return len(dialled), err
+	})
 	call("dump", func(ctx context.Context) (interface{}, error) {
 		files, err := leader.Dump(ctx, "transactions")
 		var names []string
