@@ -169,3 +169,18 @@ fn a_call_with_parameters_is_not_sent() {
         assert_eq!(sent.outcome(), Outcome::Rejected, "{sent}");
     }
 }
+
+#[test]
+fn a_storage_reference_that_cannot_be_added_is_busy() {
+    let (cluster, pool) = start(1);
+    let text = "sbroad: box error: ProcLua: vshard error: Can not add a storage ref: duplicate ref \
+                (type: ShardingError, code: 27, name: STORAGE_REF_ADD)";
+    cluster.inject(0, " item", Fault::Refuse("XX000", text.into()), 3);
+    let error = pool.exec("INSERT INTO item VALUES (1)", ()).unwrap_err();
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Busy, Outcome::Rejected)
+    );
+    let (count,): (i64,) = pool.query_row("SELECT count(*) FROM item", ()).unwrap();
+    assert_eq!(count, 0);
+}

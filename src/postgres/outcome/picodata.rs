@@ -195,11 +195,16 @@ const PART_UNDONE: &[&str] = &[
 const NOT_BEGUN: &[&str] = &[
     "Failed to add a storage reference",
     "Failed to use a storage reference",
+    // The same for a statement on several replicasets, and for a part that the receiver runs itself.
+    "Can not add a storage ref",
+    NO_OWN_REFERENCE,
     "vshard storage is not configured",
     "instance is read-only: ",
     "retry is required: ",
 ];
 
+/// 26.2 reports this after a restart, when an instance uses the number of a reference again (`sql/lua.rs`).
+const NO_OWN_REFERENCE: &str = "ProcLua: vshard error: Can not add a storage ref";
 /// The error for a plan that was made before a schema change, in versions before 26.1 and after.
 const OUTDATED_SCHEMA: &str = "storage schema version different from router";
 /// The error for a plan of a dropped table, or of one that the instance does not know yet; its number or name follows. A
@@ -241,6 +246,7 @@ fn text_proves(Unwrapped { origin, text }: Unwrapped, reach: Reach) -> bool {
         Origin::Receiver if reach == Reach::Steps => text.starts_with(SYNTAX),
         _ if text.starts_with(OUTDATED_OBJECT) => is_only_part,
         // The receiver runs a part itself only if that is the whole statement (`sql/dispatch.rs`).
+        Origin::Receiver if text.starts_with(NO_OWN_REFERENCE) => is_only_part,
         Origin::Receiver => is_refused(&text) || begins(&text, PART_UNDONE),
         Origin::Storage => is_only_part && (is_refused(&text) || begins(&text, PART_UNDONE)),
         // 25.5 passes on the error for an outdated plan without the prefix of the storage.

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use quorate::{Instance, InstanceState, Outcome, Pool, Result};
+use quorate::{Connection, Instance, InstanceState, Outcome, Pool, Result};
 use serde_json::Value as Json;
 
 use crate::check::Report;
@@ -46,14 +46,15 @@ pub(super) fn check(
         return;
     }
     let reads = online().map(replicas_of).max().unwrap_or(1);
-    match stale_tables(
-        &Counter {
-            pool,
-            time_limit,
-            reads,
-        },
-        &tiers,
-    ) {
+    let found = pool
+        .within(time_limit)
+        .acquire()
+        .and_then(|mut connection| {
+            connection.set_deadline(None);
+            connection.set_timeout(Some(time_limit));
+            stale_tables(Counter { connection, reads }, &tiers)
+        });
+    match found {
         Ok(tables) if tables.is_empty() => {}
         Ok(tables) => {
             let text = format!(
@@ -75,8 +76,8 @@ pub(super) fn check(
     }
 }
 
-fn stale_tables(counter: &Counter<'_>, tiers: &BTreeSet<&str>) -> Result<Vec<String>> {
-    let rows = counter.pool.within(counter.time_limit).query(TABLES, ())?;
+fn stale_tables(mut counter: Counter, tiers: &BTreeSet<&str>) -> Result<Vec<String>> {
+    let rows = counter.connection.query(TABLES, ())?;
     let tables: Vec<(String, String)> = rows.typed().collect::<Result<_>>()?;
     let sharded = tables.into_iter().filter(|(_, distribution)| {
         let distribution = serde_json::from_str(distribution).unwrap_or(Json::Null);
@@ -103,18 +104,18 @@ fn stale_tables(counter: &Counter<'_>, tiers: &BTreeSet<&str>) -> Result<Vec<Str
     }
 }
 
-struct Counter<'p> {
-    pool: &'p Pool,
-    time_limit: Duration,
+struct Counter {
+    /// One for all counts: instances differ in the replicas that they ask.
+    connection: Connection,
     /// The number of reads that reach every replica: an instance asks those of a replicaset in turn.
     reads: usize,
 }
 
-impl Counter<'_> {
+impl Counter {
     /// Returns the numbers of rows that replicas have and that the masters had neither just before nor just after. `None`
     /// stands for a refusal: vshard stops asking a replica whose replication has been broken for a while.
-    fn other_counts(&self, table: &str) -> Result<BTreeSet<Option<i64>>> {
-        let mut connection = self.pool.within(self.time_limit).acquire()?;
+    fn other_counts(&mut self, table: &str) -> Result<BTreeSet<Option<i64>>> {
+        let connection = &mut self.connection;
         let table = table.replace('"', "\"\"");
         let mut count = |from: &str| {
             let sql = format!("SELECT count(*) FROM \"{table}\" OPTION (read_preference = {from})");
