@@ -205,7 +205,7 @@ fn a_panic_of_the_hook_does_not_hide_the_result() {
 }
 
 #[test]
-fn slow_statements_go_to_standard_error_if_the_program_takes_no_messages() {
+fn the_shell_shows_slow_statements() {
     let cluster = Cluster::start(1);
     let url = format!("dqlite://{}/app?log_slow=1ns", cluster.address(0));
     let ended = shell::pipe(&[&url], "SELECT 'secret' AS a;\n");
