@@ -115,8 +115,8 @@ for name in symbols:
             optional = False
         if hole is not None and optional and DESTRUCTIVE.search(name):
             continue
-        handle = next((v.removeprefix("&made_") for v in words if v.startswith("&made_")), None)
-        if handle:
+        handles = list(dict.fromkeys(v.removeprefix("&made_") for v in words if v.startswith("&made_")))
+        for handle in handles:
             kind = f"struct {handle}" if handle in FREED_BY else handle
             print(f"    {{\n    {kind} *made_{handle} = NULL;")
         status = result.split()[-1] == "quorate_status" and name != "quorate_error_status"
@@ -128,7 +128,7 @@ for name in symbols:
         else:
             print(f"    (void){call};")
             print("    quorate_error_free(error), error = NULL;")
-        if handle:
+        for handle in reversed(handles):
             print(f"    {FREED_BY.get(handle, handle)}_free(made_{handle});\n    }}")
         calls += 1
 print("}")
