@@ -134,6 +134,8 @@ setters! {
     connect_timeout: Duration,
     allow_cleartext_password: bool,
     transaction_guard: bool,
+    wait_for_cluster: bool,
+    startup_parameters: &str,
     crash_guard: bool,
     balance: &str,
     role: &str,
