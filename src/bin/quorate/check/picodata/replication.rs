@@ -98,8 +98,12 @@ fn stale_tables(mut counter: Counter, tiers: &BTreeSet<&str>) -> Result<Vec<Stri
         }
         std::thread::sleep(PAUSE);
         for (table, counts) in &mut suspects {
-            // The number of a replica that only lags changes.
-            *counts = &*counts & &counter.other_counts(table)?;
+            let found = counter.other_counts(table)?;
+            // The number of a replica that only lags changes. That of a stopped one may give way to a refusal.
+            *counts = match found.contains(&None) {
+                true => found,
+                false => &*counts & &found,
+            };
         }
     }
 }
