@@ -152,12 +152,16 @@ static void read_texts(void)
     if (WORKS(quorate_sql_read, text, length, dialect, &found)) {
         DEMAND(memchr(found.command, 0, sizeof found.command) && found.statements <= 2, "%u statements", found.statements);
     }
+    size_t way = below(3);
     if (dialect == 2) must(S(MISUSE));
     may(S(MISUSE));
-    if (!WORKS(quorate_sql_parameters, text, length, dialect, spans, 4, &count)) count = 0;
+    if (!(way == 0   ? WORKS(quorate_sql_parameters, text, length, dialect, spans, 4, &count)
+          : way == 1 ? WORKS(quorate_sql_pyformat_parameters, text, length, dialect, spans, 4, &count)
+                     : WORKS(quorate_sql_statements, text, length, dialect, spans, 4, &count)))
+        count = 0;
     for (size_t i = 0; i < count && i < 4; i++) {
         DEMAND(spans[i].length > 0 && spans[i].start < length && spans[i].length <= length - spans[i].start,
-               "parameter %zu is outside", i);
+               "span %zu is outside", i);
     }
 }
 
@@ -263,6 +267,10 @@ static void set_option(quorate_config *config, const char *option, const char *v
     CHECK(WORKS(quorate_config_get, config, TEXT(option), &read));
     const char *text = ASK(quorate_buffer_data, read, &length);
     DEMAND(strcmp(text, value) == 0 && length == strlen(value), "%s is %s, not %s", option, text, value);
+    FREE(quorate_buffer_free, read);
+    CHECK(WORKS(quorate_config_url, config, &read));
+    text = ASK(quorate_buffer_data, read, &length);
+    DEMAND(strstr(text, "://") && length == strlen(text), "the connection string is %s", text);
     FREE(quorate_buffer_free, read);
 }
 
