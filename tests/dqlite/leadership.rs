@@ -37,8 +37,7 @@ fn conversation(leader: &str) -> Vec<Step> {
 #[test]
 fn a_leader_that_has_lost_its_role_is_looked_up_again() {
     let server = ScriptedServer::start(vec![
-        // The lookup, and the connection to the leader that it found.
-        conversation(NODE),
+        // The lookup.
         conversation(NODE),
         // The leader has restarted, and is elected later.
         conversation(""),
@@ -52,9 +51,9 @@ fn a_leader_that_has_lost_its_role_is_looked_up_again() {
         .unwrap()
         .within(Duration::from_secs(10));
     assert_eq!(client.leader().unwrap(), NODE);
-    assert_eq!(server.connections(), 2);
+    assert_eq!(server.connections(), 1);
     assert_eq!(client.leader().unwrap(), NODE);
-    assert!(server.connections() > 4, "{}", server.connections());
+    assert!(server.connections() > 3, "{}", server.connections());
 }
 
 /// libdqlite 1.11 prepares statements before it has applied its log, but runs none before.
