@@ -36,6 +36,8 @@ fn dial_without_key(address: &str) -> io::Result<OwnedFd> {
 
 /// Passes on the start of a connection, until the server is ready for the first time.
 fn greet(server: &mut TcpStream, client: &mut UnixStream) -> io::Result<()> {
+    // The server declines TLS with one byte.
+    io::copy(&mut Read::take(&*server, 1), client)?;
     loop {
         let mut header = [0; 5];
         server.read_exact(&mut header)?;
