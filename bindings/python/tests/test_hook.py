@@ -106,6 +106,15 @@ def test_an_exception_of_the_hook_does_not_hide_the_result(dqlite: str, monkeypa
         quorate.Pool(dqlite, on_statement="print")
 
 
+@pytest.fixture
+def ctrl_c_raises() -> Iterator[None]:
+    """A program that a shell starts in the background ignores SIGINT, and Python leaves it ignored."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("ctrl_c_raises")
 @pytest.mark.parametrize("on_connection", [False, True])
 def test_no_ctrl_c_is_lost_in_the_hook(dqlite: str, on_connection: bool) -> None:
     """The signal arrives at any moment of a loop of short calls."""

@@ -127,7 +127,7 @@ class Options(TypedDict, total=False):
 class PoolOptions(Options, total=False):
     """The options of Pool."""
 
-    timeout: Value
+    timeout: Duration
     transaction_mode: Value
 
 
