@@ -68,7 +68,9 @@ check_python() {
     (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src) 2>"$work/griffe.txt" &&
         return
     # The default of a transaction's mode is None, for the option of the pool, whose default is still "immediate".
-    if grep -v "mode): Parameter default was changed: 'immediate' -> None" "$work/griffe.txt" >&2; then
+    # griffe takes `**keywords: Unpack[…]` for a list of parameters, and misses `**options`.
+    if grep -v -e "mode): Parameter default was changed: 'immediate' -> None" -e '(options): Parameter was removed' \
+        "$work/griffe.txt" >&2; then
         exit 1
     fi
 }
