@@ -1,7 +1,6 @@
 package picodata
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"time"
@@ -25,16 +24,12 @@ type Config struct {
 	MaxConnIdleTime time.Duration
 	// HealthCheckPeriod is the interval between the checks for the minimum number of connections.
 	HealthCheckPeriod time.Duration
-	// BeforeConnect supplies the password of each new connection, and another user if it likes. It is called by several
-	// goroutines at once, and must not use the pool. Its context has the deadline of the connection. If it fails, so does
-	// the call that needs the connection, with the text of its error.
-	BeforeConnect func(context.Context, *ConnConfig) error
 
 	connString string
 	options    *capi.Config
 }
 
-// ConnConfig is the login of a new connection; see Config.BeforeConnect.
+// ConnConfig is the login of a new connection; see WithBeforeConnect.
 type ConnConfig = capi.ConnConfig
 
 // ParseConfig parses a connection string: a URL, or pairs of keyword and value. It does not connect.
@@ -115,9 +110,6 @@ func (c *Config) native() (*capi.Config, error) {
 		if err := options.Set(name, field.String()); err != nil {
 			return nil, err
 		}
-	}
-	if c.BeforeConnect != nil {
-		return options, options.SetBeforeConnect(c.BeforeConnect)
 	}
 	return options, nil
 }

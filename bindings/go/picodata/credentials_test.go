@@ -32,7 +32,7 @@ func TestBeforeConnectSuppliesThePassword(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		config.BeforeConnect = func(ctx context.Context, c *picodata.ConnConfig) error {
+		supply := func(ctx context.Context, c *picodata.ConnConfig) error {
 			_, hasDeadline := ctx.Deadline()
 			if !hasDeadline || fmt.Sprintf("%s@%s:%d", c.User, c.Host, c.Port) != place.User.Username()+"@"+place.Host {
 				return fmt.Errorf("unexpected %+v", c)
@@ -40,7 +40,7 @@ func TestBeforeConnectSuppliesThePassword(t *testing.T) {
 			c.Password = password
 			return change(c)
 		}
-		pool, err := picodata.NewWithConfig(soon(t), config, quiet())
+		pool, err := picodata.NewWithConfig(soon(t), config, quiet(), picodata.WithBeforeConnect(supply))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,3 +51,6 @@ func TestBeforeConnectSuppliesThePassword(t *testing.T) {
 		pool.Close()
 	}
 }
+
+// Programs may compare configurations, so Config can have no field that is a function.
+var _ map[picodata.Config]bool

@@ -53,5 +53,5 @@
 //     transactions, so this also happens there with pgx.
 //   - A pool has no Begin and no CopyFrom, as in picodata-go: Picodata has neither transactions nor COPY.
 //     Pool.Transaction is for PostgreSQL.
-//   - Config has BeforeConnect, for the user and the password, and no other hooks: they receive a connection of pgx.
+//   - Config has no hooks: they receive a connection of pgx. WithBeforeConnect supplies the user and the password.
 package picodata

@@ -1,6 +1,7 @@
 package picodata
 
 import (
+	"context"
 	"strconv"
 
 	"github.com/quorate/quorate/bindings/go/internal/capi"
@@ -17,6 +18,7 @@ type poolOpts struct {
 	level    *logger.LogLevel
 	options  map[string]string
 	hook     capi.StatementHook
+	login    capi.BeforeConnectFunc
 }
 
 // WithBalanceStrategy sets the strategy that chooses the instance for a call. By default the instances take turns,
@@ -84,6 +86,19 @@ func WithServiceConnString(addr string) PoolOption {
 	}
 }
 
+// WithBeforeConnect sets the function that supplies the password of each new connection, and another user if it likes. It
+// is called by several goroutines at once, and must not use the pool. Its context has the deadline of the connection. If it
+// fails, so does the call that needs the connection, with the text of its error.
+func WithBeforeConnect(supply func(context.Context, *ConnConfig) error) PoolOption {
+	return func(o *poolOpts) error {
+		if supply == nil {
+			return capi.Errorf(capi.KindConfig, "the BeforeConnect function is nil")
+		}
+		o.login = supply
+		return nil
+	}
+}
+
 // apply sets the options in a configuration of the library.
 func apply(opts []PoolOption, config *capi.Config) error {
 	o := poolOpts{logger: logger.New(), options: map[string]string{}}
@@ -99,6 +114,11 @@ func apply(opts []PoolOption, config *capi.Config) error {
 	}
 	if o.hook != nil {
 		if err := config.SetStatementHook(o.hook); err != nil {
+			return err
+		}
+	}
+	if o.login != nil {
+		if err := config.SetBeforeConnect(o.login); err != nil {
 			return err
 		}
 	}
