@@ -211,8 +211,8 @@ impl Logger {
         }
     }
 
-    /// Writes a warning that an option has asked for. If the program takes no messages, it goes to standard error.
-    pub(crate) fn write_requested(&self, message: &str) {
+    /// Writes a warning that must be seen. If the program takes no messages, it goes to standard error.
+    pub(crate) fn warn_anyway(&self, message: &str) {
         if self.log.is_some() || log::max_level() != log::LevelFilter::Off {
             return self.warn(format_args!("{message}"));
         }

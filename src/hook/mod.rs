@@ -60,7 +60,7 @@ impl Hook {
     /// the outcome of its statement.
     pub(crate) fn end(&self, receiver: Option<Receiver>, report: &Report<'_>, logger: &Logger) {
         if self.slow.is_some_and(|limit| report.duration >= limit) {
-            let log = || logger.write_requested(&slow::line(report));
+            let log = || logger.warn_anyway(&slow::line(report));
             drop(catch_unwind(AssertUnwindSafe(log)));
         }
         if let Some(receiver) = receiver {

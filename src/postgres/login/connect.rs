@@ -9,6 +9,7 @@
 
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::PollFlags;
 
@@ -101,6 +102,10 @@ pub(crate) fn connect(
     })
 }
 
+/// Whether this process was told that a limit of this library has led to plain text. The first time, it is told even if it
+/// takes no messages.
+static HAS_TOLD_LIMIT: AtomicBool = AtomicBool::new(false);
+
 /// Opens a session with the encryption that the options prefer, and retries with the other one if they allow that.
 ///
 /// | the server | `allow` | `prefer` |
@@ -142,6 +147,11 @@ fn open(
     match (&second, refused.reason) {
         (Encryption::Never, Reason::NotAdmitted) => {
             logger.info(format_args!("{address}: {tried}: {text}; trying {next}"));
+        }
+        (Encryption::Never, Reason::OwnLimit) if !HAS_TOLD_LIMIT.swap(true, Ordering::Relaxed) => {
+            logger.warn_anyway(&format!(
+                "{address}: {tried}: {text}; trying {next}. Set sslmode to `require` to forbid that, or to `disable`"
+            ));
         }
         (Encryption::Never, _) => {
             logger.warn(format_args!("{address}: {tried}: {text}; trying {next}"));
