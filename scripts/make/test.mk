@@ -57,10 +57,14 @@ test-programs:
 test-libraries: build
 	sh ffi-tests/threads-library.sh
 
+# These test what only Linux does: a sleep in a read, and acknowledging at once.
+SKIP_LINUX_ONLY := --skip after_a_sleep_in_a_read --skip the_last_part_is_not_held_back
+
 rust-test:
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
-	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- platform:: process:: net::
+	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- \
+		platform:: process:: net:: $(SKIP_LINUX_ONLY)
 
 # The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
 # talk to servers that play a script.
@@ -77,7 +81,8 @@ test-debian-13: test-programs
 
 # On Linux, what the library does on other systems (src/platform).
 test-portable portable-quick: export QUORATE_PORTABLE = calls
-test-portable: rust-test conformance
+test-portable: conformance
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast -- $(SKIP_LINUX_ONLY)
 
 # After conformance, which has built its runners.
 portable-quick:
