@@ -25,6 +25,9 @@ dqlite_nodes.LATENCY_MS = 100
 # How long a restarted server stays down at least, in seconds: long enough for several attempts to fail, and for
 # the driver to check a connection that the program holds, which it does only after a pause.
 DOWNTIME = 0.3
+# In seconds; longer than the time after a statement in which a connection that the program holds is used without a look at its
+# socket. A server that is lost within that time seems to have gone down during the next statement.
+UNCHECKED = 0.1
 HOST: str = loopback()
 ACCESS = """host all guarded all scram-sha-256
 host all cleartext all password
@@ -78,12 +81,14 @@ class Server:
         everyone = list(range(len(self.addresses)))
         if name == "stop":
             self.stop(everyone)
+            time.sleep(UNCHECKED)
         elif name == "start":
             time.sleep(DOWNTIME)
             self.restore()
         elif name == "restart":
             self.stop(everyone)
             self.restarting = self.starter.submit(self.start, DOWNTIME)
+            time.sleep(UNCHECKED)
         elif name == "kill-leader":
             self.stop([self.leader()])
         else:
