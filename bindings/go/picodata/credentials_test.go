@@ -28,6 +28,7 @@ func TestBeforeConnectSuppliesThePassword(t *testing.T) {
 		"is longer than":     func(c *picodata.ConnConfig) error { c.Password = strings.Repeat("x", 1<<17); return nil },
 		"has not returned":   func(*picodata.ConnConfig) error { runtime.Goexit(); return nil },
 	} {
+		change := change
 		config, err := picodata.ParseConfig(place.String())
 		if err != nil {
 			t.Fatal(err)
