@@ -57,8 +57,8 @@ test-programs:
 test-libraries: build
 	sh ffi-tests/threads-library.sh
 
-# These test what only Linux does: a sleep in a read, and acknowledging at once.
-SKIP_LINUX_ONLY := --skip after_a_sleep_in_a_read --skip the_last_part_is_not_held_back
+# A test of what only Linux does is in a module of this name.
+SKIP_LINUX_ONLY := --skip linux_calls::
 
 rust-test:
 	@scripts/install-deps.sh rust
