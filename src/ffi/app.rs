@@ -19,9 +19,10 @@ use crate::ffi::config::{
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::quorate_nodes;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
+use crate::value::terminated::Terminated;
 
 /// The meaning of `QUORATE_TIMEOUT_DEFAULT` for an app.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,17 +35,17 @@ pub struct quorate_app_config {
 /// A running app.
 pub struct quorate_app {
     app: App,
-    address: Text,
-    bind_address: Text,
-    local_address: Text,
+    address: Terminated,
+    bind_address: Terminated,
+    local_address: Terminated,
 }
 
 impl quorate_app {
     fn of(app: App) -> quorate_app {
         quorate_app {
-            address: Text::new(app.address()),
-            bind_address: Text::new(app.bind_address()),
-            local_address: Text::new(app.local_address()),
+            address: Terminated::new(app.address()),
+            bind_address: Terminated::new(app.bind_address()),
+            local_address: Terminated::new(app.local_address()),
             app,
         }
     }

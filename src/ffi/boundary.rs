@@ -16,8 +16,9 @@ use std::ptr::null;
 use crate::error::{Error, ErrorKind};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, put};
+use crate::ffi::view::put;
 use crate::process::Own;
+use crate::value::terminated::Terminated;
 
 /// An output that must not be NULL, and its name.
 pub(super) struct Out<T>(pub(super) *mut T, pub(super) &'static str);
@@ -177,13 +178,15 @@ pub(super) fn answer<T>(default: T, body: impl FnOnce() -> Option<T>) -> T {
 pub(super) unsafe fn answer_text<'a, T: 'a>(
     object: *const T,
     out_len: *mut usize,
-    get: impl FnOnce(&'a T) -> Option<&'a Text>,
+    get: impl FnOnce(&'a T) -> Option<&'a Terminated>,
 ) -> *const c_char {
     answer(null(), || {
         // SAFETY: guaranteed by the caller.
         unsafe {
             put(out_len, 0);
-            Some(get(object.as_ref()?)?.give(out_len))
+            let text = get(object.as_ref()?)?;
+            put(out_len, text.as_str().len());
+            Some(text.as_ptr())
         }
     })
 }

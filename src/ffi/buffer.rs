@@ -6,17 +6,17 @@
 use std::ffi::c_char;
 
 use crate::ffi::boundary::{answer_text, free, give};
-use crate::ffi::view::Text;
+use crate::value::terminated::Terminated;
 
 /// Bytes that the caller owns.
 pub struct quorate_buffer {
-    text: Text,
+    text: Terminated,
 }
 
 impl quorate_buffer {
     /// Gives a text to C.
     pub(super) fn give(text: &str) -> *mut Self {
-        let text = Text::new(text);
+        let text = Terminated::new(text);
         give(quorate_buffer { text })
     }
 }

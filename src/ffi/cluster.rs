@@ -15,7 +15,8 @@ use crate::ffi::config::quorate_config;
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::{quorate_nodes, role_of};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
+use crate::value::terminated::Terminated;
 
 /// A client that administers a cluster.
 pub struct quorate_cluster {
@@ -247,14 +248,14 @@ pub unsafe extern "C" fn quorate_cluster_set_weight(
 
 /// The files of a database on one node: the database and its write-ahead log.
 pub struct quorate_dump {
-    files: Vec<(Text, Vec<u8>)>,
+    files: Vec<(Terminated, Vec<u8>)>,
 }
 
 impl From<Vec<DatabaseFile>> for quorate_dump {
     fn from(files: Vec<DatabaseFile>) -> Self {
         let files = files
             .into_iter()
-            .map(|file| (Text::new(&file.name), file.data));
+            .map(|file| (Terminated::new(&file.name), file.data));
         quorate_dump {
             files: files.collect(),
         }
@@ -371,9 +372,8 @@ pub unsafe extern "C" fn quorate_dump_get(
                 files.len()
             ))
         })?;
-        let mut len = 0;
-        let name = name.give(&raw mut len);
-        Ok((name, len, data.as_ptr().cast(), data.len()))
+        let len = name.as_str().len();
+        Ok((name.as_ptr(), len, data.as_ptr().cast(), data.len()))
     })
 }
 

@@ -11,7 +11,8 @@ use std::ptr::null;
 use crate::error::{Error, ErrorField};
 use crate::ffi::boundary::{answer, answer_text, free};
 use crate::ffi::status::{Failure, quorate_outcome, quorate_status};
-use crate::ffi::view::{Text, put};
+use crate::ffi::view::put;
+use crate::value::terminated::Terminated;
 
 /// A field of a server's error, with PostgreSQL's name for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,15 +55,15 @@ pub struct quorate_error {
     error: Error,
     // The texts of the error for C, which end with a NUL.
     /// The complete text, for a log.
-    text: Text,
-    message: Text,
-    detail: Option<Text>,
-    hint: Option<Text>,
-    sqlstate: Option<Text>,
-    token: Option<Text>,
-    fields: Vec<(ErrorField, Text)>,
-    node: Option<Text>,
-    causes: Vec<(Text, quorate_error)>,
+    text: Terminated,
+    message: Terminated,
+    detail: Option<Terminated>,
+    hint: Option<Terminated>,
+    sqlstate: Option<Terminated>,
+    token: Option<Terminated>,
+    fields: Vec<(ErrorField, Terminated)>,
+    node: Option<Terminated>,
+    causes: Vec<(Terminated, quorate_error)>,
 }
 
 impl quorate_error {
@@ -76,8 +77,8 @@ impl quorate_error {
     pub(super) fn of(error: Error) -> Self {
         // An error with a code comes from the server.
         let words = |text: &str| match (error.code(), error.sqlstate()) {
-            (None, None) => Text::new(&in_c(text)),
-            _ => Text::new(text),
+            (None, None) => Terminated::new(&in_c(text)),
+            _ => Terminated::new(text),
         };
         let fields = error.fields().iter();
         let causes = error.causes().iter();
@@ -85,18 +86,18 @@ impl quorate_error {
             status: error.kind().into(),
             text: words(&error.to_string()),
             message: words(error.message()),
-            detail: error.detail().map(Text::new),
-            hint: error.hint().map(Text::new),
-            sqlstate: error.sqlstate().map(Text::new),
-            token: error.token().map(Text::new),
+            detail: error.detail().map(Terminated::new),
+            hint: error.hint().map(Terminated::new),
+            sqlstate: error.sqlstate().map(Terminated::new),
+            token: error.token().map(Terminated::new),
             fields: fields
-                .map(|(field, text)| (field, Text::new(text)))
+                .map(|(field, text)| (field, Terminated::new(text)))
                 .collect(),
-            node: error.node().map(Text::new),
+            node: error.node().map(Terminated::new),
             causes: causes
                 .map(|cause| {
                     (
-                        Text::new(&cause.node),
+                        Terminated::new(&cause.node),
                         quorate_error::of(cause.error.copy()),
                     )
                 })

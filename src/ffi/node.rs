@@ -18,9 +18,10 @@ use crate::ffi::config::{dial_function, quorate_dial_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::nodes::quorate_nodes;
 use crate::ffi::status::{Failure, quorate_status};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
+use crate::value::terminated::Terminated;
 
 /// The description of a node that can be started. Any thread may use it.
 pub struct quorate_node_config {
@@ -32,18 +33,18 @@ pub struct quorate_node {
     /// `None` after the node was stopped.
     node: Mutex<Option<Node>>,
     id: u64,
-    address: Text,
-    bind_address: Text,
-    local_address: Text,
+    address: Terminated,
+    bind_address: Terminated,
+    local_address: Terminated,
 }
 
 impl quorate_node {
     fn of(node: Node) -> quorate_node {
         quorate_node {
             id: node.id(),
-            address: Text::new(node.address()),
-            bind_address: Text::new(node.bind_address()),
-            local_address: Text::new(node.local_address()),
+            address: Terminated::new(node.address()),
+            bind_address: Terminated::new(node.bind_address()),
+            local_address: Terminated::new(node.local_address()),
             node: Mutex::new(Some(node)),
         }
     }

@@ -10,10 +10,11 @@ use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
 use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
 use crate::lock::Mutex;
 use crate::node_store;
 use crate::node_store::{MemoryNodeStore, NodeInfo, NodeRole, NodeStore};
+use crate::value::terminated::Terminated;
 
 /// The role of a node in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -51,13 +52,13 @@ pub(super) fn role_of(role: i32) -> FfiResult<NodeRole> {
 
 /// A list of nodes.
 pub struct quorate_nodes {
-    nodes: Mutex<Vec<(NodeInfo, Text)>>,
+    nodes: Mutex<Vec<(NodeInfo, Terminated)>>,
 }
 
 impl quorate_nodes {
     pub(super) fn of(nodes: Vec<NodeInfo>) -> Self {
         let nodes = nodes.into_iter().map(|node| {
-            let address = Text::new(&node.address);
+            let address = Terminated::new(&node.address);
             (node, address)
         });
         quorate_nodes {
@@ -104,7 +105,7 @@ pub unsafe extern "C" fn quorate_nodes_add(
             address: address.to_owned(),
             role: role_of(role)?,
         };
-        nodes.nodes.lock().push((node, Text::new(address)));
+        nodes.nodes.lock().push((node, Terminated::new(address)));
         Ok(())
     })
 }
@@ -141,9 +142,8 @@ pub unsafe extern "C" fn quorate_nodes_get(
                 nodes.len()
             ))
         })?;
-        let mut len = 0;
-        let pointer = address.give(&raw mut len);
-        Ok((node.id, pointer, len, node.role.into()))
+        let len = address.as_str().len();
+        Ok((node.id, address.as_ptr(), len, node.role.into()))
     })
 }
 

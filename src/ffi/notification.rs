@@ -11,13 +11,14 @@ use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::quorate_status;
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
+use crate::value::terminated::Terminated;
 
 /// A message of NOTIFY. Any thread may read it.
 pub struct quorate_notification {
     process_id: i32,
-    channel: Text,
-    payload: Text,
+    channel: Terminated,
+    payload: Terminated,
 }
 
 /// Listens to a channel, whose name is taken as it is, as by `pg_notify`. The statement LISTEN does the same. `cancel` may
@@ -81,8 +82,8 @@ pub unsafe extern "C" fn quorate_connection_wait_for_notification(
         Ok(next.map_or(null_mut(), |next| {
             give(quorate_notification {
                 process_id: next.process_id(),
-                channel: Text::new(next.channel()),
-                payload: Text::new(next.payload()),
+                channel: Terminated::new(next.channel()),
+                payload: Terminated::new(next.payload()),
             })
         }))
     })

@@ -37,7 +37,7 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::value::{days, quorate_timestamp, quorate_type, quorate_value};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
 use crate::pool::driver::ExecResult;
 use crate::value::ValueRef;
 use crate::value::convert::FromValue;
@@ -51,10 +51,6 @@ pub struct quorate_rows {
     /// 0 after the rows were given to an Arrow stream.
     handle_id: AtomicU64,
     columns: Columns,
-    /// The names of the columns for C, made when the first is requested.
-    names: OnceLock<Box<[Text]>>,
-    /// The names of the column types for C; `None` if the server has no name.
-    type_names: OnceLock<Box<[Option<Text>]>>,
     result: ExecResult,
     /// The outcome of an error that arises after the statement has run.
     outcome: Outcome,
@@ -106,8 +102,6 @@ impl quorate_rows {
             detached: OnceLock::new(),
             handle_id: AtomicU64::new(handle_id),
             columns,
-            names: OnceLock::new(),
-            type_names: OnceLock::new(),
             result,
             outcome,
         }
@@ -210,10 +204,7 @@ pub unsafe extern "C" fn quorate_rows_column_name(
     column: usize,
     out_len: *mut usize,
 ) -> *const c_char {
-    answer_text(rows, out_len, |rows| {
-        let names = || rows.columns.names().map(Text::new).collect();
-        rows.names.get_or_init(names).get(column)
-    })
+    answer_text(rows, out_len, |rows| rows.columns.terminated_name(column))
 }
 
 /// Finds the first column called `name`. If no name matches exactly, upper and lower case are the same. Returns
@@ -261,10 +252,7 @@ pub unsafe extern "C" fn quorate_rows_column_type_name(
     out_len: *mut usize,
 ) -> *const c_char {
     answer_text(rows, out_len, |rows| {
-        let columns = &rows.columns;
-        let name = |index| columns.type_name(index).map(Text::new);
-        let names = || (0..columns.len()).map(name).collect();
-        rows.type_names.get_or_init(names).get(column)?.as_ref()
+        Some(&rows.columns.server_type(column)?.name)
     })
 }
 

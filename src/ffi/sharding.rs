@@ -18,23 +18,28 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::pool::quorate_pool;
 use crate::ffi::status::quorate_status;
 use crate::ffi::value::{quorate_value, with_params};
-use crate::ffi::view::{Text, text};
+use crate::ffi::view::text;
+use crate::value::terminated::Terminated;
 
 /// The sharding key of a table. Any thread may use it.
 pub struct quorate_sharding_key {
     key: ShardingKey,
-    table: Text,
-    tier: Text,
-    columns: Box<[Text]>,
+    table: Terminated,
+    tier: Terminated,
+    columns: Box<[Terminated]>,
     pool: Pool,
 }
 
 impl quorate_sharding_key {
     fn new(key: ShardingKey, pool: Pool) -> Self {
         quorate_sharding_key {
-            table: Text::new(key.table()),
-            tier: Text::new(key.tier()),
-            columns: key.columns().iter().map(|name| Text::new(name)).collect(),
+            table: Terminated::new(key.table()),
+            tier: Terminated::new(key.tier()),
+            columns: key
+                .columns()
+                .iter()
+                .map(|name| Terminated::new(name))
+                .collect(),
             key,
             pool,
         }

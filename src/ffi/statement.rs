@@ -13,17 +13,17 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::status::quorate_status;
 use crate::ffi::value::{quorate_value, with_params};
-use crate::ffi::view::Text;
+use crate::value::terminated::Terminated;
 
 /// A prepared statement.
 pub struct quorate_statement {
     statement: Statement,
-    sql: Text,
+    sql: Terminated,
 }
 
 impl quorate_statement {
     pub(super) fn of(statement: Statement) -> Self {
-        let sql = Text::new(statement.sql());
+        let sql = Terminated::new(statement.sql());
         quorate_statement { statement, sql }
     }
 }

@@ -143,33 +143,6 @@ fn high_bits<const N: usize>(bytes: &[u8; N]) -> u64 {
     words.fold(0, |seen, word| seen | u64::from_ne_bytes(*word)) & 0x8080_8080_8080_8080
 }
 
-/// A text with a NUL after it, which the length does not include.
-pub(super) struct Text(Box<str>);
-
-impl Text {
-    pub(super) fn new(text: &str) -> Self {
-        let mut owned = String::with_capacity(text.len() + 1);
-        owned.push_str(text);
-        owned.push('\0');
-        Text(owned.into())
-    }
-
-    /// Returns the pointer for C, and writes the length to `out_len` unless that is NULL.
-    ///
-    /// # Safety
-    ///
-    /// `out_len` is NULL or may be written.
-    pub(super) unsafe fn give(&self, out_len: *mut usize) -> *const c_char {
-        // SAFETY: guaranteed by the caller.
-        unsafe { put(out_len, self.as_str().len()) };
-        self.0.as_ptr().cast()
-    }
-
-    pub(super) fn as_str(&self) -> &str {
-        self.0.strip_suffix('\0').unwrap_or_default()
-    }
-}
-
 /// Writes `value` to an output, unless that is NULL.
 ///
 /// # Safety

@@ -19,6 +19,7 @@ use crate::postgres::value::encode::{
 use crate::postgres::value::encode::{encode_own, own_format};
 use crate::value::ValueRef;
 use crate::value::row::{Column, SentColumn, ServerType};
+use crate::value::terminated::Terminated;
 
 // Message tags.
 const BIND: u8 = b'B';
@@ -419,10 +420,10 @@ impl Described {
         };
         let is_decimal = *base(kind) == Type::NUMERIC;
         Column {
-            name: self.name,
+            name: Terminated::new(&self.name),
             value_type: Some(form.value_type()),
             server_type: Some(ServerType {
-                name: array::Name(kind).to_string(),
+                name: Terminated::new(&array::Name(kind).to_string()),
                 number: self.oid,
                 base_number: array::base_oid(kind),
                 digits: digits(self.modifier).filter(|_| is_decimal),

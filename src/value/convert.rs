@@ -461,7 +461,7 @@ mod tests {
 
     #[test]
     fn a_row_of_one_column_is_read_as_its_type() {
-        let columns = Columns::named(["n".to_owned()]);
+        let columns = Columns::named(["n"]);
         let cells = [Cell::Int(7)];
         let row = Row::new(&columns, &cells, &[]);
         assert_eq!(row.read::<i64>().unwrap(), 7);
@@ -471,7 +471,7 @@ mod tests {
         assert!(error.message().starts_with("column 0 (\"n\")"), "{error}");
         let error = row.read::<(i64, i64)>().unwrap_err();
         assert_eq!(error.message(), "the row has 1 column, not 2");
-        let columns = Columns::named(["n".to_owned(), "m".to_owned()]);
+        let columns = Columns::named(["n", "m"]);
         let cells = [Cell::Int(7), Cell::Null];
         let row = Row::new(&columns, &cells, &[]);
         let error = row.read::<i64>().unwrap_err();

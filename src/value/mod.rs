@@ -5,6 +5,7 @@ pub(crate) mod decimal;
 pub(crate) mod external;
 pub(crate) mod params;
 pub(crate) mod row;
+pub(crate) mod terminated;
 pub(crate) mod text;
 pub(crate) mod time;
 

@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Outcome, Result};
 use crate::value::convert::{FromRow, FromValue, conversion_error};
+use crate::value::terminated::Terminated;
 use crate::value::text::from_utf8;
 use crate::value::{ValueRef, ValueType, time};
 
@@ -54,9 +55,9 @@ pub struct Columns {
 }
 
 /// The properties of a column that are known before there are any rows.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Column {
-    pub(crate) name: String,
+    pub(crate) name: Terminated,
     pub(crate) value_type: Option<ValueType>,
     pub(crate) server_type: Option<ServerType>,
 }
@@ -64,7 +65,7 @@ pub(crate) struct Column {
 /// The type of a column, as the server describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerType {
-    pub(crate) name: String,
+    pub(crate) name: Terminated,
     /// The server's number for the type.
     pub(crate) number: u32,
     /// The same, except for an array of a domain: the number for an array of the type beneath the domain.
@@ -95,12 +96,18 @@ impl Columns {
     }
 
     /// Returns columns with only their names known.
-    pub(crate) fn named(names: impl IntoIterator<Item = String>) -> Self {
+    pub(crate) fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         let named = |name| Column {
-            name,
-            ..Column::default()
+            name: Terminated::new(name),
+            value_type: None,
+            server_type: None,
         };
         names.into_iter().map(named).collect()
+    }
+
+    /// Returns the name of a column for C. All rows of a prepared statement share it.
+    pub(crate) fn terminated_name(&self, index: usize) -> Option<&Terminated> {
+        self.columns.get(index).map(|column| &column.name)
     }
 
     pub(crate) fn server_type(&self, index: usize) -> Option<&ServerType> {
@@ -141,7 +148,7 @@ impl Columns {
     /// of a user-defined type. Returns `None` with dqlite, whose columns have no type.
     pub fn type_name(&self, index: usize) -> Option<&str> {
         let server_type = self.server_type(index)?;
-        Some(&server_type.name)
+        Some(server_type.name.as_str())
     }
 
     /// Returns the server's number for the type of the column at `index`: PostgreSQL's `oid` in `pg_type`.
@@ -174,11 +181,11 @@ impl Columns {
     pub fn index_of(&self, name: &str) -> Option<usize> {
         self.columns
             .iter()
-            .position(|column| column.name == name)
+            .position(|column| column.name.as_str() == name)
             .or_else(|| {
                 self.columns
                     .iter()
-                    .position(|column| column.name.eq_ignore_ascii_case(name))
+                    .position(|column| column.name.as_str().eq_ignore_ascii_case(name))
             })
     }
 }

@@ -49,7 +49,7 @@ impl Reading {
         statement: Option<u32>,
     ) -> Result<(), WireError> {
         let (names, cursor) = (part.columns()?, part.cursor());
-        self.columns = Columns::named(names.into_iter().map(str::to_owned));
+        self.columns = Columns::named(names);
         self.head.clear();
         let head = part.body().get(..cursor.offset).unwrap_or_default();
         self.head.extend_from_slice(head);

@@ -411,6 +411,7 @@ fn push_text(bytes: &mut Vec<u8>, value: ValueRef<'_>) -> Result<()> {
 mod tests {
     use super::*;
     use crate::value::row::{Column, ServerType};
+    use crate::value::terminated::Terminated;
 
     #[test]
     fn a_removed_row_leaves_no_bytes() {
@@ -505,10 +506,10 @@ mod tests {
     fn a_column_has_details_of_its_type() {
         let column = |kind, digits, has_time_zone| {
             let known = Column {
-                name: "c".to_owned(),
+                name: Terminated::new("c"),
                 value_type: Some(kind),
                 server_type: Some(ServerType {
-                    name: "t".to_owned(),
+                    name: Terminated::new("t"),
                     number: 1,
                     base_number: 1,
                     digits,
@@ -530,7 +531,7 @@ mod tests {
                 column(ValueType::Timestamp, None, Some(true)),
                 "tsu:UTC",
             ),
-            (Kind::Timestamp, Columns::named(["c".to_owned()]), "tsu:UTC"),
+            (Kind::Timestamp, Columns::named(["c"]), "tsu:UTC"),
             (Kind::Text, decimal((10, 2)), "d:10,2"),
             (Kind::Text, decimal((38, 38)), "d:38,38"),
             (Kind::Text, decimal((39, 2)), "U"),
