@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import _thread
+import dataclasses
 import datetime
 import decimal
 import logging
-import os
 import signal
 import sys
 import threading
@@ -22,6 +23,8 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import SpanKind, StatusCode
 from quorate import _hook
+
+from clusters import wait_for
 
 MANY_ROWS = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 5000) SELECT n FROM c"
 
@@ -116,15 +119,51 @@ def ctrl_c_raises() -> Iterator[None]:
 
 @pytest.mark.usefixtures("ctrl_c_raises")
 @pytest.mark.parametrize("on_connection", [False, True])
-def test_no_ctrl_c_is_lost_in_the_hook(dqlite: str, on_connection: bool) -> None:
-    """The signal arrives at any moment of a loop of short calls."""
-    with quorate.Pool(dqlite, on_statement=lambda report: report.span()) as pool, pool.connection() as connection:
+@pytest.mark.parametrize(
+    ("callback", "rest"),
+    [("on_statement", "NULL"), ("on_statement", "RAISE 'failed'"), ("on_notice", "LOOP RAISE NOTICE 'more'; END LOOP")],
+)
+def test_no_ctrl_c_is_lost_in_a_callback(picodata: str, on_connection: bool, callback: str, rest: str) -> None:
+    """The signal interrupts no wait, so that its handler runs when the callback is entered."""
+
+    def interrupt() -> None:
+        wait_for(lambda: holder.execute("SELECT 1 FROM pg_locks WHERE objid = 34 AND NOT granted").fetchall())
+        _thread.interrupt_main()
+        holder.commit()
+
+    options: dict[str, Any] = {callback: lambda _: None}
+    with quorate.connect(picodata) as holder, quorate.Pool(picodata, **options) as pool, pool.connection() as connection:
+        holder.execute("SELECT pg_advisory_xact_lock(34)")
+        connection.autocommit = True
         run = connection.execute if on_connection else pool.exec
-        for attempt in range(40):
-            sender = threading.Timer(attempt / 10_000, os.kill, (os.getpid(), signal.SIGINT))
-            with pytest.raises(KeyboardInterrupt):
-                sender.start()
-                while sender.is_alive():
-                    run("SELECT 1")
-                run("SELECT 1")
-            sender.join()
+        sender = threading.Thread(target=interrupt)
+        sender.start()
+        with pytest.raises(KeyboardInterrupt) as caught:
+            run(f"DO $$ BEGIN PERFORM pg_advisory_xact_lock(34); {rest}; END $$")
+        sender.join()
+        assert getattr(caught.value.__cause__, "kind", None) != "timeout"
+        assert pool.query_row("SELECT 1") == (1,)
+
+
+def test_connections_with_functions_that_look_alike_have_their_own(dqlite: str) -> None:
+    @dataclasses.dataclass
+    class Recorder:
+        texts: list[str] = dataclasses.field(default_factory=list, repr=False)
+
+        def hook(self, report: quorate.Report) -> None:
+            self.texts.append(report.sql)
+
+    one, other = Recorder(), Recorder()
+    first, second, third = (quorate.connect(dqlite, on_statement=recorder.hook) for recorder in (one, other, other))
+    with first, second, third:
+        second.execute("SELECT 1")
+        assert (one.texts, other.texts, second.pool) == ([], ["SELECT 1"], third.pool)
+
+
+@pytest.mark.parametrize("name", ["on_statement", "on_notice", "password"])
+def test_a_function_that_would_never_be_awaited_is_refused(picodata: str, name: str) -> None:
+    async def function(*_: object) -> None: ...
+
+    options: dict[str, Any] = {name: function}
+    with pytest.raises(TypeError, match=f"{name} is never awaited"):
+        quorate.Pool(picodata, **options)

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterator
 import pytest
 import quorate
 
+import programs
+
 # A program that a shell starts in the background ignores SIGINT, and Python leaves it ignored.
 HANDLED = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
 
@@ -411,3 +413,24 @@ def test_interrupted_rows_do_not_look_complete(picodata: str, by_signal: bool) -
         with pytest.raises(quorate.OperationalError) as caught:
             cursor.fetchall()
         assert caught.value.kind == "cancelled"
+
+
+def test_ctrl_c_ends_the_wait_of_a_pool_for_its_connections(dqlite: str) -> None:
+    program = """
+        import os, sys, threading, quorate
+        pool = quorate.Pool(sys.argv[1])
+        held = pool.connection()
+        def interrupt():
+            try:
+                while True:
+                    pool.ping()
+            except quorate.InterfaceError:
+                os.kill(os.getpid(), signal.SIGINT)
+        threading.Thread(target=interrupt).start()
+        try:
+            pool.close(timeout=600)
+        except KeyboardInterrupt:
+            print("interrupted")
+        held.close()
+    """
+    assert programs.run(program, dqlite) == "interrupted\n"

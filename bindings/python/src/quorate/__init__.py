@@ -19,6 +19,7 @@ from __future__ import annotations
 import os
 import threading
 import time
+from types import BuiltinMethodType, MethodType
 from typing import TYPE_CHECKING, Any, Final, Literal
 from weakref import WeakValueDictionary
 
@@ -205,6 +206,16 @@ def _after_fork() -> None:
 os.register_at_fork(after_in_child=_after_fork)
 
 
+def _identity(value: object) -> object:
+    """Return what tells the value of an option from others. Functions of different objects may have the same text."""
+    if not callable(value):
+        return str(value)
+    # Each access to a method makes a new object.
+    if isinstance(value, MethodType):
+        return id(value.__self__), id(value.__func__)
+    return (id(value.__self__), value.__qualname__) if isinstance(value, BuiltinMethodType) else id(value)
+
+
 def connect(
     url: str,
     *,
@@ -246,7 +257,7 @@ def connect(
         options["timeout"], timeout = timeout, None
     if "pool_max_conns" not in url:
         options.setdefault("pool_max_conns", 1000)
-    key = (os.getpid(), url, *sorted((name, str(value)) for name, value in options.items()))
+    key = (os.getpid(), url, *sorted((name, _identity(value)) for name, value in options.items()))
     with _pools_lock:
         now = time.monotonic()
         for old in [old for old, (until, _) in _refused.items() if until < now]:

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import errno
+import inspect
 import itertools
 import logging
 import socket
 import sys
+import threading
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from ctypes import c_void_p
+from functools import partial
+from operator import attrgetter
 from typing import Any, NamedTuple, Optional
 
 from quorate import _declarations as c
 from quorate._ending import end
 from quorate._errors import invoke
+from quorate._gevent import call_back, call_soon
 from quorate._interrupt import raise_later
 from quorate._library import library, seconds_of, shown, text_at, text_of
 
@@ -78,7 +83,7 @@ _numbers = itertools.count(1)
 def guarded(function: Callable[..., object], *arguments: object) -> None:
     """Call a function that must not raise. Its exceptions are reported as Python reports those of finalizers."""
     try:
-        function(*arguments)
+        call_back(function, *arguments)
     except BaseException as error:
         _report(error, function)
 
@@ -105,10 +110,60 @@ class _Unraisable:
         self.object = function
 
 
+class Entry(threading.local):
+    """Calls a function for the library, and keeps what a signal handler raises on the way in.
+
+    Handlers run when Python code is entered. In a plain function, Ctrl-C during a short call would be raised before any
+    `try`, and ctypes would print and forget it. So each thread resumes a generator within its `try`, and no Python code
+    runs before that.
+    """
+
+    __call__: Any = property(attrgetter("enter"))
+
+    def __init__(self, function: Callable[[Any], int]) -> None:
+        calls = self._calls(function)
+        next(calls)
+        self.enter: Callable[[Any], int] = calls.send
+
+    def _calls(self, function: Callable[[Any], int]) -> Generator[int, Any, None]:
+        answer = 0
+        while True:
+            try:
+                while True:
+                    argument = yield answer
+                    resume = self.enter
+                    try:
+                        # A finalizer may end another statement meanwhile.
+                        self.enter = function
+                        answer = function(argument)
+                    finally:
+                        self.enter = resume
+            except GeneratorExit:
+                return
+            except BaseException as error:
+                answer = 0
+                if not raise_later(error):
+                    _report(error, function)
+
+
+def with_pointer(function: Callable[[Any], object]) -> Callable[..., int]:
+    """Return a callback that enters through an Entry, and calls `function` with its one argument that is no number."""
+
+    def call(argument: Any) -> int:
+        if not isinstance(argument, int):
+            function(argument)
+        return 0
+
+    # `min` passes each argument to the entry, without running Python code itself.
+    return partial(min, key=Entry(call))
+
+
 def check_function(name: str, function: object) -> None:
     """Refuse an object that cannot be called, before the library calls it."""
     if not callable(function):
         raise TypeError(f"{name} must be a function, not {shown(function)}")
+    if inspect.iscoroutinefunction(function):
+        raise TypeError(f"{name} is never awaited: pass a plain function, which may call asyncio.run_coroutine_threadsafe")
 
 
 def give(config: c_void_p, setter: Any, function: Any) -> None:
@@ -123,7 +178,7 @@ def set_log(config: c_void_p, log: LogFunction, setter: Any = library.quorate_co
     check_function("log", log)
 
     def call(_: int, level: int, message: int, length: int) -> None:
-        guarded(log, _LEVELS.get(level, logging.DEBUG), text_at(message, length))
+        call_soon(guarded, log, _LEVELS.get(level, logging.DEBUG), text_at(message, length))
 
     give(config, setter, c.LogFn(call))
 
@@ -137,7 +192,7 @@ def set_event(config: c_void_p, event: EventFunction) -> None:
         names = ("address", "name", "uuid", "replicaset", "tier", "state", "before")
         texts = {name: text_of(getattr(one, name)) for name in names}
         kind = _KINDS.get(one.kind, str(one.kind))
-        guarded(event, Event(kind, one.count, is_master=one.is_master, is_leader=one.is_leader, **texts))
+        call_soon(guarded, event, Event(kind, one.count, is_master=one.is_master, is_leader=one.is_leader, **texts))
 
     give(config, library.quorate_config_set_event, c.EventFn(call))
 
@@ -148,7 +203,7 @@ def set_balance(config: c_void_p, balance: BalanceFunction) -> None:
 
     def call(_: int, candidates: Any, length: int) -> int:
         try:
-            return balance([_candidate(candidates[index]) for index in range(length)])
+            return call_back(balance, [_candidate(candidates[index]) for index in range(length)])
         except BaseException as error:
             _report(error, balance)
             return 0
@@ -175,7 +230,7 @@ def set_dial(config: c_void_p, dial: DialFunction, setter: Any = library.quorate
     def call(_: int, address: int, length: int, timeout: int) -> int:
         try:
             seconds = None if timeout == c.TIMEOUT_NONE else timeout / 1000
-            return dial(text_at(address, length), seconds).detach()
+            return call_back(dial, text_at(address, length), seconds).detach()
         except OSError as error:
             return -(error.errno or errno.ETIMEDOUT)
         except BaseException as error:

@@ -7,7 +7,8 @@ from ctypes import c_void_p, memmove
 from typing import Any, Union
 
 from quorate import _declarations as c
-from quorate._callbacks import give
+from quorate._callbacks import check_function, give
+from quorate._gevent import call_back
 from quorate._library import library
 
 PasswordFunction = Callable[[], Union[str, "tuple[str, str]"]]
@@ -16,11 +17,12 @@ PasswordFunction = Callable[[], Union[str, "tuple[str, str]"]]
 
 def set_password(config: c_void_p, supply: Callable[[], object]) -> None:
     """Set the function that supplies the password. Its exception fails the call that needs the connection."""
+    check_function("password", supply)
 
     def call(_: int, pointer: Any) -> int:
         buffers = pointer.contents
         try:
-            user, password = _login(supply())
+            user, password = _login(call_back(supply, from_any_thread=True))
         except BaseException as error:
             _put(buffers, "reason", f"{type(error).__name__}: {error}")
             return 1

@@ -7,6 +7,8 @@ lock needs one more than those who wait for the lock.
 
 An exception that is thrown into the waiting greenlet, by `gevent.Timeout` or `kill`, cancels the call. It is raised
 after the call has returned, because the call uses the greenlet's memory and connection.
+
+The program's callbacks run in greenlets, because a lock that gevent has patched may never be released to another thread.
 """
 
 from __future__ import annotations
@@ -42,6 +44,10 @@ gevent: Any = None
 """The module, once calls cooperate with it."""
 thrown: dict[int, BaseException] = {}
 """The exceptions that have ended a wait and are yet to be raised, by the ids of their greenlets."""
+# Of each thread, not greenlet. `hub` is that of the greenlet for which a helper thread works.
+_local: Any = None
+# The hub of the main thread, once it has made a call, if gevent has patched the locks.
+_main_hub: Any = None
 
 
 def is_patched() -> bool:
@@ -53,18 +59,71 @@ def is_patched() -> bool:
 def install(cancel_connections: Callable[[], bool]) -> None:
     """Make the calls cooperate. `cancel_connections` cancels those that the current greenlet is using, and returns
     whether there are any."""
-    global gevent
+    global gevent, _local
     for name in ("gevent.thread", "gevent.threadpool"):
         importlib.import_module(name)
-    gevent = sys.modules["gevent"]
+    gevent, _local = sys.modules["gevent"], _original("_local")()
     for name, (answer, arguments) in c.FUNCTIONS.items():
         if answer is c_int32 and arguments[-1:] == [POINTER(c_void_p)] and not _NEVER_WAITS.fullmatch(name):
             setattr(library, name, partial(_call, getattr(library, name), cancel_connections))
 
 
+def _original(name: str) -> Any:
+    return sys.modules["gevent.monkey"].get_original("_thread", name)
+
+
+def call_back(function: Callable[..., T], *arguments: object, from_any_thread: bool = False) -> T:
+    """Call a function of the program for the library. On a helper thread, a new greenlet calls it while the thread waits.
+    So it does with `from_any_thread` on a thread of the library, for which nothing may wait without gevent's knowledge."""
+    hub = _hub_to_call(from_any_thread) if gevent else None
+    if hub is None:
+        return function(*arguments)
+    results: list[T] = []
+    failures: list[BaseException] = []
+    context, done = contextvars.copy_context(), _original("allocate_lock")()
+
+    def run() -> None:
+        try:
+            results.append(context.run(function, *arguments))
+        except BaseException as error:
+            failures.append(error)
+            if isinstance(error, hub.SYSTEM_ERROR):
+                # gevent passes Ctrl-C on to the main greenlet.
+                raise
+        finally:
+            done.release()
+
+    done.acquire()
+    hub.loop.run_callback_threadsafe(gevent.spawn, run)
+    done.acquire()
+    if failures:
+        raise failures.pop()
+    return results.pop()
+
+
+def call_soon(function: Callable[..., object], *arguments: object) -> None:
+    """Call a function, or on a thread of the library leave that to a new greenlet. The thread must not wait for it: a
+    finalizer that closes the pool waits for the thread, and no greenlet runs meanwhile."""
+    if gevent and _hub_to_call(False) is None and (hub := _hub_to_call(True)) is not None:
+        hub.loop.run_callback_threadsafe(gevent.spawn, function, *arguments)
+    else:
+        function(*arguments)
+
+
+def _hub_to_call(from_any_thread: bool) -> Any:
+    hub = getattr(_local, "hub", _main_hub if from_any_thread else None)
+    return None if hub is None or end.has_begun or hub.thread_ident == _original("get_ident")() else hub
+
+
+def _work_for(hub: Any, work: Callable[[], T]) -> T:
+    _local.hub = hub
+    return work()
+
+
 def wait_for(work: Callable[[], T], cancel: Callable[[], object]) -> tuple[Callable[[], T], BaseException | None]:
     """Do work on a helper thread, to its end. Return a function that gives its result, and the exception that was thrown
     into the greenlet meanwhile, for which `cancel` was called."""
+    global _main_hub
     hub = gevent.get_hub()
     if end.has_begun or gevent.getcurrent() is hub:
         # Nothing else can run: the interpreter ends, or this is a signal handler or a finalizer in the event loop.
@@ -74,7 +133,9 @@ def wait_for(work: Callable[[], T], cancel: Callable[[], object]) -> tuple[Calla
     if threads is None or process != os.getpid():
         threads = gevent.threadpool.ThreadPool(_MOST_THREADS, hub)
         hub.quorate_threads = os.getpid(), threads
-    result, first = threads.spawn(contextvars.copy_context().run, work), None
+        if hub.main_hub and gevent.monkey.is_module_patched("threading"):
+            _main_hub = hub
+    result, first = threads.spawn(contextvars.copy_context().run, _work_for, hub, work), None
     try:
         while not result.ready():
             try:

@@ -118,14 +118,15 @@ def cooperate() -> None:
 
 
 def _cancel_own_calls() -> bool:
-    """Cancel the calls of the connections that this greenlet is using. Return whether there are any."""
-    own = [lock for lock in list(_greenlet_locks) if lock._owner == get_ident()]
+    """Cancel the calls of the connections that this thread or greenlet is using. Return whether there are any."""
+    own = [lock for held in _locks.copy() if (lock := held()) is not None and lock._owner == get_ident()]
     for lock in own:
         lock.cancel()
     return bool(own)
 
 
-_greenlet_locks: weakref.WeakSet[ConnectionLock] = weakref.WeakSet()
+# Unlike a WeakSet, it can be copied while other threads change it.
+_locks: set[weakref.ref[ConnectionLock]] = set()
 cooperate()
 
 
@@ -142,20 +143,23 @@ def raise_later(error: BaseException) -> bool:
     if threading.get_ident() != _main.thread:
         return False
     _raised.append(error)
+    # A call that receives all the time, such as notices, never asks.
+    invoke(library.quorate_cancel_fire, _main.asker().handle)
+    _cancel_own_calls()
     return True
 
 
 def raise_pending() -> None:
-    """Raise that exception after a call on a pool that has succeeded all the same."""
+    """Raise that exception after a call that has succeeded all the same."""
     if _raised and threading.get_ident() == _main.thread:
-        raised = _raised.pop()
-        _raised.clear()
-        _main.asker().renew()
-        try:
-            raise raised
-        finally:
-            # See check_call.
-            del raised
+        raise _take_raised()
+
+
+def _take_raised() -> BaseException:
+    raised = _raised.pop()
+    _raised.clear()
+    _main.asker().renew()
+    return raised
 
 
 def run_in_thread(work: Callable[[], T]) -> T:
@@ -210,7 +214,7 @@ class ConnectionLock:
         """Held by the thread inside."""
         if _gevent.gevent:
             self.busy = _gevent.gevent.thread.allocate_lock()
-            _greenlet_locks.add(self)
+        _locks.add(weakref.ref(self, _locks.discard))
         self.began = 0.0
         """The time at which the thread inside began its call, by the monotonic clock."""
         # A method of the connection, which is not kept alive. It returns the seconds that a thread may wait; None is
@@ -289,13 +293,7 @@ class ConnectionLock:
             raise thrown.pop(get_ident())
         if late:
             # The reply had already arrived when the handler raised.
-            raised = _raised.pop()
-            _raised.clear()
-            try:
-                raise raised
-            finally:
-                # See check_call.
-                del raised
+            raise_pending()
 
     def _renew(self) -> None:
         """Give the next call another handle. A handle that was fired stays fired."""
@@ -326,20 +324,17 @@ def check_call(status: int, error: c_void_p) -> None:
     there is one."""
     if not status:
         return
-    failure, raised = take(error, status), None
+    failure = take(error, status)
     try:
         if status == c.STATUS_CANCELLED and get_ident() in thrown:
             raise thrown.pop(get_ident()) from failure
-        if status == c.STATUS_CANCELLED and _raised and threading.get_ident() == _main.thread:
-            raised = _raised.pop()
-            _raised.clear()
-            _main.asker().renew()
-            raise raised from failure
+        if _raised and threading.get_ident() == _main.thread:
+            raise _take_raised() from failure
         raise failure
     finally:
         # An exception that its own traceback refers to would keep the program's connection open until the next garbage
         # collection.
-        del failure, raised
+        del failure
 
 
 def invoke_interruptible(function: Any, *arguments: Any) -> None:

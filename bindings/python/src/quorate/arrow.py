@@ -10,6 +10,7 @@ import ctypes
 import importlib
 from collections.abc import Mapping
 from ctypes import PYFUNCTYPE, byref, c_char_p, c_void_p, py_object
+from types import SimpleNamespace
 from typing import Any
 
 from quorate import _declarations as c
@@ -125,4 +126,7 @@ class ArrowRows:
         """Return all rows of the last statement as a `pyarrow.Table`. This needs pyarrow 14 or later."""
         pyarrow = importlib.import_module("pyarrow")
         with self._inside():
-            return run_to_end(pyarrow.RecordBatchReader.from_stream(self).read_all)
+            # pyarrow waits already when it takes the stream, for the first batch.
+            capsule = self.__arrow_c_stream__()
+            stream = SimpleNamespace(__arrow_c_stream__=lambda requested_schema=None: capsule)
+            return run_to_end(lambda: pyarrow.RecordBatchReader.from_stream(stream).read_all())

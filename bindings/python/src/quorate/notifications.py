@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Generator
-from ctypes import byref, c_size_t, c_void_p
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_size_t, c_void_p, cast
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate import _declarations as c
-from quorate._callbacks import check_function, give, guarded
-from quorate._errors import Diagnostic, _read
+from quorate._callbacks import check_function, give, guarded, with_pointer
+from quorate._errors import Diagnostic, Error, NotSupportedError, _read, invoke
 from quorate._interrupt import ConnectionLock, invoke_interruptible
 from quorate._library import check_timeout, library, milliseconds, text_at
 from quorate._owner import Handle
 
+if TYPE_CHECKING:
+    from quorate.pool import Pool
+
 NoticeFunction = Callable[[Diagnostic], object]
+# The library's NoticeFn, with the fields as a pointer and not as a number.
+_NoticeFn = CFUNCTYPE(None, c_void_p, c_int32, POINTER(c_char))
 
 
 class Notify(NamedTuple):
@@ -31,21 +37,33 @@ class _NotificationHandle(Handle):
     _free = library.quorate_notification_free
 
 
-def set_notice(handle: c_void_p, notice: NoticeFunction, setter: Any = library.quorate_config_set_notice) -> None:
-    """Set the function that receives the notices of a configuration or of a connection."""
+def set_notice(config: c_void_p, notice: NoticeFunction) -> None:
+    """Set the function that receives the notices of a configuration."""
     check_function("on_notice", notice)
+    _set_handlers(config, library.quorate_config_set_notice, lambda: (notice,))
 
-    def call(_: int, level: int, fields: int) -> None:
-        guarded(lambda: notice(_read(fields).diag))
 
-    give(handle, setter, c.NoticeFn(call))
+def _set_handlers(handle: c_void_p, setter: Any, handlers: Callable[[], Iterable[NoticeFunction]]) -> None:
+    def call(fields: Any) -> None:
+        notice = _read(addressof(fields.contents)).diag
+        for handler in handlers():
+            guarded(handler, notice)
+
+    give(handle, setter, cast(_NoticeFn(with_pointer(call)), c.NoticeFn))
 
 
 class Notifications:
     """The notices and notifications of a connection."""
 
+    pool: Pool
     _turn: ConnectionLock
+    _open: Any
     _notice_handlers: tuple[NoticeFunction, ...] = ()
+    _notify_handlers: tuple[Callable[[Notify], object], ...] = ()
+    _missed: Error | None = None
+    """Why the handlers may have missed notifications, until the program is told."""
+    _is_missing = False
+    """Whether the last look for notifications has failed, as each does until the connection listens again."""
 
     if TYPE_CHECKING:
 
@@ -58,15 +76,10 @@ class Notifications:
         `on_notice`. It is called during the statement that causes the notice, and must not use the connection."""
         check_function("callback", callback)
         handle, reference = self._check(), weakref.ref(self)
-
-        def tell(notice: Diagnostic) -> None:
-            connection = reference()
-            for handler in () if connection is None else connection._notice_handlers:
-                guarded(handler, notice)
-
         with self._turn:
             if not self._notice_handlers:
-                set_notice(handle, tell, library.quorate_connection_set_notice)
+                setter = library.quorate_connection_set_notice
+                _set_handlers(handle, setter, lambda: getattr(reference(), "_notice_handlers", ()))
             self._notice_handlers += (callback,)
 
     def remove_notice_handler(self, callback: NoticeFunction) -> None:
@@ -78,6 +91,59 @@ class Notifications:
             self._notice_handlers = tuple(handlers)
             if not handlers:
                 invoke_interruptible(library.quorate_connection_set_notice, handle, c.NoticeFn(), None, c.DestroyFn())
+
+    def add_notify_handler(self, callback: Callable[[Notify], object]) -> None:
+        """Have a function called with each notification that has arrived by the end of an `execute`, `commit`, `rollback`
+        or `ping`. It may use the connection. If notifications may have been missed, the next `execute` raises that error
+        in place of running its statement, once."""
+        check_function("callback", callback)
+        self._check()
+        if self.pool._is_dqlite or not self.pool.has_transactions:
+            raise NotSupportedError("only PostgreSQL has LISTEN and NOTIFY: write the messages to a table, and poll it")
+        self._notify_handlers += (callback,)
+
+    def remove_notify_handler(self, callback: Callable[[Notify], object]) -> None:
+        """Undo `add_notify_handler`. ValueError: the function was not added."""
+        handlers = list(self._notify_handlers)
+        handlers.remove(callback)
+        self._notify_handlers = tuple(handlers)
+
+    def _raise_missed(self) -> None:
+        if self._missed is not None:
+            try:
+                raise self._missed
+            finally:
+                self._missed = None
+
+    def _call_notify_handlers(self) -> None:
+        """Pass on the notifications that have arrived. While the connection is in use, that is left to a later call."""
+        if not self._notify_handlers or self._turn.busy.locked():
+            return
+        # The call before has succeeded, and must not seem to have failed.
+        with suppress(Error), self._turn:
+            while self._notify_handlers and self._open is None and (found := self._arrived()) is not None:
+                for handler in self._notify_handlers:
+                    self._turn.began = monotonic()
+                    guarded(handler, found)
+
+    def _arrived(self) -> Notify | None:
+        try:
+            found = self._next_notification(0)
+        except Error as error:
+            if not self._is_missing and error.kind != "cancelled":
+                self._missed, self._is_missing = error.with_traceback(None), True
+            return None
+        self._is_missing = False
+        return found
+
+    def fileno(self) -> int:
+        """Return the descriptor of the socket, which becomes readable when a notification arrives: for `selectors` and
+        asyncio's `add_reader`. Read them with `notifies(timeout=0)`, also after each other call. A lost connection gets
+        another descriptor, and has -1 until then."""
+        handle, socket = self._check(), c.Socket()
+        with self._turn:
+            invoke(library.quorate_connection_socket, handle, byref(socket))
+        return int(socket.descriptor)
 
     def listen(self, channel: str) -> None:
         """Listen to a channel of PostgreSQL, whose name is taken as it is, as by `pg_notify`. Unlike the statement LISTEN,

@@ -381,7 +381,7 @@ class Pool(Owner, Closing):
         if self.inherited:
             return
         limit = milliseconds(timeout)
-        if self._runs_here:
+        if self._runs_here or self.stats()["in_use"]:
             run_in_thread(lambda: invoke(library.quorate_pool_close, self._handle, limit))
         else:
             invoke_interruptible(library.quorate_pool_close, self._handle, limit)
