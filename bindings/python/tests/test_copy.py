@@ -79,3 +79,33 @@ def test_a_copy_begins_a_transaction(cursor: quorate.Cursor) -> None:
     assert cursor.execute("SELECT * FROM t").fetchall() == [("a",)]
     cursor.connection.rollback()
     assert cursor.execute("SELECT * FROM t").fetchall() == []
+
+
+def test_rows_with_types_are_those_of_the_query(cursor: quorate.Cursor) -> None:
+    values = {
+        "int4": "-1",
+        "Double Precision": "Infinity",
+        "numeric": "1.50",
+        "boolean": "no",
+        "text": "a\tb",
+        "bytea": r"\x005c",
+        "uuid": str(uuid.uuid4()),
+        "jsonb": '{"a": [1, "\\n"]}',
+        "date": "infinity",
+        "timestamp": "0099-02-03 04:05:06.7",
+        "timestamptz": "2024-02-29 12:00+05:30",
+        "timetz": "04:05:06-03",
+        "interval": "-1 days 2 hours",
+    }
+    query = "SELECT " + ", ".join(f"'{text}'::{kind}" for kind, text in values.items()) + ", NULL::int"
+    with cursor.copy(f"COPY ({query}) TO STDOUT") as copy:
+        with pytest.raises(quorate.NotSupportedError, match="name it `text`"):
+            copy.set_types([*values, "int4[]"])
+        copy.set_types([*values, 23])
+        found = list(copy.rows())
+    assert found == cursor.execute(query).fetchall()
+    with cursor.copy("COPY (VALUES ('a'), ('2')) TO STDOUT") as copy:
+        copy.set_types(["int"])
+        with pytest.raises(quorate.DataError, match="row 1: column 1"):
+            copy.read_row()
+        assert copy.read_row() == (2,)

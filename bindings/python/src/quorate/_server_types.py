@@ -5,9 +5,12 @@ from __future__ import annotations
 import datetime
 import json
 import re
+import uuid
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
+
+from quorate._errors import NotSupportedError
 
 # The numbers of the types in PostgreSQL's pg_type.
 _TIMESTAMP, _TIME, _TIME_WITH_ZONE, _INTERVAL, _NUMERIC_ARRAY = 1114, 1083, 1266, 1186, 1231
@@ -78,3 +81,44 @@ READERS: dict[int, tuple[type, Callable[[Any], Any] | None]] = {
 }
 """The Python type, and the function that converts the library's text or list to it if that is needed, by the number of
 the column's type."""
+
+
+def _read_timestamp(text: str) -> datetime.datetime:
+    day, _, clock = text.partition(" ")
+    return datetime.datetime.combine(datetime.date.fromisoformat(day), read_time(clock))
+
+
+def _or_infinity(read: Callable[[str], Any]) -> Callable[[str], Any]:
+    return lambda text: text if text in ("infinity", "-infinity") else read(text)
+
+
+def _read_bytes(text: str) -> bytes:
+    if not text.startswith("\\x"):
+        raise ValueError("bytea_output is not hex")
+    return bytes.fromhex(text[2:])
+
+
+# The names and numbers of types, and what reads their text. Times are in the DateStyle ISO.
+_OF_TEXT: list[tuple[tuple[int | str, ...], Callable[[str], Any]]] = [
+    (("text", "varchar", "character varying", "bpchar", "character", "char", "name", 25, 1043, 1042, 19), str),
+    (("int2", "smallint", "int4", "int", "integer", "int8", "bigint", "oid", 21, 23, 20, 26), int),
+    (("float4", "real", "float8", "float", "double precision", 700, 701), float),
+    (("numeric", "decimal", 1700), Decimal),
+    (("bool", "boolean", 16), lambda text: bool(("f", "t").index(text))),
+    (("bytea", 17), _read_bytes),
+    (("uuid", 2950), uuid.UUID),
+    (("json", "jsonb", 114, 3802), json.loads),
+    (("date", 1082), _or_infinity(datetime.date.fromisoformat)),
+    (("timestamp", "timestamp without time zone", _TIMESTAMP), _or_infinity(_read_timestamp)),
+    (("timestamptz", "timestamp with time zone", 1184), _or_infinity(_read_timestamp)),
+    (("time", "time without time zone", "timetz", "time with time zone", _TIME, _TIME_WITH_ZONE), read_time),
+    (("interval", _INTERVAL), read_interval),
+]
+
+
+def text_reader(kind: int | str) -> Callable[[str], Any]:
+    """Return the function that reads the text of a type, which is given by its name or its number."""
+    for names, read in _OF_TEXT:
+        if (kind.strip().lower() if isinstance(kind, str) else kind) in names:
+            return read
+    raise NotSupportedError(f"the type {kind!r} is not read from a COPY: name it `text`, or run the query itself")

@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 from quorate import _declarations as c
 from quorate._adapters import adapters
-from quorate._errors import DataError, Error, NotSupportedError, ProgrammingError, invoke
+from quorate._decode import UNFIT
+from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, after_run, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library, shown
+from quorate._server_types import text_reader
 from quorate._values import adapted, encode, moment_text
 
 if TYPE_CHECKING:
@@ -59,6 +61,7 @@ class Copy:
         self._rows: list[Sequence[Any]] = []
         self._limit, self._count = 1, 0
         self._lines: Iterator[str] = iter(())
+        self._readers: list[Callable[[str], Any]] = []
         self._error: Error | None = None
 
     def write(self, buffer: bytes | bytearray | memoryview | str) -> None:
@@ -92,12 +95,12 @@ class Copy:
             self._write_values(row)
 
     def set_types(self, types: Sequence[int | str]) -> None:
-        """Check that there is a type for each column. Values are always converted to the types that their columns have.
-        NotSupportedError for a COPY TO."""
-        if not self._writes:
-            raise NotSupportedError("the rows of a COPY TO are texts; for values of other types, run the query itself")
+        """Set the types as which `read_row` returns the columns, by PostgreSQL's names or numbers. A COPY FROM does not need
+        them: its values are converted to the types that their columns have."""
         if len(types) != self._columns:
             raise ProgrammingError(f"{len(types)} types were given, but the COPY has {self._columns} columns")
+        if not self._writes:
+            self._readers = list(map(text_reader, types))
 
     def read(self) -> memoryview:
         """Return the next block of data, which has one or more whole rows. It is empty at the end."""
@@ -109,8 +112,9 @@ class Copy:
         while block := self.read():
             yield block
 
-    def read_row(self) -> tuple[str | None, ...] | None:
-        """Return the texts of the next row, or None at the end. The format must be `text` without options."""
+    def read_row(self) -> tuple[Any, ...] | None:
+        """Return the next row, or None at the end. Its values are texts, unless `set_types` was called. The format must be
+        `text` without options."""
         while (line := next(self._lines, None)) is None:
             if not _DEFAULT_TEXT.search(self._operation) or self._is_binary:
                 raise NotSupportedError("rows are read from the format text, without options; use `read`, or run the query")
@@ -118,9 +122,20 @@ class Copy:
                 return None
             self._lines = iter(str(block[:-1], "utf-8").split("\n"))
         fields = line.split("\t") if self._columns else []
-        return tuple(map(_unescaped, fields) if "\\" in line else fields)
+        self._count += 1
+        texts = tuple(map(_unescaped, fields) if "\\" in line else fields)
+        return tuple(map(self._value, range(len(texts)), texts)) if self._readers else texts
 
-    def rows(self) -> Iterator[tuple[str | None, ...]]:
+    def _value(self, index: int, text: str | None) -> Any:
+        try:
+            return None if text is None else self._readers[index](text)
+        except UNFIT:
+            # The value may be a secret.
+            error = DataError(f"row {self._count}: column {index + 1} cannot be read as the type that set_types names")
+            error.kind = "conversion"
+            raise after_run(error, Outcome.UNKNOWN) from None
+
+    def rows(self) -> Iterator[tuple[Any, ...]]:
         """Return the remaining rows; see `read_row`."""
         return iter(self.read_row, None)
 
