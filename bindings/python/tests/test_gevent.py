@@ -74,8 +74,9 @@ import os
 def hear():
     with quorate.connect(sys.argv[1], autocommit=True) as listener:
         listener.listen("greenlets")
-        gevent.spawn(listener.pool.exec, "NOTIFY greenlets, 'hello'")
+        sender = gevent.spawn(listener.pool.exec, "NOTIFY greenlets, 'hello'")
         print(next(listener.notifies()).payload, flush=True)
+        sender.get()
 hear()
 if os.fork() == 0:
     hear()
@@ -97,3 +98,52 @@ with quorate.Pool(sys.argv[1], on_statement=lambda report: seen.append(report.sq
 print(seen)
 """
     assert programs.run(PATCH + IMPORT + program, picodata) == f"{[True] * 5}\n"
+
+
+def test_callbacks_run_in_greenlets_and_may_take_their_locks(picodata: str) -> None:
+    program = """
+import threading
+lock, threads = threading.Lock(), set()
+def called(*_):
+    with lock:
+        threads.add(threading.get_native_id())
+        gevent.sleep(0)
+    return "password"
+def work():
+    for _ in range(5):
+        pool.exec("DO $$ BEGIN RAISE NOTICE 'a'; END $$")
+        called()
+functions = dict(on_statement=called, on_notice=called, password=called, log=called)
+with quorate.Pool(sys.argv[1], log_slow="1ns", pool_min_conns=1, **functions) as pool:
+    gevent.joinall([gevent.spawn(work) for _ in range(4)], raise_error=True)
+print(threads == {threading.get_native_id()})
+"""
+    assert programs.run(PATCH + IMPORT + program, picodata) == "True\n"
+
+
+def test_the_first_batch_of_an_arrow_table_lets_others_run(picodata: str) -> None:
+    program = """
+import pyarrow
+# The last row waits for a lock, which a greenlet releases. The rows before it are more than is read ahead.
+SQL = "SELECT repeat('x', 1000), CASE WHEN n = 3000 THEN pg_advisory_xact_lock(33)::text END FROM generate_series(1, 3000) n"
+with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeout=20) as reader:
+    holder.execute("SELECT pg_advisory_xact_lock(33)")
+    cursor = reader.execute(SQL)
+    def release():
+        while not holder.execute("SELECT 1 FROM pg_locks WHERE objid = 33 AND NOT granted").fetchall():
+            gevent.sleep(0.01)
+        holder.commit()
+    job = gevent.spawn(release)
+    print(cursor.fetch_arrow_table().num_rows)
+    job.get()
+"""
+    assert programs.run(PATCH + IMPORT + program, picodata) == "3000\n"
+
+
+def test_greenlets_are_one_thread_for_sqlite3(dqlite: str) -> None:
+    program = """
+from quorate import sqlite3
+connection = sqlite3.connect(sys.argv[1])
+print(gevent.spawn(lambda: connection.execute("SELECT 1").fetchone()).get())
+"""
+    assert programs.run(PATCH + IMPORT + program, dqlite) == "(1,)\n"

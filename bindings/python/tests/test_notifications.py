@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 import quorate
+
+from clusters import wait_for
 
 RAISE = "DO $$ BEGIN RAISE WARNING 'low' USING DETAIL = 'd', HINT = 'h', ERRCODE = '01P01', TABLE = 't'; END $$"
 
@@ -50,3 +54,49 @@ def test_a_listener_that_never_waits_is_logged(picodata: str) -> None:
     with quorate.Pool(picodata, log=lambda _, text: messages.append(text)) as pool, pool.connection() as connection:
         connection.listen("news")
     assert any("listens no longer" in text for text in messages)
+
+
+def test_notify_handlers_are_called_after_calls_and_a_loss_is_raised_once(picodata: str, table: str) -> None:
+    heard: list[object] = []
+
+    def handler(notify: quorate.Notify) -> None:
+        heard.append(connection.execute("SELECT ?", (notify.payload,)).fetchone()[0])
+
+    with quorate.connect(picodata, autocommit=True) as connection:
+        connection.add_notify_handler(handler)
+        connection.listen(table)
+        with connection.transaction():
+            connection.execute("SELECT pg_notify(?, n::text) FROM generate_series(1, 2) n", (table,))
+        assert heard == ["1", "2"]
+        [(pid,)] = connection.execute("SELECT pg_backend_pid()").fetchall()
+        connection.pool.exec("SELECT pg_terminate_backend(?)", (pid,))
+        errors: list[str] = []
+
+        def runs_after_it_is_told() -> bool:
+            try:
+                connection.execute("SELECT 1")
+            except quorate.Error as error:
+                errors.append(str(error))
+                return False
+            return any("may have been missed" in text for text in errors)
+
+        wait_for(runs_after_it_is_told)
+        connection.execute(f"LISTEN {table}")
+        connection.execute(f"NOTIFY {table}, '3'")
+        connection.remove_notify_handler(handler)
+        connection.execute(f"NOTIFY {table}, '4'")
+        assert (heard, next(connection.notifies(timeout=20)).payload) == (["1", "2", "3"], "4")
+
+
+def test_an_event_loop_waits_for_the_socket(picodata: str, table: str) -> None:
+    async def hear() -> list[str]:
+        is_readable, loop = asyncio.Event(), asyncio.get_running_loop()
+        loop.add_reader(connection, is_readable.set)
+        await asyncio.to_thread(connection.pool.exec, f"NOTIFY {table}, 'hello'")
+        await asyncio.wait_for(is_readable.wait(), 20)
+        loop.remove_reader(connection)
+        return [one.payload for one in connection.notifies(timeout=0)]
+
+    with quorate.connect(picodata, autocommit=True) as connection:
+        connection.listen(table)
+        assert asyncio.run(hear()) == ["hello"]

@@ -102,6 +102,9 @@ def test_converters_follow_declared_types_as_in_sqlite3(dqlite: str) -> None:
         INSERT INTO shape VALUES ('1;2', NULL, '2024-03-01 10:00:00.5', '2024-03-01', 7);
         CREATE VIEW v AS SELECT p AS renamed FROM shape;
         CREATE VIRTUAL TABLE words USING fts5(w);
+        INSERT INTO words VALUES ('a');
+        CREATE TABLE numbers (n);
+        CREATE INDEX i ON numbers (n);
     """
     moment = datetime.datetime(2024, 3, 1, 10, 0, 0, 500_000)
     with quorate.connect(dqlite, detect_types=quorate.PARSE_DECLTYPES | quorate.PARSE_COLNAMES) as connection:
@@ -110,7 +113,10 @@ def test_converters_follow_declared_types_as_in_sqlite3(dqlite: str) -> None:
             ("SELECT * FROM shape WHERE p = ?; -- all", (Point(1, 2),), (Point(1, 2), None, moment, "2024-03-01", 7)),
             ("SELECT n AS p, p || '' FROM main.shape WHERE n = :n", defaultdict(lambda: 7), (7, "1;2")),
             ("WITH w AS (SELECT * FROM v) SELECT renamed, (SELECT t FROM shape) FROM w", (), (Point(1, 2), moment)),
-            ("SELECT count(*) FROM words('a')", (), (0,)),
+            ("SELECT count(*) FROM words('b')", (), (0,)),
+            ("SELECT count(*) FROM numbers INDEXED BY i", (), (0,)),
+            ("SELECT p, bm25(words) FROM shape, words WHERE words MATCH 'a'", (), (Point(1, 2), -1e-06)),
+            ("SELECT p FROM shape, words('a')", (), (Point(1, 2),)),
             ('SELECT ? AS "at [timestamp]"', (moment,), (moment,)),
         ]:
             cursor = connection.execute(query, parameters)
@@ -119,7 +125,7 @@ def test_converters_follow_declared_types_as_in_sqlite3(dqlite: str) -> None:
         with pytest.raises(quorate.ProgrammingError, match="no such column"):
             connection.execute("SELECT nothing_ FROM shape")
         with pytest.raises(quorate.NotSupportedError, match="PARSE_COLNAMES"):
-            connection.execute("SELECT p FROM shape, words('a')")
+            connection.execute("SELECT p FROM shape, numbers INDEXED BY i")
         assert connection.execute("SELECT p FROM shape").fetchone() == (Point(1, 2),)
         connection.pool.exec("DROP VIEW v; DROP TABLE shape; CREATE TABLE shape AS SELECT '1;2' AS p")
         assert connection.execute("SELECT p FROM shape").fetchone() == ("1;2",)
@@ -184,6 +190,42 @@ def test_what_a_server_cannot_do_names_a_way_round(dqlite: str, picodata: str) -
         connection.iterdump()
     with pytest.raises(quorate.NotSupportedError, match="row_factory"):
         quorate.connect(picodata, detect_types=quorate.PARSE_DECLTYPES)
+
+
+def test_executemany_takes_each_row_as_it_is_when_it_is_given(url: str, table: str) -> None:
+    def rows(row: Any, key: object) -> Iterator[Any]:
+        for row[key] in range(3):
+            yield row
+
+    with quorate.connect(url, placeholders="pyformat") as connection:
+        connection.execute(f"CREATE TABLE {table} (n INT)")
+        connection.executemany(f"INSERT INTO {table} VALUES (%s)", rows([None], 0))
+        connection.executemany(f"INSERT INTO {table} VALUES (%(n)s)", rows({}, "n"))
+        cursor = connection.execute(f"SELECT n FROM {table}")
+        assert cursor.fetchall() == [(0,), (1,), (2,)] * 2
+        assert [column.name for column in cursor.description or ()] == ["n"]
+
+
+def test_blocks_of_a_transaction_nest(url: str, table: str) -> None:
+    insert, select = f"INSERT INTO {table} VALUES (?)", f"SELECT n FROM {table} ORDER BY n"
+    with quorate.connect(url, autocommit=True) as connection:
+        connection.execute(f"CREATE TABLE {table} (n INT UNIQUE)")
+        with connection.transaction():
+            connection.execute(insert, (1,))
+            with pytest.raises(quorate.IntegrityError), connection.transaction():
+                connection.execute(insert, (2,))
+                connection.execute(insert, (1,))
+            with connection.transaction(force_rollback=True), connection.transaction():
+                connection.executescript(f"INSERT INTO {table} VALUES (3)")
+            with connection.transaction():
+                connection.execute(insert, (4,))
+            with pytest.raises(quorate.ProgrammingError, match="allows no commit"):
+                connection.commit()
+            assert connection.pool.query_row(select) is None
+        with pytest.raises(KeyError), connection.transaction():
+            connection.execute(insert, (5,))
+            raise KeyError
+        assert not connection.in_transaction and list(connection.pool.query(select)) == [(1,), (4,)]
 
 
 def test_pyformat_ignores_names_that_the_statement_lacks(url: str) -> None:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import datetime
 import sqlite3
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +23,10 @@ def program(module: Any, path: Path) -> list[Any]:
     def note(call: Callable[[], object]) -> None:
         try:
             seen.append(call())
+        except module.Error as error:
+            text = str(error).rpartition("script: ")[2]
+            is_of_sqlite = any(word in text for word in ("UNIQUE", "syntax", "no such", "locked"))
+            seen.append((type(error).__name__, isinstance(error, sqlite3.Error), is_of_sqlite and text))
         except Exception as error:
             seen.append(type(error).__name__)
 
@@ -45,9 +52,21 @@ def program(module: Any, path: Path) -> list[Any]:
     for sql in ("INSERT INTO t (id) VALUES (5)", "INSERT OR ROLLBACK INTO t (id) VALUES (1)", "SELECT count(*) FROM t"):
         rows(sql)
     note(lambda: db.executemany("INSERT INTO t (id) VALUES (?)", [(6,), (7,)]).rowcount)
+    for first, failing in ((10, [(10,), (12,)]), (20, [(), (22,)]), (30, [("x",), (32,)]), (40, map(int, "x"))):
+        note(partial(db.executemany, "INSERT INTO t (id) VALUES (?)", chain([(first,), (first + 1,)], failing)))
+    note(lambda: db.executemany("INSERT INTO t (id) VALUES (?)", zip(range(100, 1200))).rowcount)
+    note(lambda: db.executemany("DELETE FROM t WHERE id = ?", zip(range(101, 2149))).rowcount)
     rows("SELECT ?", (2**64,))
+    rows("SELECT group_concat(id), ? FROM t", "a")
+    db.commit()
+    note(lambda: db.executemany("INSERT OR ROLLBACK INTO t (id) VALUES (?)", [(50,), (1,), (51,)]))
+    rows("SELECT count(*) FROM t")
+    note(lambda: db.executescript("BEGIN; INSERT OR ROLLBACK INTO t (id) VALUES (1); COMMIT"))
     db.isolation_level = None
+    note(lambda: db.executemany("INSERT INTO t (id) VALUES (?)", [(60,), (1,), (61,)]))
     rows("UPDATE t SET ok = 0")
+    db.row_factory = lambda *arguments: arguments[1][0]
+    rows("SELECT 1")
     db.row_factory, db.text_factory = module.Row, bytes
     note(lambda: dict(db.execute("SELECT 'é' AS a, x'ff' AS b, 1.5 AS c").fetchone()))
     with ThreadPoolExecutor(1) as thread:
@@ -82,8 +101,61 @@ def test_autocommit_false_keeps_a_transaction_open(dqlite: str) -> None:
     assert caught.value.sqlite_errorname == "SQLITE_ERROR"
 
 
+@pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.parametrize("method", ["execute", "executemany", "executescript"])
+def test_the_first_write_of_a_deferred_transaction_waits_for_the_lock(dqlite: str, autocommit: bool, method: str) -> None:
+    def write() -> None:
+        getattr(waiter, method)("INSERT INTO t VALUES (2)", *[[(), ()]] * (method == "executemany"))
+
+    with closing(ours.connect(dqlite)) as holder, closing(ours.connect(dqlite, 0.05, autocommit=autocommit)) as waiter:
+        holder.execute("CREATE TABLE t (n)")
+        holder.execute("INSERT INTO t VALUES (1)")
+        if autocommit:
+            waiter.execute("BEGIN")
+        began = time.monotonic()
+        with pytest.raises(ours.OperationalError, match=r"database is locked$"):
+            write()
+        assert time.monotonic() - began > 0.025 and waiter.in_transaction
+        holder.commit()
+        write()
+        waiter.execute("ROLLBACK")
+        assert holder.execute("SELECT n FROM t").fetchall() == [(1,)]
+
+
+def test_a_write_after_a_failed_begin_is_not_committed_by_itself(dqlite: str) -> None:
+    def interrupt(_: object) -> None:
+        raise KeyboardInterrupt
+
+    with closing(ours.connect(dqlite, autocommit=False)) as connection:
+        connection.execute("CREATE TABLE t (n)")
+        with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
+            patch.setattr(connection._native, "begin", interrupt)
+            connection.commit()
+        connection.execute("INSERT INTO t VALUES (1)")
+        connection.rollback()
+        assert connection.execute("SELECT n FROM t").fetchall() == []
+
+
 def test_a_file_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "db").write_bytes(b"mine")
     with pytest.raises(ours.OperationalError, match="quorate restore"):
         ours.connect(tmp_path / "db")
     assert (tmp_path / "db").read_bytes() == b"mine"
+
+
+def test_a_directory_without_a_database_is_left_alone(tmp_path: Path) -> None:
+    with pytest.raises(ours.OperationalError, match="has no database"):
+        ours.connect(f"file:{tmp_path}?mode=ro", uri=True)
+    (tmp_path / "notes").touch()
+    with pytest.raises(ours.OperationalError, match="other files"):
+        ours.connect(tmp_path)
+    assert [one.name for one in tmp_path.iterdir()] == ["notes"]
+
+
+def test_a_factory_gets_the_arguments_that_were_given(dqlite: str) -> None:
+    class Own(ours.Connection):
+        def __init__(self, database: str, factory: object) -> None:
+            super().__init__(database, isolation_level=None)
+
+    with closing(ours.connect(dqlite, factory=Own)) as connection:
+        assert connection.isolation_level is None

@@ -95,14 +95,12 @@ def _describe(operation: str, ask: Ask) -> list[str]:
             except sqlite3.Error as error:
                 reason = str(error)
             name = re.sub(r"^no such table: ((main|temp)\.)?", "", reason)
-            columns = ask("SELECT name, type FROM pragma_table_xinfo(?) WHERE hidden <> 1", (name,)) if name != reason else []
+            columns = ask("SELECT name, type, hidden = 1 FROM pragma_table_xinfo(?)", (name,)) if name != reason else []
             if not columns:
                 break
-            listed = ", ".join(f"{quoted(column)} q{len(kinds) + index}" for index, (column, _) in enumerate(columns))
-            kinds += [kind for _, kind in columns]
             schema = "temp" if reason.startswith("no such table: temp.") else "main"
             try:
-                local.execute(f"CREATE TABLE {schema}.{quoted(name)} ({listed})")
+                local.execute(_definition(schema, name, columns, kinds))
             except sqlite3.Error:
                 break
     # If the query is wrong, the server says why. If it reads no column that has a converter, its types do not matter.
@@ -114,6 +112,19 @@ def _describe(operation: str, ask: Ask) -> list[str]:
                 'alone, and name them in the query: AS "name [type]"'
             )
     return []
+
+
+def _definition(schema: str, name: str, columns: list[Row], kinds: list[str]) -> str:
+    """Return the statement that creates a table with these columns, and add their declared types to `kinds`."""
+    shown = [(quoted(column), kind) for column, kind, is_hidden in columns if not is_hidden]
+    hidden = [column.lower() for column, _, is_hidden in columns if is_hidden]
+    if name.lower() in hidden:
+        # Only a table for full-text search has a hidden column of its own name. Its columns have no types.
+        module = "fts5" if "rank" in hidden else "fts4"
+        return f"CREATE VIRTUAL TABLE {schema}.{quoted(name)} USING {module}({', '.join(column for column, _ in shown)})"
+    listed = ", ".join(f"{column} q{number}" for number, (column, _) in enumerate(shown, len(kinds)))
+    kinds += [kind for _, kind in shown]
+    return f"CREATE TABLE {schema}.{quoted(name)} ({listed})"
 
 
 def _types_named_in(query: str, ask: Ask) -> list[str]:

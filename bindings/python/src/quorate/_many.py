@@ -58,7 +58,7 @@ class Many:
 
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, several hundred in one round trip."""
-        connection, parts = self.connection, self._parts(iter(seq_of_parameters))
+        connection, parts = self.connection, self._parts(as_given(seq_of_parameters))
         current = next(parts, None)
         if current is None:
             return
@@ -173,6 +173,13 @@ class Many:
         self._is_sending = True
         invoke_interruptible(send, connection._handle, *statements, byref(self._all), *bounds)
         self._is_sending = False
+
+
+def as_given(sets: Iterable[Parameters]) -> Iterator[Parameters]:
+    """Return each set of parameters as it is when the program gives it. An iterator may go on to change it for the next."""
+    if type(sets) in (list, tuple):
+        return iter(sets)
+    return (one if type(one) is tuple or not isinstance(one, (list, dict)) else one.copy() for one in sets)
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

@@ -23,19 +23,18 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(cursor: Cursor, script: bytes, trace: Callable[[str], object] | None = None) -> None:
-    """Run the statements one by one, until one fails. None of them begins a transaction unless it says so."""
+def run(cursor: Cursor, script: bytes, execute: Callable[[str], object]) -> None:
+    """Have `execute` run the statements on the cursor one by one, until one fails. None of them begins a transaction unless
+    it says so."""
     connection, has_written = cursor.connection, False
     with connection._inside():
         autocommit, connection._autocommit = connection._autocommit, True
         try:
             for place in statements(script, connection.pool._is_dqlite):
                 statement = script[place].decode()
-                if trace is not None:
-                    trace(statement)
                 connection._turn.began = monotonic()
                 try:
-                    cursor.execute(statement)
+                    execute(statement)
                     cursor._read_to_end()
                 except Error as error:
                     line = script.count(b"\n", 0, place.start) + 1

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import quorate._errors as errors
 from quorate import _declarations as c
+from quorate._blocks import TransactionBlocks
 from quorate._converters import Converters
 from quorate._ending import end
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
@@ -41,7 +42,7 @@ _OUT_OF_DATE = "RevalidateCachedQuery"
 _UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
 
-class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
+class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods, TransactionBlocks):
     """A connection that was checked out of a pool, until it is closed.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for
@@ -197,6 +198,7 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
         """
         self._written = False
         self._end("COMMIT", library.quorate_transaction_commit)
+        self._call_notify_handlers()
 
     def rollback(self) -> None:
         """Roll back the transaction. Do nothing if none is open. NotSupportedError on Picodata, which has no
@@ -205,6 +207,7 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions: what was written stays")
         self._end("ROLLBACK", library.quorate_transaction_rollback)
+        self._call_notify_handlers()
 
     def take_written(self) -> bool:
         """Return whether a database without transactions has applied something since the last `commit` or the last
@@ -214,6 +217,8 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
 
     def _end(self, word: str, function: Any) -> None:
         self._check()
+        if self._blocks:
+            raise ProgrammingError(f"a `transaction` block is open, and its end decides; it allows no {word.lower()}")
         with self._turn:
             if self._open is not None and self._open.reader.awaits_commit:
                 self._keep_open_rows()
@@ -239,6 +244,7 @@ class Connection(Owner, UnreadRows, Settings, Notifications, SqliteMethods):
         with self._inside():
             self._keep_open_rows()
             invoke_interruptible(library.quorate_connection_ping, self._handle, self._timeout(), self._turn.handle)
+        self._call_notify_handlers()
 
     def cancel(self) -> None:
         """End the call that runs on the connection in another thread, or, from a signal handler, in this one. That

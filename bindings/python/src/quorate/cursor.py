@@ -6,7 +6,7 @@ import datetime
 import decimal
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
@@ -35,7 +35,17 @@ BATCH = _BATCH
 # polars would take the class alone for a number without decimals, or for a time without a time zone.
 _OF_SEVERAL: dict[type, TypeObject] = {decimal.Decimal: NUMBER, datetime.datetime: DATETIME}
 
-Description = tuple[str, Any, None, None, None, None, None]
+
+class Description(NamedTuple):
+    """A column of a result, with the names of PEP 249."""
+
+    name: str
+    type_code: Any
+    display_size: None = None
+    internal_size: None = None
+    precision: None = None
+    scale: None = None
+    null_ok: None = None
 
 
 class Cursor(Owner, ArrowRows, Copying, Closing):
@@ -107,9 +117,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         reader = self._reader
         if self._description is None and reader is not None and reader.columns:
-            self._description = tuple(
-                (name, kind, None, None, None, None, None) for name, kind in zip(self._names(), self._types(reader))
-            )
+            self._description = tuple(map(Description, self._names(), self._types(reader)))
         return self._description
 
     def _names(self) -> Sequence[str]:
@@ -143,6 +151,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if self._closed or connection._handle is None:
             self._check()
         self._forget()
+        if connection._notify_handlers:
+            connection._raise_missed()
         if (adapters or connection._converters) and not self._is_plain:
             parameters = self._adapted(parameters, operation)
             self._make = None
@@ -168,6 +178,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
                 self._run(operation, values, not outside and connection._prepare(operation))
+        if connection._notify_handlers:
+            connection._call_notify_handlers()
         return self
 
     def _rolls_back_lost(self, operation: str, error: Error) -> bool:
@@ -238,17 +250,18 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def executescript(self, script: str) -> Cursor:
         """Run several statements without parameters, one by one, and discard their rows. Return the cursor itself.
 
-        As in sqlite3, an open transaction is committed first, unless `begin` has begun it, and each statement is then
-        committed by itself, unless the script has BEGIN. The timeout applies to each statement. The first error ends
-        the script and names its line; its outcome is UNKNOWN if statements before it may have written something.
+        As in sqlite3, an open transaction is committed first, unless `begin` has begun it or a `transaction` block is open,
+        and each statement is then committed by itself, unless the script has BEGIN. The timeout applies to each statement.
+        The first error ends the script and names its line; its outcome is UNKNOWN if statements before it may have written
+        something.
         """
         self._check()
         text = _script.encode(script)
         self._forget()
         with self.connection._inside():
-            if self.connection._transaction is None or self.connection._is_implicit:
+            if (self.connection._transaction is None or self.connection._is_implicit) and not self.connection._blocks:
                 self.connection.commit()
-            _script.run(self, text)
+            _script.run(self, text, self.execute)
         return self
 
     def _read_to_end(self) -> None:

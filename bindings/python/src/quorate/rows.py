@@ -12,6 +12,7 @@ from contextlib import closing, suppress
 from functools import lru_cache, partial
 from typing import Any, Union
 
+from quorate._errors import NotSupportedError
 from quorate._statements import quoted
 
 RowMaker = Callable[[tuple[Any, ...]], Any]
@@ -64,15 +65,20 @@ _OF_PSYCOPG: dict[str, Callable[[Sequence[str]], RowMaker]] = {
 _takes_cursor: weakref.WeakKeyDictionary[Any, bool] = weakref.WeakKeyDictionary()
 
 
-def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
-    """Return the function that creates rows for any kind of factory."""
+def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor: bool = False) -> RowMaker:
+    """Return the function that creates rows for any kind of factory. With `takes_cursor`, one of the program is sqlite3's
+    kind whatever its signature."""
     if factory is None:
         return tuple
     if isinstance(factory, type) and "sqlite3" in sys.modules and issubclass(factory, sys.modules["sqlite3"].Row):
         return partial(factory, _sqlite_cursor(tuple(columns)))
     if getattr(factory, "__module__", None) == "psycopg.rows":
+        if factory.__name__.rstrip("_") in ("class_row", "kwargs_row"):
+            instead = "lambda names: lambda values: make(**dict(zip(names, values)))"
+            raise NotSupportedError(f"this row factory needs a cursor of psycopg; write row_factory={instead}")
         factory = _OF_PSYCOPG.get(factory.__name__, factory)
-    if not _is_of_sqlite3(factory):
+    is_own = factory is tuple_row or factory is dict_row or factory is named_row
+    if is_own or not (takes_cursor or _is_of_sqlite3(factory)):
         maker: RowMaker = factory(columns)
         return maker
     # The cursor holds the function, and would not be freed with its last reference.
@@ -82,8 +88,6 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
 
 def _is_of_sqlite3(factory: Any) -> bool:
     """Return whether a factory needs two arguments."""
-    if factory is tuple_row or factory is dict_row or factory is named_row:
-        return False
     with suppress(KeyError, TypeError):
         return _takes_cursor[factory]
     found = False

@@ -13,18 +13,19 @@ from urllib.parse import unquote
 
 import quorate
 import quorate._errors as errors
+from quorate import _script
 from quorate._callbacks import guarded
 from quorate._config import sets_option
 from quorate._converters import Converters
-from quorate._errors import ProgrammingError
 from quorate._library import shown
 from quorate._statements import read
 from quorate._values import Parameters
 from quorate.sqlite3._cursor import Cursor
-from quorate.sqlite3._exceptions import translated
+from quorate.sqlite3._exceptions import ProgrammingError, translated
 from quorate.sqlite3._place import Database, place_of
 
 C = TypeVar("C", bound=Cursor)
+Made = TypeVar("Made", bound="Connection")
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
@@ -57,6 +58,10 @@ class Connection:
 
     # It is in autocommit: this class begins the transactions.
     _native: quorate.Connection | None = None
+    # Whether the open transaction is a deferred one in which nothing has run.
+    _is_empty = False
+    # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
+    _owes_begin = False
 
     def __init__(
         self,
@@ -73,7 +78,7 @@ class Connection:
     ) -> None:
         self._native = None
         self._level, self._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
-        self._thread = threading.get_ident() if check_same_thread else None
+        self._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
         self._trace: Callable[[str], object] | None = None
         self._converters = Converters(detect_types)
         self.row_factory: Callable[[Any, Any], Any] | None = None
@@ -84,7 +89,8 @@ class Connection:
         own = re.findall(r"[?&]on_connect=([^&]*)", url)
         settings = ["PRAGMA foreign_keys = OFF", *["PRAGMA query_only = ON"] * is_read_only, *map(unquote, own)]
         options["on_connect"] = "; ".join(settings)
-        native = quorate.connect(url, autocommit=True, convert_types=False, **options)
+        with translated:
+            native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
             self._changes_before = _total_changes(native)
             native._converters = self._converters
@@ -103,7 +109,9 @@ class Connection:
     def _initialized(self, in_any_thread: bool = False) -> quorate.Connection:
         if self._native is None:
             raise ProgrammingError("Base Connection.__init__ not called.")
-        if self._thread is not None and not in_any_thread and self._thread != threading.get_ident():
+        # Under gevent, the first number is that of a greenlet. The second changes with a fork, and takes a system call.
+        thread = None if in_any_thread else self._thread
+        if thread is not None and thread[0] != threading.get_ident() and thread[1] != threading.get_native_id():
             raise ProgrammingError("the connection was opened in another thread; to share it, pass check_same_thread=False")
         return self._native
 
@@ -197,7 +205,7 @@ class Connection:
                 self._keep_open()
 
     def _end(self, word: str) -> None:
-        native = self._open()
+        native, self._owes_begin = self._open(), False
         if native.in_transaction:
             self._tell(word)
             with translated:
@@ -207,14 +215,19 @@ class Connection:
         native = self._open()
         if self._autocommit is False and not native.in_transaction:
             self._tell("BEGIN")
-            native.begin("deferred")
+            with translated:
+                self._begin_deferred()
 
-    def _run(self, execute: Callable[[str, Any], object], sql: str, parameters: object) -> None:
+    def _begin_deferred(self) -> None:
+        self._owes_begin = True
+        self._open().begin("deferred")
+        self._owes_begin, self._is_empty = False, True
+
+    def _run(self, execute: Callable[[str, Any], object], sql: str, parameters: object, can_repeat: bool = True) -> None:
         with translated:
             has_begun = self._begin_for(sql)
-            self._tell(sql)
             try:
-                execute(sql, parameters)
+                self._send(execute, sql, parameters, can_repeat)
             except errors.IntegrityError:
                 self._follow_rollback()
                 raise
@@ -224,6 +237,36 @@ class Connection:
                     with suppress(errors.Error):
                         self._open().rollback()
                 raise
+
+    def _send(self, execute: Callable[[str, Any], object], sql: str, parameters: object, can_repeat: bool = True) -> None:
+        """Run a statement. In SQLite, the first one of a deferred transaction waits for the lock; in dqlite it does not."""
+        native = self._open()
+        if self._owes_begin:
+            self._begin_deferred()
+        was_empty = self._is_empty and native.in_transaction
+        begins = read(sql, True).command == "BEGIN" and not native.in_transaction
+        self._is_empty = begins and not re.search("immediate|exclusive", sql, re.IGNORECASE)
+        self._tell(sql)
+        if was_empty:
+            try:
+                if can_repeat:
+                    execute(sql, parameters)
+                    return
+            except errors.OperationalError as error:
+                if error.kind != "busy":
+                    raise
+            self._wait_for_lock()
+        execute(sql, parameters)
+
+    def _wait_for_lock(self) -> None:
+        """Replace an empty transaction by one that has the lock."""
+        native = self._open()
+        native.rollback()
+        try:
+            native.begin("immediate")
+        except BaseException:
+            self._begin_deferred()
+            raise
 
     def _follow_rollback(self) -> None:
         """End the transaction if a conflict has rolled it back, as `INSERT OR ROLLBACK` asks. The driver would refuse
@@ -245,13 +288,20 @@ class Connection:
         if not is_legacy or level is None or not read(sql, True).writes or native.in_transaction:
             return False
         self._tell(f"BEGIN {level}")
+        self._is_empty = False
         # The write takes the lock at once in any mode. In this one, it waits for its turn.
         native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
         return True
 
-    def _before_script(self) -> None:
+    def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self._end("COMMIT")
+        with translated:
+            try:
+                _script.run(cursor, script, lambda sql: self._send(cursor.execute, sql, ()))
+            except errors.IntegrityError:
+                self._follow_rollback()
+                raise
 
     def _tell(self, sql: str) -> None:
         if self._trace is not None:
@@ -268,6 +318,7 @@ class Connection:
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
         """Return the statements that create the database, or its objects whose names are LIKE `filter`."""
+        self._is_empty = False
         return self._open().iterdump(filter=filter)
 
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
@@ -337,6 +388,20 @@ def _checked_autocommit(value: object) -> bool | int:
     return value
 
 
+@overload
+def connect(
+    database: Database,
+    timeout: float = 5.0,
+    detect_types: int = 0,
+    isolation_level: str | None = "",
+    check_same_thread: bool = True,
+    *,
+    factory: Callable[..., Made],
+    cached_statements: int = 128,
+    uri: bool = False,
+    autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
+) -> Made: ...
+@overload
 def connect(
     database: Database,
     timeout: float = 5.0,
@@ -348,19 +413,13 @@ def connect(
     uri: bool = False,
     *,
     autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
-) -> Connection:
+) -> Connection: ...
+def connect(database: Database, *arguments: Any, **options: Any) -> Connection:
     """Open a connection, with the arguments of sqlite3. `timeout` is how long a write waits for the lock.
 
     `database` is a connection string of dqlite, which may have options; `:memory:`, for a throwaway database; or a path,
     at which a directory is created in place of sqlite3's file.
     """
-    return factory(
-        database,
-        timeout=timeout,
-        detect_types=detect_types,
-        isolation_level=isolation_level,
-        check_same_thread=check_same_thread,
-        cached_statements=cached_statements,
-        uri=uri,
-        autocommit=autocommit,
-    )
+    factory: Callable[..., Connection] = arguments[4] if len(arguments) > 4 else options.get("factory", Connection)
+    # As in sqlite3, the factory gets the arguments that were given, and no others.
+    return factory(database, *arguments, **options)

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import quorate
 from quorate import _script
-from quorate._errors import ProgrammingError
 from quorate._library import shown
 from quorate._statements import read, statements
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
-from quorate.sqlite3._exceptions import translated
+from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._many import Many
 
 if TYPE_CHECKING:
     from quorate.sqlite3._connection import Connection
@@ -76,7 +76,7 @@ class Cursor:
         native = self._prepare(sql)
         if not hasattr(parameters, "__getitem__"):
             raise ProgrammingError("parameters are of unsupported type")
-        self._connection._run(native.execute, sql, parameters)
+        self._connection._run(native.execute, sql, tuple(parameters) if isinstance(parameters, str) else parameters)
         self._lastrowid = native.lastrowid or self._lastrowid
         self._description = tuple((name, None, None, None, None, None, None) for name in native._names()) or None
         return self
@@ -86,7 +86,7 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(native.executemany, sql, iter(seq_of_parameters))
+        self._connection._run(Many(native).run, sql, iter(seq_of_parameters), can_repeat=False)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:
@@ -94,15 +94,13 @@ class Cursor:
         first."""
         native, script = self._open(), _script.encode(sql_script)
         self._description = None
-        with translated:
-            self._connection._before_script()
-            _script.run(native, script, self._connection._trace)
+        self._connection._run_script(native, script)
         return self
 
     def _make(self, native: quorate.Cursor) -> RowMaker:
         factory = self.row_factory
         if factory is not self._maker[0]:
-            self._maker = factory, maker_of(factory, native._names(), self)
+            self._maker = factory, maker_of(factory, native._names(), self, takes_cursor=True)
         return self._maker[1]
 
     def fetchone(self) -> Any:

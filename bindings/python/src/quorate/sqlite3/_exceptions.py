@@ -1,17 +1,65 @@
-"""The classes that sqlite3 has for errors, where they differ from the driver's."""
+"""Errors with the classes and the texts that they have in sqlite3."""
 
 from __future__ import annotations
 
+import re
+import sqlite3
 from types import TracebackType
 
-from quorate._errors import DataError, OperationalError, ProgrammingError
-
-# SQLite's code for a statement that it cannot compile or run.
-_ERROR = 1
+import quorate._errors as errors
 
 
-def _as_operational(error: ProgrammingError) -> OperationalError:
-    made = OperationalError(*error.args)
+# What is raised is also of the class of Python's own sqlite3, which libraries such as pandas catch.
+class InterfaceError(errors.InterfaceError, sqlite3.InterfaceError): ...  # type: ignore[misc]
+
+
+class DatabaseError(errors.DatabaseError, sqlite3.DatabaseError): ...  # type: ignore[misc]
+
+
+class DataError(errors.DataError, sqlite3.DataError): ...  # type: ignore[misc]
+
+
+class OperationalError(errors.OperationalError, sqlite3.OperationalError): ...  # type: ignore[misc]
+
+
+class IntegrityError(errors.IntegrityError, sqlite3.IntegrityError): ...  # type: ignore[misc]
+
+
+class InternalError(errors.InternalError, sqlite3.InternalError): ...  # type: ignore[misc]
+
+
+class ProgrammingError(errors.ProgrammingError, sqlite3.ProgrammingError): ...  # type: ignore[misc]
+
+
+class NotSupportedError(errors.NotSupportedError, sqlite3.NotSupportedError): ...  # type: ignore[misc]
+
+
+_CLASSES: dict[type, type[errors.Error]] = {
+    kind.__bases__[0]: kind
+    for kind in (
+        InterfaceError,
+        DatabaseError,
+        DataError,
+        OperationalError,
+        IntegrityError,
+        InternalError,
+        ProgrammingError,
+        NotSupportedError,
+    )
+}
+
+# SQLite's codes for which the driver has another class: a statement that it cannot compile or run, and a rowid that is no
+# integer.
+_BY_CODE: dict[int, type[errors.Error]] = {1: OperationalError, 20: IntegrityError}
+
+
+def _as_in_sqlite3(error: errors.Error) -> errors.Error:
+    kind, text = _CLASSES[type(error)], str(error)
+    if error.code is not None:
+        kind = _BY_CODE.get(error.code & 0xFF, kind) if error.kind == "database" else kind
+        # Programs compare SQLite's message, and show it to their users.
+        text = re.sub(rf"{re.escape(error.node)}: [a-z ]+: ", "", text, count=1) if error.node else text
+    made = kind(text)
     vars(made).update(vars(error))
     return made
 
@@ -21,13 +69,13 @@ class _Translation:
         pass
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        if isinstance(error, ProgrammingError) and error.code is not None and error.code & 0xFF == _ERROR:
-            raise _as_operational(error).with_traceback(trace) from None
-        if isinstance(error, DataError):
-            cause = error.__cause__ or (error.__context__ if error.__suppress_context__ else None)
-            if isinstance(cause, (OverflowError, UnicodeEncodeError)):
-                raise cause from None
+        if kind not in _CLASSES or not isinstance(error, errors.Error):
+            return
+        cause = error.__cause__ or (error.__context__ if error.__suppress_context__ else None)
+        if kind is errors.DataError and isinstance(cause, (OverflowError, UnicodeEncodeError)):
+            raise cause from None
+        raise _as_in_sqlite3(error).with_traceback(trace) from error.__cause__
 
 
 translated = _Translation()
-"""A context manager that gives an error the class which it has in sqlite3."""
+"""A context manager that gives an error the class and the text which it has in sqlite3."""

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
+import re
 from typing import NamedTuple, Union
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
-from quorate._errors import NotSupportedError, OperationalError
+from quorate.sqlite3._exceptions import NotSupportedError, OperationalError
 
 Database = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
 _CANNOT_OPEN = 14
+# A part of the name of a file that a node has from its start.
+_OF_A_NODE = re.compile(r"quorate-(node|timing|founded)|quorate\.sock|info\.yaml|^metadata[12]$|^\.(probe|quorate-)")
 
 
 class Place(NamedTuple):
@@ -47,16 +50,29 @@ def _of_uri(text: str) -> Place:
 def _of_path(path: str, may_create: bool) -> str:
     """Return the connection string of the database `main` in the directory `path`."""
     path = os.path.join(os.getcwd(), path) if not os.path.isabs(path) else path
-    url = f"dqlite://{quote(os.fsencode(path))}/main"
-    if os.path.isdir(path) or (may_create and not os.path.exists(path) and os.path.isdir(os.path.dirname(path))):
-        return url
-    if not os.path.exists(path):
-        reason = f"there is no directory {os.path.dirname(path) if may_create else path}"
-    else:
-        reason = (
-            f"{path} is a file, and dqlite keeps a database in a directory. Name a path that does not exist yet; to copy an "
-            "SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`"
-        )
+    reason = _obstacle(path, may_create)
+    if reason is None:
+        return f"dqlite://{quote(os.fsencode(path))}/main"
     error = OperationalError(f"unable to open database file: {reason}")
     error.kind, error.code = "config", _CANNOT_OPEN
     raise error
+
+
+def _obstacle(path: str, may_create: bool) -> str | None:
+    """Return why no database can be opened at a path."""
+    try:
+        names = [name for name in os.listdir(path) if name != "lost+found"]
+    except FileNotFoundError:
+        needed = os.path.dirname(path) if may_create else path
+        return None if os.path.isdir(needed) else f"there is no directory {needed}"
+    except OSError as error:
+        if not os.path.isfile(path):
+            return f"{path}: {error.strerror}"
+        if os.path.getsize(path):
+            cure = "to copy an SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`"
+        else:
+            cure = "in place of a temporary file, use tempfile.TemporaryDirectory or `:memory:`"
+        return f"{path} is a file, and dqlite keeps a database in a directory. Name a path that does not exist yet; {cure}"
+    if any(map(_OF_A_NODE.search, names)) or (may_create and not names):
+        return None
+    return f"the directory {path} has no database" + (", but other files; name a new path" if names else "")

@@ -1,0 +1,88 @@
+"""The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
+
+The driver sends many rows at once, and the server goes on after one that fails. So such a part is undone, and its rows are
+run one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+
+from quorate._errors import Error, Outcome, mark_unknown
+from quorate._many import as_given
+from quorate._values import Parameters
+from quorate.cursor import Cursor
+
+_PART = 1024
+_SAVEPOINT = "quorate_many"
+# The kinds of errors that a row may cause.
+_OF_A_ROW = ("constraint", "conversion", "database", "misuse", "unsupported")
+
+
+class Many:
+    """Runs a statement with each set of parameters."""
+
+    def __init__(self, cursor: Cursor) -> None:
+        self._cursor, self._rows, self._has_run = cursor, 0, False
+
+    def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
+        """Run the statements, and give the cursor the number of all their rows."""
+        sets = as_given(seq_of_parameters)
+        self._cursor._forget()
+        try:
+            while True:
+                part: list[Parameters] = []
+                try:
+                    part.extend(tuple(one) if isinstance(one, str) else one for one in islice(sets, _PART))
+                except Exception:
+                    self._run_part(sql, part)
+                    raise
+                self._run_part(sql, part)
+                if len(part) < _PART:
+                    break
+        except Error as error:
+            if self._has_run:
+                mark_unknown(error)
+            raise
+        self._cursor._forget()
+        self._cursor._rowcount = self._rows
+
+    def _run_part(self, sql: str, part: list[Parameters]) -> None:
+        # After the failure of an INSERT OR ROLLBACK, the server would commit each of the rows behind it.
+        if len(part) > 1 and "rollback" not in sql.lower() and self._run_together(sql, part):
+            return
+        for parameters in part:
+            self._count(self._cursor.execute(sql, parameters))
+
+    def _run_together(self, sql: str, part: list[Parameters]) -> bool:
+        """Return false if a row has failed, and all were undone."""
+        connection = self._cursor.connection
+        in_transaction = connection.in_transaction
+        if in_transaction:
+            connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
+        try:
+            self._count(self._cursor.executemany(sql, part))
+        except Exception as error:
+            if isinstance(error, Error) and error.kind not in _OF_A_ROW:
+                raise
+            if not in_transaction:
+                # The rows were a transaction of their own.
+                if isinstance(error, Error) and error.outcome == Outcome.UNKNOWN:
+                    raise
+                return False
+            try:
+                connection._undo(_SAVEPOINT)
+            except Error as failure:
+                # A trigger or a constraint may have ended the whole transaction.
+                if failure.kind == "database":
+                    raise error from None
+                mark_unknown(failure)
+                raise
+            return False
+        if in_transaction:
+            connection._savepoint(f"RELEASE {_SAVEPOINT}")
+        return True
+
+    def _count(self, cursor: Cursor) -> None:
+        self._rows, self._has_run = self._rows + cursor.rowcount, True
