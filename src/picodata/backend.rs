@@ -449,7 +449,6 @@ impl Backend for PicodataBackend {
         if self.has_substitutes() {
             return self.postgres.route(target, call);
         }
-        self.postgres.login.check_refused()?;
         let lost = Cell::new(false);
         let choose = || {
             self.cluster

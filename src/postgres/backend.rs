@@ -27,7 +27,6 @@ impl PostgresBackend {
 
 impl Backend for PostgresBackend {
     fn route(&self, target: &Target<'_>, _call: &Call<'_>) -> Result<Option<Route>> {
-        self.login.check_refused()?;
         let endpoint = || Route::to(Arc::clone(self.hosts.name()));
         Ok(target.avoid.is_empty().then(endpoint))
     }

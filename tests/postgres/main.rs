@@ -7,6 +7,7 @@ mod first_statement;
 mod hosts;
 mod identity;
 mod outcomes;
+mod passwords;
 mod pooler;
 mod schema_changes;
 mod sessions;

@@ -146,7 +146,13 @@ impl Source {
         if user.is_empty() {
             return Err(failure("has returned an empty user"));
         }
-        let password = password.or_else(|| configured().0);
+        let password = password.or_else(|| match &self.passfile {
+            Some(path) if user != self.user => {
+                let read = Passwords::read(path, &self.database, &user, &self.hosts);
+                read.ok()??.of(address).cloned()
+            }
+            _ => configured().0,
+        });
         let fingerprint = Fingerprint::of((&user, password.as_ref().map(Secret::expose)));
         Ok(Identity {
             user,
