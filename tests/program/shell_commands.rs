@@ -263,9 +263,11 @@ fn postgresql_has_the_commands_that_people_know() {
     for part in ["line 1: invalid input", "line 5: nothing was copied"] {
         assert!(ended.err.contains(part), "{ended:?}");
     }
-    pipe(&[&url, "copy dumped from stdin csv"], "6,z\n").good();
+    for data in ["6,z\n", "\u{feff}7,z\r\n"] {
+        pipe(&[&url, "copy dumped from stdin csv"], data).good();
+    }
     let copied = run(&[&url, "copy dumped to stdout"]).good();
-    assert_eq!(copied, format!("{all}6\tz\n"));
+    assert_eq!(copied, format!("{all}6\tz\n7\tz\n"));
 
     // COPY would ignore the rule. In a transaction, the line of a faulty row is found too.
     let create = "create table ruled (a int); create rule r as on insert to ruled do instead nothing; \
@@ -288,6 +290,35 @@ fn postgresql_has_the_commands_that_people_know() {
         ended.err.contains("notification on news from") && ended.err.ends_with(": hello\n"),
         "{ended:?}"
     );
+}
+
+#[test]
+fn a_query_is_exported_by_copy_where_that_writes_the_same() {
+    let server = PostgresCluster::start(&PostgresOptions::new().user("app", "", Auth::Trust));
+    let url = format!("postgres://app@{}/postgres?log_slow=1ns", server.address());
+    let create = r#"create table t (i int2, j int4, k int8, n numeric, "a,b" text, v varchar, c char(3), m name, u uuid,
+            s json, b jsonb);
+        create sequence s;
+        insert into t values (-1, 2, 3, 1.50, E'"a",\r\n\\ю', '', 'c', ' m', gen_random_uuid(), '{"a" : 1e2}', '[1.0,"x"]');
+        insert into t (n) values ('NaN'), ('-Infinity'), (1e40), (-1e-30), (0.00), (null)"#;
+    assert!(run(&[&url, create]).status.success());
+    for (query, is_copied) in [
+        ("select * from t order by n desc; -- all", true),
+        ("select i from t where false", true),
+        ("values (1, null) -- one", true),
+        ("select i > 0 as a, n::float8 from t", false),
+        (
+            "with d as (update t set i = i returning i) select * from d",
+            false,
+        ),
+    ] {
+        let ended = run(&[&url, &format!(".export - \"{query}\"")]);
+        assert_eq!(ended.out, run(&[&url, query]).out, "{ended:?}");
+        assert!(ended.status.success(), "{ended:?}");
+        assert_eq!(ended.err.contains(": COPY ("), is_copied, "{ended:?}");
+    }
+    let once = run(&[&url, ".export - \"select nextval('s')\""]);
+    assert_eq!(once.out, "nextval\n1\n");
 }
 
 #[test]

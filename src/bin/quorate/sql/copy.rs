@@ -7,6 +7,7 @@ use quorate::Outcome;
 use super::fault::Fault;
 use super::output::text::rows;
 use super::shell::Shell;
+use super::text_reader::{TextReader, has_mark};
 
 /// Returns the next part of the data of a COPY, or `None` at its end.
 pub(super) type Data<'d> = &'d mut dyn FnMut() -> Result<Option<Vec<u8>>, Fault>;
@@ -44,12 +45,20 @@ pub(super) fn print(shell: &mut Shell, sql: &str) -> Result<(), Fault> {
     })
 }
 
-/// Returns the next bytes of standard input, which may be in any format of COPY.
-pub(super) fn standard_input() -> Result<Option<Vec<u8>>, Fault> {
-    let mut stdin = io::stdin().lock();
-    let read = stdin.fill_buf().map(<[u8]>::to_vec);
-    let part =
-        read.map_err(|error| Fault::Command(format!("cannot read standard input: {error}")))?;
-    stdin.consume(part.len());
-    Ok(Some(part).filter(|part| !part.is_empty()))
+/// Returns the data in standard input, which may be in any format of COPY. After a byte-order mark it is a text.
+pub(super) fn standard_input() -> impl FnMut() -> Result<Option<Vec<u8>>, Fault> {
+    let (mut is_first, mut text) = (true, None);
+    let mut next = move || {
+        if text.is_none() {
+            let mut stdin = io::stdin().lock();
+            let part = stdin.fill_buf()?.to_vec();
+            if !(std::mem::take(&mut is_first) && has_mark(&part)) {
+                stdin.consume(part.len());
+                return Ok(Some(part).filter(|part| !part.is_empty()));
+            }
+        }
+        let text = text.get_or_insert_with(|| TextReader::new(io::stdin()));
+        text.next().map(|part| part.map(String::into_bytes))
+    };
+    move || next().map_err(|error| Fault::Command(format!("cannot read standard input: {error}")))
 }

@@ -28,7 +28,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let server = shell.server()?;
     let query = match is_query {
         true => Query {
-            text: what.to_owned(),
+            text: copy::of_query(shell, what)?.unwrap_or_else(|| what.to_owned()),
             times: Vec::new(),
         },
         false => select(server, &columns_of(shell, what)?),

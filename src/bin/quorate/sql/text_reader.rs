@@ -27,6 +27,18 @@ enum Encoding {
     Utf16BigEndian,
 }
 
+/// The byte-order marks.
+const MARKS: [(&[u8], Encoding); 3] = [
+    (&[0xef, 0xbb, 0xbf], Encoding::Utf8),
+    (&[0xff, 0xfe], Encoding::Utf16LittleEndian),
+    (&[0xfe, 0xff], Encoding::Utf16BigEndian),
+];
+
+/// Reports whether bytes begin with a byte-order mark.
+pub(super) fn has_mark(bytes: &[u8]) -> bool {
+    MARKS.iter().any(|(mark, _)| bytes.starts_with(mark))
+}
+
 impl<R: Read> TextReader<R> {
     pub(crate) fn new(from: R) -> TextReader<R> {
         TextReader {
@@ -117,11 +129,6 @@ impl<R: Read> TextReader<R> {
     /// Detects the encoding by the byte-order mark, which it removes, or by the zero byte that UTF-16 has beside each
     /// ASCII character. Returns `None` if more bytes are needed.
     fn detect(&mut self) -> Option<Encoding> {
-        const MARKS: [(&[u8], Encoding); 3] = [
-            (&[0xef, 0xbb, 0xbf], Encoding::Utf8),
-            (&[0xff, 0xfe], Encoding::Utf16LittleEndian),
-            (&[0xfe, 0xff], Encoding::Utf16BigEndian),
-        ];
         for (mark, encoding) in MARKS {
             if self.bytes.starts_with(mark) {
                 self.bytes.drain(..mark.len());

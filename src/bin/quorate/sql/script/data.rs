@@ -17,7 +17,7 @@ pub(super) fn run_copy(
 ) -> Result<(), Fault> {
     if input.is_argument && input.rest().is_empty() && !shell.reads_standard_input {
         return shell.run_copy(sql, before, |shell| {
-            copy::read(shell, sql, &mut copy::standard_input)
+            copy::read(shell, sql, &mut copy::standard_input())
         });
     }
     input.begin_data();
