@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math/rand"
 	"net"
 	"reflect"
 	"strconv"
@@ -115,7 +116,8 @@ func TestAWriteThroughAFailover(t *testing.T) {
 
 func TestAnAppTakesTheHook(t *testing.T) {
 	tr := newTracing()
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	// On 127.0.0.1, another test may take the port before the node does.
+	listener := must(net.Listen("tcp", fmt.Sprintf("127.%d.%d.1:0", 1+rand.Intn(250), rand.Intn(250))))
 	address := listener.Addr().String()
 	must(0, listener.Close())
 	node := must(app.New(t.TempDir(), app.WithAddress(address), app.WithStatementHook(tr.hook())))
