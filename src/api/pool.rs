@@ -7,6 +7,7 @@ use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
 use crate::connection::batch::{Batch, BatchResults};
+use crate::connection::copy::statement_for_rows;
 use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction::Transaction;
@@ -242,8 +243,9 @@ impl Pool {
     ///
     /// Same as [`Connection::copy_in`].
     pub fn copy_in(&self, sql: impl AsRef<str>) -> Result<CopyIn<'static>> {
-        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
-        CopyIn::of_statement(Held::Owned(connection), sql.as_ref())
+        let sql = sql.as_ref();
+        let connection = Box::new(self.acquire_for_call(RoutingHint::text(sql))?);
+        CopyIn::of_statement(Held::Owned(connection), sql)
     }
 
     /// Begins a COPY of rows of values on a connection of its own; see [`Connection::copy_rows`].
@@ -252,7 +254,8 @@ impl Pool {
     ///
     /// Same as [`Connection::copy_in`].
     pub fn copy_rows(&self, target: impl AsRef<str>) -> Result<CopyIn<'static>> {
-        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
+        let sql = statement_for_rows(target.as_ref());
+        let connection = Box::new(self.acquire_for_call(RoutingHint::text(&sql))?);
         CopyIn::of_target(Held::Owned(connection), target.as_ref())
     }
 
@@ -262,8 +265,9 @@ impl Pool {
     ///
     /// Same as [`Connection::copy_in`].
     pub fn copy_out(&self, sql: impl AsRef<str>) -> Result<CopyOut<'static>> {
-        let connection = Box::new(self.acquire_for_call(RoutingHint::Any)?);
-        CopyOut::start(Held::Owned(connection), sql.as_ref())
+        let sql = sql.as_ref();
+        let connection = Box::new(self.acquire_for_call(RoutingHint::text(sql))?);
+        CopyOut::start(Held::Owned(connection), sql)
     }
 
     /// Begins a transaction on a connection of its own. Dropping it rolls it back.
@@ -272,7 +276,7 @@ impl Pool {
     ///
     /// Same as [`exec`](Pool::exec).
     pub fn begin(&self, mode: TransactionMode) -> Result<Transaction<'static>> {
-        self.acquire_for_call(RoutingHint::Any)?
+        self.acquire_for_call(RoutingHint::BEGIN)?
             .into_transaction(mode)
     }
 
@@ -287,7 +291,7 @@ impl Pool {
         mode: TransactionMode,
         body: impl FnMut(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.acquire_for_call(RoutingHint::Any)?
+        self.acquire_for_call(RoutingHint::BEGIN)?
             .transaction(mode, body)
     }
 
@@ -303,7 +307,7 @@ impl Pool {
         mode: TransactionMode,
         body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.acquire_for_call(RoutingHint::Any)?
+        self.acquire_for_call(RoutingHint::BEGIN)?
             .try_transaction(mode, body)
     }
 

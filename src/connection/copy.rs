@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
-use crate::net::deadline::{Deadline, Moment};
+use crate::net::deadline::Deadline;
 use crate::pool::copying::{CopyRequest, CopyStart, Copying, RowEncoder, no_copy, not_copying};
 use crate::sql::{self, CopyDirection, Dialect};
 use crate::value::ValueRef;
@@ -35,6 +35,12 @@ impl CopyState {
     }
 }
 
+/// Returns the COPY to a table, without its options.
+pub(crate) fn statement_for_rows(target: &str) -> String {
+    // The line end closes a comment.
+    format!("COPY {target}\nFROM STDIN")
+}
+
 impl Connection {
     /// Begins a COPY. `direction` is the only one that the caller can handle.
     pub(crate) fn start_copy(
@@ -52,8 +58,7 @@ impl Connection {
     /// Begins a COPY of rows of values to `target`, which is a table, with or without a list of columns.
     pub(crate) fn start_copy_rows(&mut self, target: &str) -> Result<&CopyStart> {
         self.request_copy(&CopyRequest {
-            // The line end closes a comment.
-            sql: &format!("COPY {target}\nFROM STDIN"),
+            sql: &statement_for_rows(target),
             direction: Some(CopyDirection::In),
             chooses_format: true,
         })
@@ -100,6 +105,8 @@ impl Connection {
     pub(crate) fn write_copy(&mut self, data: &[u8]) -> Result<()> {
         let mut deadline = None;
         self.copy_state()?.input()?;
+        // A writer without data learns too that its call has ended.
+        self.send_buffered(CHUNK, &mut deadline)?;
         for part in data.chunks(CHUNK) {
             let (encoder, buffer) = self.copy_state()?.input()?;
             let accepted = encoder.formatted();
@@ -140,7 +147,10 @@ impl Connection {
         }
         let deadline = *deadline.get_or_insert_with(|| self.next_deadline());
         self.copy_step(deadline, |session, buffer, call| {
-            (buffer.chunks(2 * CHUNK)).try_for_each(|part| session.send_copy(part, call))?;
+            let mut parts = buffer.chunks(2 * CHUNK);
+            // Without data, this returns the error of a call that has ended.
+            session.send_copy(parts.next().unwrap_or_default(), call)?;
+            parts.try_for_each(|part| session.send_copy(part, call))?;
             buffer.clear();
             Ok(None)
         })
@@ -150,7 +160,7 @@ impl Connection {
     #[inline]
     fn has_call_ended(&self) -> bool {
         self.cancel.get().is_some_and(CancelHandle::is_cancelled)
-            || (self.deadline).is_some_and(|deadline| deadline.has_passed_at(Moment::recent()))
+            || (self.deadline).is_some_and(|deadline| deadline.has_passed_at(deadline.now()))
     }
 
     /// Receives the next rows of a COPY TO, which are whole. Returns no bytes at its end.

@@ -18,7 +18,7 @@
 
 pub(crate) mod batch;
 mod bounds;
-mod copy;
+pub(crate) mod copy;
 pub(crate) mod copy_streams;
 mod drain;
 mod gather;

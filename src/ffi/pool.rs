@@ -194,7 +194,7 @@ pub unsafe extern "C" fn quorate_pool_begin(
         let pool = borrow(pool, "pool")?;
         let mode = mode_of(mode)?;
         let bounds = bounds(timeout_ms, cancel)?;
-        let mut connection = pool.acquire(RoutingHint::Any, &bounds)?;
+        let mut connection = pool.acquire(RoutingHint::BEGIN, &bounds)?;
         transaction::begin(&mut connection, mode)?;
         connection.release_bounds();
         let shared = SharedConnection::new(&pool.pool, connection);

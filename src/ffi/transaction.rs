@@ -335,7 +335,7 @@ pub unsafe extern "C" fn quorate_pool_transaction(
         let mode = mode_of(mode)?;
         let body = body.ok_or_else(|| Failure::null("body"))?;
         let bounds = bounds(timeout_ms, cancel)?;
-        let mut connection = pool.acquire(RoutingHint::Any, &bounds)?;
+        let mut connection = pool.acquire(RoutingHint::BEGIN, &bounds)?;
         let attempts = Attempts::start(&mut connection);
         let whole = Bounds {
             deadline: Some(attempts.deadline()),

@@ -106,7 +106,8 @@ pub(crate) fn login_pending() -> Error {
 
 /// What a connection is checked out for.
 ///
-/// Used by a database whose instances differ in their distance to a row. Costs nothing elsewhere.
+/// Used by a database whose instances differ in their distance to a row, and for the report of a statement that gets no
+/// connection. Costs nothing elsewhere.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum RoutingHint<'a> {
     /// Nothing is known.
@@ -117,6 +118,16 @@ pub(crate) enum RoutingHint<'a> {
     Batch(&'a [BatchItem]),
     /// The rows of one bucket.
     Bucket { tier: &'a str, bucket: u64 },
+}
+
+impl<'a> RoutingHint<'a> {
+    /// The statement that a transaction begins with.
+    pub(crate) const BEGIN: RoutingHint<'static> = RoutingHint::text("BEGIN");
+
+    /// Returns the hint for a statement without parameters.
+    pub(crate) const fn text(sql: &'a str) -> Self {
+        RoutingHint::Statement(sql, ParamsRef::Positional(&[]))
+    }
 }
 
 /// The endpoint that a call goes to.

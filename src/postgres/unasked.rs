@@ -1,6 +1,7 @@
 //! The messages that a server sends at any time: notices and notifications (PostgreSQL's manual, "Asynchronous
 //! Operations"). No I/O.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -47,10 +48,12 @@ impl Unasked {
         if let Some(hint) = sent.hint {
             fields = fields.with_hint(hint);
         }
-        match self.inbox.upgrade().and_then(|inbox| inbox.notice()) {
+        let tell = || match self.inbox.upgrade().and_then(|inbox| inbox.notice()) {
             Some(tell) => tell(&Notice(fields)),
             None => self.logger.notice(&Notice(fields)),
-        }
+        };
+        // The panic hook has reported a panic of the program. The caller must still learn the outcome of its statement.
+        drop(catch_unwind(AssertUnwindSafe(tell)));
     }
 
     /// Passes on the body of a NotificationResponse. Without an inbox, it is for a user who has left.

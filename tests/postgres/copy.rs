@@ -1,8 +1,8 @@
 //! COPY and LISTEN on a real PostgreSQL, beyond what the conformance suite asks of all languages.
 
 use std::io::{BufRead, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
@@ -95,6 +95,38 @@ fn notices_are_read_while_data_is_sent() {
     (0..200).for_each(|_| copy.write_row((&text,)).unwrap());
     assert_eq!(copy.finish().unwrap(), 0);
     assert_eq!(notices.load(Ordering::Relaxed), 200);
+}
+
+#[test]
+fn a_panic_of_the_function_for_notices_does_not_hide_the_result() {
+    let cluster = start();
+    let mut config = config(&cluster.address(), "");
+    config.set_notice(|_| panic!("in the function for notices"));
+    let pool = Pool::with_config(config).unwrap();
+    let write = "DO $$ BEGIN RAISE NOTICE 'before'; CREATE TABLE t AS SELECT 1; END $$";
+    pool.exec(write, ()).unwrap();
+    assert_eq!(count(&pool, "t"), 1);
+}
+
+#[test]
+fn a_copy_or_a_transaction_that_gets_no_connection_is_reported() {
+    let mut config = config("127.0.0.1:1", "");
+    let seen = Arc::<Mutex<Vec<_>>>::default();
+    let kept = Arc::clone(&seen);
+    config.set_statement_hook(move |report| kept.lock().unwrap().push(report.sql.to_owned()));
+    let pool = Pool::with_config(config).unwrap();
+    pool.close().unwrap();
+    pool.copy_in("COPY a FROM STDIN").unwrap_err();
+    pool.copy_rows("b").unwrap_err();
+    pool.copy_out("COPY c TO STDOUT").unwrap_err();
+    pool.begin(TransactionMode::Configured).unwrap_err();
+    let expected = [
+        "COPY a FROM STDIN",
+        "COPY b\nFROM STDIN",
+        "COPY c TO STDOUT",
+        "BEGIN",
+    ];
+    assert_eq!(*seen.lock().unwrap(), expected);
 }
 
 #[test]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,12 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
+
+// stream is a reader and a writer.
+type stream func([]byte) (int, error)
+
+func (s stream) Read(data []byte) (int, error)  { return s(data) }
+func (s stream) Write(data []byte) (int, error) { return s(data) }
 
 // What Go adds to COPY and LISTEN. The conformance suite has what all languages share.
 func TestCopyAndListen(t *testing.T) {
@@ -54,6 +61,24 @@ func TestCopyAndListen(t *testing.T) {
 			if count() != 0 {
 				t.Errorf("%v: rows were applied", want)
 			}
+		}
+	})
+
+	t.Run("a reader without data ends with the context, and a short write is an error", func(t *testing.T) {
+		began := time.Now()
+		idle := stream(func([]byte) (int, error) {
+			if time.Since(began) > time.Minute {
+				return 0, errors.New("the COPY has outlived its deadline")
+			}
+			return 0, nil
+		})
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		if _, err := quorate.CopyIn(short, db, idle, "COPY "+table.Sanitize()+" FROM STDIN"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+		if _, err := quorate.CopyOut(ctx, db, idle, "COPY (SELECT 1) TO STDOUT"); !errors.Is(err, io.ErrShortWrite) {
+			t.Error(err)
 		}
 	})
 

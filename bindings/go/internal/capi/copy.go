@@ -93,8 +93,10 @@ func (c *Conn) CopyOut(ctx context.Context, w io.Writer, sql string) (int64, err
 				return err
 			}
 			buffer = append(buffer[:0], goBytes(unsafe.Pointer(data), length)...)
-			if _, err := w.Write(buffer); err != nil {
+			if count, err := w.Write(buffer); err != nil {
 				return err
+			} else if count < len(buffer) {
+				return io.ErrShortWrite
 			}
 		}
 	})
