@@ -1,7 +1,7 @@
 //! Picodata's tables as its catalogue describes them, and the statements that create them again. The JSON documents are
 //! parsed here, because Picodata's SQL has no functions for them.
 
-use quorate::ErrorKind;
+use quorate::{Error, ErrorKind};
 use serde_json::Value as Json;
 
 /// Rows of texts, with `None` for NULL.
@@ -42,11 +42,13 @@ struct Index {
     options: Json,
 }
 
-/// Reads the table called `name`, or all tables if that is empty. `ask` runs a query.
+/// Reads the table called `name`, or all tables if that is empty. Ignores case if no name matches exactly. `ask` runs a
+/// query.
 pub(crate) fn read(
     name: &str,
     mut ask: impl FnMut(&str) -> quorate::Result<Texts>,
 ) -> quorate::Result<Vec<Table>> {
+    let mut ask = |sql: &str| ask(sql).map_err(with_grants);
     let mut indexes = ask("SELECT table_id, id, name, type, parts, opts FROM _pico_index")?;
     // The first index of a table is that of its primary key, with the id 0.
     indexes.sort_by_key(|index| index[1].as_deref().and_then(|id| id.parse::<u64>().ok()));
@@ -59,11 +61,18 @@ pub(crate) fn read(
         }
         rows => rows,
     };
+    let rows = rows?;
+    let names = || rows.iter().filter_map(|row| row.get(1)?.as_deref());
+    // A statement takes a name without quotes for that in lower case.
+    let lower = name.to_lowercase();
+    let wanted = (names().find(|own| *own == name))
+        .or_else(|| names().find(|own| *own == lower))
+        .or_else(|| names().filter(|own| own.to_lowercase() == lower).min());
     let mut tables = Vec::new();
-    for row in rows? {
+    for row in &rows {
         let text = |column: usize| row.get(column).cloned().flatten().unwrap_or_default();
         let own = text(1);
-        if own.starts_with("_pico_") || !(name.is_empty() || own.eq_ignore_ascii_case(name)) {
+        if own.starts_with("_pico_") || !(name.is_empty() || wanted == Some(&*own)) {
             continue;
         }
         let indexes = indexes.iter().filter(|index| index[0] == row[0]);
@@ -80,6 +89,17 @@ pub(crate) fn read(
     }
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(tables)
+}
+
+/// Adds the cure to the error for a user who may not read the catalogue.
+fn with_grants(error: Error) -> Error {
+    match error.message().starts_with("AccessDenied: ") {
+        true => error.context(
+            "the list of tables cannot be read without GRANT READ ON TABLE _pico_table TO the user, and GRANT READ ON \
+             TABLE _pico_index",
+        ),
+        false => error,
+    }
 }
 
 fn document(text: &str) -> Json {
@@ -249,6 +269,22 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_means_one_table_whatever_others_differ_from_it_in_case() {
+        let found = |name| {
+            let row = |own: &str| vec![Some("7".to_owned()), Some(own.to_owned())];
+            let tables = read(name, |sql| match sql.contains("_pico_index") {
+                true => Ok(Vec::new()),
+                false => Ok(["ITEM", "item", "Item", "Ärger"].map(row).to_vec()),
+            });
+            Vec::from_iter(tables.unwrap().into_iter().map(|table| table.name)).join(" ")
+        };
+        assert_eq!(
+            ["item", "Item", "iTem", "ärger", "other"].map(found),
+            ["item", "Item", "item", "Ärger", ""]
+        );
+    }
 
     /// The documents are those of Picodata 26.2.
     #[test]
