@@ -189,22 +189,11 @@ fn a_key_gives_the_bucket_of_the_server() {
         ("quorate_key_unsigned", "UNSIGNED"),
         ("quorate_key_text", "TEXT"),
         ("quorate_key_decimal", "DECIMAL"),
+        ("quorate_key_double", "DOUBLE"),
         ("quorate_key_bool", "BOOL"),
         ("quorate_key_uuid", "UUID"),
     ];
-    compare_buckets(&types);
-}
-
-/// The hash of a fraction is Tarantool's, and differs between its versions: this fails for a Picodata 26 that was built
-/// with the Tarantool of 25.
-#[test]
-#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
-fn a_double_as_a_key_gives_the_bucket_of_the_server() {
-    compare_buckets(&[("quorate_key_double", "DOUBLE")]);
-}
-
-fn compare_buckets(types: &[(&'static str, &str)]) {
-    for &(table, kind) in types {
+    for (table, kind) in types {
         let columns = format!("k {kind} NOT NULL, n INTEGER NOT NULL, PRIMARY KEY (k, n)");
         let cluster = Cluster::open(table, &columns);
         let key = cluster.pool.sharding_key(table).unwrap();
@@ -213,7 +202,7 @@ fn compare_buckets(types: &[(&'static str, &str)]) {
                 "INTEGER" => Value::Int(n * 1_000_000_007),
                 "UNSIGNED" => Value::Int(n.abs() * 1_000_000_007),
                 "TEXT" => Value::Text(format!("grün {n}")),
-                "DOUBLE" => Value::Float(n as f64 / 4.0),
+                "DOUBLE" => Value::Float(n as f64 * 1e9),
                 "DECIMAL" => Value::Decimal(format!("{n}.25")),
                 "BOOL" => Value::Bool(n % 2 == 0),
                 _ => Value::Uuid(Uuid::from_u128(n.unsigned_abs().into())),
@@ -227,6 +216,29 @@ fn compare_buckets(types: &[(&'static str, &str)]) {
             assert!(!key.connection((&value, n)).unwrap().node().is_empty());
         }
     }
+}
+
+/// The hash of a fraction is Tarantool's, whose version no server reports. A Picodata 26 that is built with the Tarantool of
+/// 25 has the buckets of 25.5.7 (`picodata-bucket-vectors.csv`), which costs the driver a hop.
+#[test]
+#[ignore = "needs the Picodata cluster that QUORATE_TEST_PICODATA names"]
+fn a_fraction_as_a_key_has_the_computed_bucket_or_that_of_25_5() {
+    let cluster = Cluster::open("quorate_key_fraction", "k DOUBLE PRIMARY KEY");
+    let key = cluster.pool.sharding_key(cluster.table).unwrap();
+    let select = format!("SELECT bucket_id FROM {} WHERE k = $1", cluster.table);
+    let fractions = [0.5, -2.25, std::f64::consts::PI];
+    let stored = fractions.map(|value| {
+        cluster
+            .exec("INSERT INTO {t} VALUES ($1)", [value])
+            .unwrap();
+        let mut connection = key.connection([value]).unwrap();
+        connection.query_row::<(u64,)>(&select, [value]).unwrap().0
+    });
+    let computed = fractions.map(|value| key.bucket([value]).unwrap());
+    assert!(
+        stored == computed || stored == [366, 733, 1554],
+        "{stored:?}, {computed:?}"
+    );
 }
 
 #[test]

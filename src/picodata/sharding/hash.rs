@@ -79,7 +79,8 @@ pub(crate) enum DoubleForm {
     /// As MessagePack: 0xcb and the eight bytes. Observed on 25.5.7.
     #[default]
     Marked,
-    /// The eight bytes alone (as in picopyn, which is made for 26.1).
+    /// The eight bytes alone, as in picopyn. Observed on 26.1.5. The hash is Tarantool's (`tuple_hash_field`), so a
+    /// Picodata 26 that is built with the Tarantool of 25 has the other form. No outcome may depend on it.
     Bare,
 }
 
