@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::connection::Connection;
 use crate::connection::Reads;
 use crate::connection::rows::Held;
+use crate::connection::skipped::Skipped;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
@@ -114,6 +115,7 @@ pub(crate) struct BatchProgress {
     rows_write: bool,
     /// The first error in rows that the program has not read. It belongs to none of the later results.
     unread_error: Option<Error>,
+    pub(super) skipped: Skipped,
 }
 
 impl BatchProgress {
@@ -127,6 +129,7 @@ impl BatchProgress {
             rolls_back,
             rows_write: false,
             unread_error: None,
+            skipped: Skipped::default(),
         }
     }
 
@@ -161,14 +164,7 @@ impl BatchProgress {
             ));
         }
         self.left -= 1;
-        let step = connection.read(|session, call| {
-            session.next_step(call).unwrap_or_else(|| {
-                Err(Error::new(
-                    ErrorKind::Internal,
-                    "the session has lost count of its batch",
-                ))
-            })
-        });
+        let step = self.skipped.next_step(connection);
         let step = step.map_err(|error| self.failed(connection, error))?;
         connection.session.note_applied(connection.in_transaction());
         match &step {
@@ -305,6 +301,13 @@ impl BatchProgress {
 
     /// Reads the remaining results within a short time, or closes the connection.
     pub(crate) fn abandon(&mut self, connection: &mut Connection) {
+        if !self.skipped.is_empty() {
+            connection.limit_reading();
+        }
+        while !self.skipped.is_empty() && self.left > 0 {
+            // The error concerns that statement alone, whose result no caller has asked for.
+            let _ = self.exec(connection);
+        }
         if self.left == 0 && !self.in_rows {
             return;
         }

@@ -84,6 +84,12 @@ impl Connection {
         });
     }
 
+    /// Gives the rest of the reading the limits of [`clean_up`](Connection::clean_up).
+    pub(super) fn limit_reading(&mut self) {
+        let end = self.reading.or(self.deadline);
+        self.reading = Some(clean_up_deadline(DROP_TIMEOUT, end));
+    }
+
     /// Discards the remaining results of a batch, within the limits of [`clean_up`](Connection::clean_up).
     pub(crate) fn abandon_batch(&mut self, in_rows: bool) {
         let end = self.reading.or(self.deadline);

@@ -197,6 +197,8 @@ impl Many {
         }
         let mut results = BatchResults::new(Held::Borrowed(connection), batch);
         let (progress, connection) = results.parts();
+        // A program could not simply send all rows again.
+        progress.skipped.waits = connection.session.pool.config.postgres.wait_for_cluster;
         for index in 0..batch.len() {
             match self.add_result(progress, connection) {
                 Ok(()) => trip.written(row(index).as_slice(), 0),

@@ -10,7 +10,7 @@
 //! | `gather` | how they go to the masters of Picodata |
 //! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
-//! | `rows`, `batch` | the results of a query and of a batch |
+//! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `reporter` | the report of each statement, for the hook |
@@ -29,6 +29,7 @@ mod recovery;
 mod reporter;
 pub(crate) mod retry;
 pub(crate) mod rows;
+mod skipped;
 pub(crate) mod transaction;
 mod transaction_state;
 mod trip;

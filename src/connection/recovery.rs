@@ -1,5 +1,5 @@
 //! The session of a connection: opened when it is needed, and replaced when it breaks. Statements are retried here,
-//! and only here, except for those that a PostgreSQL session retries itself (`postgres/run`).
+//! and only here, except for those that a PostgreSQL session retries itself (`postgres/run`), and many rows (`skipped`).
 //!
 //! - A statement is retried only if it cannot have been applied: either the server has said "not leader", which it
 //!   does before it runs anything, or the last byte of the request has not left this process, which the stream knows

@@ -5,6 +5,7 @@ use std::mem::ManuallyDrop;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
+use crate::connection::recovery::RecoveringSession;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, NextRow, Session};
@@ -378,12 +379,20 @@ impl Connection {
         &mut self,
         operation: impl FnOnce(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
+        self.read_recovering(|recovering, call| recovering.read(|session| operation(session, call)))
+    }
+
+    /// Like [`read`](Connection::read), for an operation that may replace the session.
+    pub(super) fn read_recovering<R>(
+        &mut self,
+        operation: impl FnOnce(&mut RecoveringSession, &Call<'_>) -> Result<R>,
+    ) -> Result<R> {
         self.session.pool.check_process()?;
         let deadline = self.reading.or(self.deadline);
         let (deadline, _) = self.session.pool.begin(deadline, self.timeout);
         self.cancel.set_reading(true);
         let (_running, call) = self.cancel.enter_reading(deadline);
-        self.session.read(|session| operation(session, &call))
+        operation(&mut self.session, &call)
     }
 
     /// Returns the error of a query that has run and returned no rows.

@@ -286,6 +286,10 @@ pub(crate) trait PostgresProtocol {
     /// Like [`Session::start_batch`](crate::pool::driver::Session::start_batch), but the server skips the statements after one
     /// that fails.
     fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
+
+    /// Ends a batch whose last step was rejected, if the server has skipped all statements behind that one. Returns it and
+    /// them, or nothing if the batch goes on. Never blocks.
+    fn take_skipped(&mut self) -> Vec<BatchItem>;
 }
 
 /// Returns the error of a call that needs a [`PostgresProtocol`], for a session that has none.

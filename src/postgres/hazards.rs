@@ -45,13 +45,26 @@ pub(crate) fn damaging_uuid() -> Error {
     )
 }
 
+/// Reports whether a text begins with these words. One with a comment is a syntax error.
+fn begins_with(sql: &str, wanted: &[&str]) -> bool {
+    let words = sql.split(|letter: char| !letter.is_ascii_alphabetic());
+    let mut words = words.filter(|word| !word.is_empty());
+    let is_next = |one: &&str| {
+        words
+            .next()
+            .is_some_and(|word| word.eq_ignore_ascii_case(one))
+    };
+    wanted.iter().all(is_next)
+}
+
+/// Reports whether a text calls or creates a procedure. No other one that cannot be prepared writes rows.
+pub(crate) fn is_about_procedure(sql: &str) -> bool {
+    begins_with(sql, &["CALL"]) || begins_with(sql, &["CREATE", "PROCEDURE"])
+}
+
 /// Returns an error for a statement that ends the instance which receives it.
 pub(crate) fn check_text(sql: &str) -> Result<()> {
-    let first = sql
-        .trim_start()
-        .split(|letter: char| !letter.is_ascii_alphabetic())
-        .next();
-    let begins = |wanted: &str| first.is_some_and(|word| word.eq_ignore_ascii_case(wanted));
+    let begins = |wanted: &str| begins_with(sql, &[wanted]);
     // The search for named placeholders fails at one of another style.
     let has_none = || {
         sql::placeholders(sql, Dialect::Postgres).is_ok_and(|found| found.is_empty())

@@ -80,6 +80,10 @@ pub(crate) trait PrepareObserver: Send + Sync {
 
     /// Called when the server has found the prepared statement of a text to be older than the schema.
     fn outdated(&self, text: &str);
+
+    /// Reports whether a text that was prepared names no sharded table, and the cluster had no raft leader when it was
+    /// last asked.
+    fn lacks_leader(&self, text: &str) -> bool;
 }
 
 impl ConnectOptions {

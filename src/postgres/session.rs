@@ -10,12 +10,13 @@
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
 //! | `resume` | sends the rest of a batch again that Picodata has skipped after an error; `resumption`: what is kept for that |
-//! | `guard` | applies the option `crash_guard` |
+//! | `guard` | applies the option `crash_guard`; `leader`: holds back a write to a global table while there is no raft leader |
 
 mod batch;
 mod copy;
 mod gathered;
 mod guard;
+mod leader;
 mod listen;
 mod prepare;
 mod reset;
@@ -508,10 +509,7 @@ impl Session for PostgresSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin(call)?;
-        self.finish_reset(call)?;
-        self.resumption = Resumption::of(items, self.options.server);
-        self.send_batch(items, call)
+        self.begin_batch(items, false, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {

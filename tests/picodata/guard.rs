@@ -94,6 +94,42 @@ fn only_the_digits_e_and_f_are_refused_and_only_for_a_uuid() {
 }
 
 #[test]
+fn a_literal_is_refused_behind_a_change_of_the_schema_in_its_batch() {
+    let (_cluster, pool) = start("");
+    let insert = format!("INSERT INTO item (id, t) VALUES (1, '{ODD}')");
+    let mut batch = Batch::new();
+    for sql in [
+        "DROP TABLE item",
+        "CREATE TABLE item (id INT PRIMARY KEY, t UUID)",
+        &insert,
+    ] {
+        batch.queue(sql, ()).unwrap();
+    }
+    is_refused(pool.send_batch(&batch));
+    // The same once the statement is prepared for the column of texts.
+    pool.exec(&insert, ()).unwrap();
+    is_refused(pool.send_batch(&batch));
+}
+
+#[test]
+fn a_hash_is_sent_in_a_statement_that_stores_no_uuid() {
+    let (_cluster, pool) = start("");
+    let hash = ODD.replace('-', "");
+    for sql in [
+        format!("ALTER PLUGIN p 0.1.0 SET service.token = '{hash}'"),
+        format!("EXPLAIN SELECT id FROM item WHERE t = '{hash}'"),
+    ] {
+        // The stand-in does not know these statements.
+        let outcome = pool.exec(&sql, ()).err().map(|error| error.outcome());
+        assert_ne!(outcome, Some(Outcome::NotSent), "{sql}");
+    }
+    is_refused(pool.exec(
+        format!("create procedure p() as $$ update item set u = '{hash}' $$"),
+        (),
+    ));
+}
+
+#[test]
 fn the_privileges_of_admin_are_left_alone() {
     let (_cluster, pool) = start("");
     is_refused(pool.exec("grant admin to few", ()));

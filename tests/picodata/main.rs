@@ -13,5 +13,6 @@ mod servers;
 mod sharding;
 mod standin;
 mod topology;
+mod waiting;
 
 use quorate_testing as common;

@@ -218,8 +218,12 @@ impl Sharding {
         None
     }
 
-    /// Sets how the servers of a cluster hash values. If there are several versions, the older ones count.
+    /// Records whether a cluster has a leader, and how its servers hash values. If there are several versions, the older
+    /// ones count.
     pub(crate) fn set_servers(&self, snapshot: &Snapshot) {
+        if let Some(keys) = &self.keys {
+            (keys.has_no_leader).store(snapshot.leader().is_none(), Ordering::Relaxed);
+        }
         let online = snapshot.instances().iter().filter(|one| one.is_online());
         let forms = online.map(|one| DoubleForm::of_version(&one.version));
         *self.doubles.write() = forms.min().unwrap_or_default();

@@ -23,7 +23,7 @@ use crate::value::params::ParamsRef;
 pub(crate) struct StatementKey {
     /// The text of the statement as it was sent.
     pub(crate) query: String,
-    /// The tier; `None` if the server could not determine it.
+    /// The tier; `None` if the statement names no sharded table.
     pub(crate) tier: Option<Arc<str>>,
     /// The indexes of the parameters, from 0, and their types.
     pub(super) key: Vec<(usize, KeyType)>,
@@ -87,6 +87,10 @@ pub(crate) struct StatementKeys {
     keys: Mutex<LruCache<Box<str>, Arc<Described>>>,
     /// The keys that servers have reported for texts that are being prepared, by the text as it was sent.
     told: Mutex<LruCache<Box<str>, StatementKey>>,
+    /// The texts that name no sharded table, as the caller wrote them.
+    unsharded: Mutex<LruCache<Box<str>, ()>>,
+    /// Whether the last topology has no raft leader.
+    pub(super) has_no_leader: AtomicBool,
     /// The number of `keys`. Saves taking the lock if no server reports keys.
     count: AtomicUsize,
     /// Whether a server has found a statement to be older than the schema.
@@ -107,6 +111,8 @@ impl Default for StatementKeys {
         StatementKeys {
             keys: Mutex::new(LruCache::new(REMEMBERED)),
             told: Mutex::new(LruCache::new(REMEMBERED)),
+            unsharded: Mutex::new(LruCache::new(REMEMBERED)),
+            has_no_leader: AtomicBool::new(false),
             count: AtomicUsize::new(0),
             is_outdated: AtomicBool::new(false),
         }
@@ -161,6 +167,10 @@ impl PrepareObserver for StatementKeys {
         let Some(key) = self.told.lock().pop(sent) else {
             return;
         };
+        match key.tier {
+            None if text.len() <= LONGEST => self.unsharded.lock().put(text.into(), ()),
+            _ => self.unsharded.lock().pop(text),
+        };
         let mut keys = self.keys.lock();
         if key.is_usable() && key.tier.is_some() && text.len() <= LONGEST {
             let described = Described {
@@ -181,6 +191,10 @@ impl PrepareObserver for StatementKeys {
         keys.pop(text);
         self.count.store(keys.len(), Ordering::Relaxed);
         self.is_outdated.store(true, Ordering::Release);
+    }
+
+    fn lacks_leader(&self, text: &str) -> bool {
+        self.has_no_leader.load(Ordering::Relaxed) && self.unsharded.lock().contains(text)
     }
 }
 

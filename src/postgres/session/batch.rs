@@ -18,12 +18,14 @@ use crate::pool::capabilities::PostgresProtocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::postgres::channel::Requests;
 use crate::postgres::error::{Cause, Failure, placed};
+use crate::postgres::hazards::damaging_uuid;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::outcome::Evidence;
 use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
+use crate::postgres::session::resumption::Resumption;
 use crate::postgres::session::run::retryable;
 use crate::postgres::session::shared_sync::{Planned, SyncPlan, count_syncs, is_quick};
 use crate::postgres::settings::{sets_other_encoding, sets_search_path};
@@ -50,14 +52,32 @@ pub(crate) struct BatchStatement {
 }
 
 impl PostgresSession {
+    pub(crate) fn begin_batch(
+        &mut self,
+        items: &[BatchItem],
+        stops_at_error: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        self.begin(call)?;
+        self.finish_reset(call)?;
+        self.stops_at_error = stops_at_error;
+        self.resumption = Resumption::of(items, self.options.server);
+        self.send_batch(items, call)
+    }
+
     /// Prepares the statements that are worth it in one round trip, then sends all statements, with as few Syncs as
     /// [`SyncPlan`] allows.
     pub(crate) fn send_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        let mut kinds = Vec::with_capacity(items.len());
+        let (mut kinds, mut has_defined) = (Vec::with_capacity(items.len()), false);
         for equal in items.chunk_by(has_same_text) {
             let index = kinds.len();
             let kind = self.kind_within(&equal[0].sql, index + 1 < items.len());
             let kind = kind.map_err(|error| error.with_item(index))?;
+            // The server would tell the type that the literal has before that change.
+            if kind.uuids.has_literal && has_defined {
+                return Err(damaging_uuid().with_item(index));
+            }
+            has_defined |= kind.defines;
             if kind.uuids.has_literal && self.statements.get(&equal[0].sql).is_none() {
                 let BatchItem { sql, params } = &equal[0];
                 let checked =
@@ -71,6 +91,9 @@ impl PostgresSession {
             self.forget_if_narrow(&item.sql, &item.params);
         }
         let once = self.prepare_batch(&kinds, call)?;
+        if (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, *kind)) {
+            self.wait_for_leader(call)?;
+        }
         self.drain(call)?;
         let mut renewed = HashSet::new();
         let steps = loop {
@@ -432,10 +455,11 @@ impl PostgresProtocol for PostgresSession {
     }
 
     fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin(call)?;
-        self.finish_reset(call)?;
-        self.stops_at_error = true;
-        self.send_batch(items, call)
+        self.begin_batch(items, true, call)
+    }
+
+    fn take_skipped(&mut self) -> Vec<BatchItem> {
+        self.end_at_error()
     }
 }
 

@@ -2,7 +2,9 @@
 
 use crate::error::{Outcome, Result};
 use crate::net::call::Call;
-use crate::postgres::hazards::{UuidGuard, check_text, damaging_uuid, with_parameters};
+use crate::postgres::hazards::{
+    UuidGuard, check_text, damaging_uuid, is_about_procedure, with_parameters,
+};
 use crate::postgres::outcome::Atomicity;
 use crate::postgres::outcome::picodata::Reach;
 use crate::postgres::session::PostgresSession;
@@ -19,6 +21,9 @@ impl PostgresSession {
             return Ok(kind);
         }
         check_text(sql)?;
+        if !kind.preparable && !is_about_procedure(sql) {
+            return Ok(kind);
+        }
         kind.uuids = UuidGuard::of(sql);
         // CALL and CREATE PROCEDURE cannot be prepared with parameters, so the type of the literal stays unknown.
         match kind.uuids.has_literal && !kind.preparable {

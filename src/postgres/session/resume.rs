@@ -3,12 +3,14 @@
 //! Each statement commits by itself there, whatever follows it. So the statements of a batch end with a Flush in place of a
 //! Sync: the server answers each at once, and after an error it skips all the others (`pgproto/client.rs`). They are then sent
 //! again, behind the failed one if that was only outdated. A batch without errors still takes one round trip.
+//! The caller may also take them, to run them elsewhere or later.
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::BatchStep;
 use crate::postgres::session::PostgresSession;
+use crate::value::params::BatchItem;
 
 /// How often the rest of a batch is sent in this way. After that each statement has its own Sync, so that a batch of
 /// failing statements takes time in proportion to its length.
@@ -17,7 +19,6 @@ const ROUNDS: u8 = 4;
 impl PostgresSession {
     /// Reads the response to the next statement of the batch, up to its first row or its end.
     pub(crate) fn resumed_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        // The error may have come amid the rows of the statement before.
         self.resend_skipped(call);
         loop {
             if let Some((count @ 1.., error)) = &mut self.resumption.unsent {
@@ -38,11 +39,8 @@ impl PostgresSession {
                     self.resend(left, true, call);
                     continue;
                 }
-                Err(_) => self.resend_skipped(call),
-                Ok(_) => {}
-            }
-            if self.steps.is_empty() {
-                self.resumption.items = Vec::new();
+                Ok(_) if self.steps.is_empty() => self.resumption.items = Vec::new(),
+                _ => {}
             }
             return Some(taken);
         }
@@ -54,10 +52,33 @@ impl PostgresSession {
             && (error.kind(), error.outcome()) == (ErrorKind::Busy, Outcome::Rejected)
     }
 
-    /// Sends the statements again that the server has skipped, if it has: it has then answered their Sync.
+    /// Reports whether the statements that have no result yet were skipped, and are still to be run. The server has then
+    /// answered their Sync.
+    fn has_skipped(&self) -> bool {
+        self.resumption.flushes() && !self.stops_at_error && self.channel.outstanding() == 0
+    }
+
+    /// See [`take_skipped`](crate::pool::capabilities::PostgresProtocol::take_skipped).
+    pub(crate) fn end_at_error(&mut self) -> Vec<BatchItem> {
+        match self.has_skipped() {
+            true => self.take_last(self.steps.len() + 1),
+            false => Vec::new(),
+        }
+    }
+
+    /// Ends the batch, and returns its last `count` statements.
+    fn take_last(&mut self, count: usize) -> Vec<BatchItem> {
+        let mut items = std::mem::take(&mut self.resumption.items);
+        items.drain(..items.len().saturating_sub(count));
+        self.steps.clear();
+        self.reading.end();
+        items
+    }
+
+    /// Sends the statements again that the server has skipped after the error of the last step.
     fn resend_skipped(&mut self, call: &Call<'_>) {
         let is_awaited = self.steps.front().is_some_and(|next| next.syncs > 0);
-        if self.resumption.flushes() && is_awaited && self.channel.outstanding() == 0 {
+        if is_awaited && self.has_skipped() {
             self.resend(self.steps.len(), false, call);
         }
     }
@@ -65,10 +86,7 @@ impl PostgresSession {
     /// Sends the last `count` statements again. A change of the schema that has outdated one may have outdated all.
     #[cold]
     fn resend(&mut self, count: usize, is_outdated: bool, call: &Call<'_>) {
-        let mut items = std::mem::take(&mut self.resumption.items);
-        items.drain(..items.len().saturating_sub(count));
-        self.steps.clear();
-        self.reading.end();
+        let items = self.take_last(count);
         if is_outdated {
             items.iter().for_each(|item| self.forget_stale(&item.sql));
         }

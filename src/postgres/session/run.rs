@@ -126,6 +126,9 @@ impl PostgresSession {
                 }
             },
         };
+        if sent.is_none() && self.may_lack_leader(sql, prepared.kind) {
+            self.wait_for_leader(call)?;
+        }
         let failure = match self.start(&prepared, sent, given, call) {
             Ok((response, first)) => return Ok((prepared, response, first)),
             Err(failure) => failure,
@@ -308,7 +311,7 @@ impl PostgresSession {
             return None;
         }
         let prepared = self.statements.get(sql).map(Arc::clone)?;
-        if self.must_check_types(&prepared, params) {
+        if self.must_check_types(&prepared, params) || self.may_lack_leader(sql, prepared.kind) {
             return None;
         }
         self.wants_first_row = false;
