@@ -21,18 +21,17 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{discover, has_topology, unknown_roles};
+use crate::picodata::nearest::{nearest, no_master};
 use crate::picodata::sharding::Sharding;
 use crate::pool::capabilities::{InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::{AskIdle, Attempt, Backend, Route, RoutingHint, Session, Target};
+use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
 use crate::postgres::outcome::picodata::is_misdirected;
 use crate::postgres::server::Server;
-use crate::sql::{Dialect, inserts_one_row, is_ddl};
-use crate::topology::{Instance, InstanceState, Snapshot};
-use crate::value::params::{BatchItem, Params};
+use crate::topology::{InstanceState, Snapshot};
 
 /// The time limit for one instance to return the topology, before another one is asked.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -319,56 +318,6 @@ impl PicodataBackend {
         }
     }
 
-    /// Returns the instance that is nearest to what a call is for. Sets `is_lost` if no instance could run the call.
-    fn nearest<'s>(
-        &self,
-        target: &Target<'_>,
-        snapshot: &'s Snapshot,
-        is_lost: &Cell<bool>,
-    ) -> Option<&'s Arc<Instance>> {
-        match target.hint {
-            RoutingHint::Any => None,
-            // The leader runs the statement, whichever instance receives it.
-            RoutingHint::Statement(sql, _) if is_ddl(sql, Dialect::Postgres) => snapshot.leader(),
-            RoutingHint::Statement(sql, params) => {
-                let owner = self.sharding.of_statement(sql, params, target.refresh)?;
-                let master = online_master(&owner.replicaset, snapshot);
-                if master.is_none()
-                    && has_no_master(&owner.replicaset, snapshot)
-                    && inserts_one_row(sql, Dialect::Postgres)
-                {
-                    is_lost.set(true);
-                }
-                master.filter(|_| owner.is_settled)
-            }
-            RoutingHint::Batch(items) => self.of_batch(items, target, snapshot),
-            RoutingHint::Bucket { tier, bucket } => {
-                let replicaset = self.sharding.of_bucket(tier, bucket, target.refresh)?;
-                online_master(&replicaset, snapshot)
-            }
-        }
-    }
-
-    /// Returns the one master that all statements of a batch are for, or `None` if they differ, or one is not known.
-    fn of_batch<'s>(
-        &self,
-        items: &[BatchItem],
-        target: &Target<'_>,
-        snapshot: &'s Snapshot,
-    ) -> Option<&'s Arc<Instance>> {
-        let mut replicasets = items.iter().map(|item| {
-            let replicaset = item.params.with_values(|params| {
-                let sharding = &self.sharding;
-                Ok(sharding.of_statement(&item.sql, params, target.refresh))
-            });
-            replicaset.ok().flatten()?.settled()
-        });
-        let first = replicasets.next()??;
-        replicasets
-            .all(|replicaset| replicaset.as_ref() == Some(&first))
-            .then(|| online_master(&first, snapshot))?
-    }
-
     /// Compares the bucket maps that one instance has just returned with those of the other
     /// instances that receive calls.
     fn compare_maps(&self, tiers: &[Arc<str>], told_by: &str, call: &Call<'_>) {
@@ -451,8 +400,9 @@ impl Backend for PicodataBackend {
         }
         let lost = Cell::new(false);
         let choose = || {
-            self.cluster
-                .choose(target, |snapshot| self.nearest(target, snapshot, &lost))
+            self.cluster.choose(target, |snapshot| {
+                nearest(&self.sharding, target, snapshot, &lost)
+            })
         };
         let mut chosen = choose();
         if chosen.is_none() {
@@ -648,26 +598,4 @@ fn cause(address: &str, error: Error) -> NodeCause {
         node: address.to_owned(),
         error,
     }
-}
-
-fn online_master<'s>(replicaset: &str, snapshot: &'s Snapshot) -> Option<&'s Arc<Instance>> {
-    let master = snapshot.master(replicaset);
-    master.filter(|master| master.is_online())
-}
-
-/// Reports whether the replicaset is known to have no instance that accepts writes. A user who may not read the
-/// replicasets knows only some of the masters.
-fn has_no_master(replicaset: &str, snapshot: &Snapshot) -> bool {
-    let mut cluster = snapshot.instances().iter();
-    snapshot.master(replicaset).is_some()
-        || !cluster.any(|one| *one.replicaset == *replicaset && one.is_online())
-}
-
-/// Returns the error for a row whose replicaset has no master. The cluster would keep the call
-/// waiting until its deadline.
-fn no_master() -> Error {
-    Error::new(
-        ErrorKind::Connect,
-        "the replicaset that the row belongs to has no master that is online; nothing was sent",
-    )
 }

@@ -4,10 +4,12 @@
 //! | --- | --- |
 //! | `backend` | implements the backend of a pool: finds the instances, and opens sessions with them |
 //! | `discovery` | reads the topology |
+//! | `nearest` | chooses the instance for the rows of a call |
 //! | `sharding` | computes the bucket of a row, and finds the instance that has it |
 
 mod backend;
 pub(crate) mod discovery;
+mod nearest;
 pub(crate) mod sharding;
 
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::{Connection, Instance, InstanceState, Outcome};
 
 use super::catalog::{Column, Server, Source, columns_of, quoted};
-use super::csv::untyped;
+use super::csv::values::untyped;
 use super::fault::Fault;
 use super::interrupt::Interrupt;
 use super::output::Writer;

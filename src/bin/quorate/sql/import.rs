@@ -6,6 +6,7 @@
 //! one by one to find the line.
 
 mod copy;
+mod layout;
 mod rows;
 
 use std::fs::File;
@@ -15,14 +16,14 @@ use std::os::unix::fs::FileTypeExt;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::{Batch, CancelHandle, Connection, Error, ErrorKind, Outcome, TransactionMode, Value};
 
-use self::rows::RowReader;
-use super::catalog::{Column, Server, Source, as_typed, columns_of, quoted};
-use super::csv::{Kind, MAX_RECORD, Record, Records};
+use self::layout::{Checked, DELIMITERS, Layout, MAX_HEADER};
+use super::catalog::{Server, Source, as_typed, columns_of};
+use super::csv::Records;
 use super::fault::Fault;
 use super::input::Input;
 use super::interrupt::Interrupt;
 use super::output::text;
-use super::picodata::{load, nanoseconds};
+use super::picodata::load;
 use super::shell::Shell;
 
 /// The most rows that are sent at once, and the number of their bytes from which on they are sent.
@@ -35,14 +36,6 @@ const MAX_PARAMETERS: usize = 255;
 
 /// The maximum number of attempts. All rows are sent again after a loss of the leader or the connection.
 const ATTEMPTS: usize = 5;
-
-/// The maximum number of lines above the column names.
-const MAX_TITLES: usize = 10;
-
-/// The most bytes of such a line, and of that with the names. Each is read with every delimiter.
-const MAX_HEADER: usize = 1 << 20;
-
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let (path, table) = (words[0], words[1]);
@@ -225,287 +218,6 @@ fn missing_table(fault: Fault, file: &Input, table: &str) -> Fault {
         "there is no table {table:?}: create it first, with suitable types: CREATE TABLE {table} ({});",
         names.join(", ")
     ))
-}
-
-/// The column that a field belongs to.
-struct Field {
-    name: String,
-    kind: Kind,
-    /// Whether `""` is NULL, because the file has every field in quotes, and the column accepts no empty text.
-    has_quoted_null: bool,
-}
-
-/// What has been found in a file before it is sent.
-#[derive(Default)]
-struct Checked {
-    /// The number of rows.
-    count: u64,
-    /// The number of rows without values after the last one with a value.
-    ignored: usize,
-    /// The line of the first row that has too few fields, and the number of such rows.
-    short: Option<(usize, u64)>,
-    /// The first line with blanks before the quote of a field.
-    late_quote: Option<usize>,
-    /// Whether each column has a time with nanoseconds.
-    exact: Vec<bool>,
-}
-
-/// The layout of a file, and how its rows are inserted.
-struct Layout {
-    delimiter: u8,
-    /// The line with the column names.
-    header: usize,
-    /// The number of non-empty lines above it.
-    titles: usize,
-    /// The column of each field. `None` if the header has no name for the field; then no row may have a value there.
-    fields: Vec<Option<Field>>,
-    /// The table and its columns, as COPY names them.
-    target: String,
-    /// The statement up to its values.
-    insert: String,
-    server: Server,
-}
-
-impl Layout {
-    /// Finds the line with the column names, and with it the delimiter.
-    fn find(file: &Input, server: Server, columns: &[Column]) -> Result<Layout, String> {
-        // The line that names the most columns: how many it names, and what is wrong with it.
-        let mut nearest = (0, String::new());
-        let mut unreadable = None;
-        for delimiter in DELIMITERS {
-            let mut records = Records::new(file, delimiter, MAX_HEADER);
-            let mut titles = 0;
-            while titles <= MAX_TITLES {
-                let record = match records.next() {
-                    Ok(Some(record)) => record,
-                    Ok(None) => break,
-                    // With another delimiter, a quote may be within a field.
-                    Err(error) => {
-                        unreadable.get_or_insert(error);
-                        break;
-                    }
-                };
-                if record.is_blank() {
-                    continue;
-                }
-                if let Some(fields) = header(&record, columns) {
-                    let place = (titles, &record);
-                    return Ok(Layout::new(server, delimiter, place, fields, columns));
-                }
-                let names = record.fields.iter().flatten().map(|name| name.trim());
-                let (known, unknown): (Vec<_>, Vec<_>) =
-                    names.partition(|name| column(name, columns).is_some());
-                if known.len() > nearest.0 {
-                    let fault = match unknown.is_empty() {
-                        true => "names a column twice".into(),
-                        false => format!(
-                            "names {}, which is not a column of the table",
-                            unknown.join(", ")
-                        ),
-                    };
-                    nearest = (known.len(), format!("line {} {fault}", record.line));
-                }
-                titles += 1;
-            }
-        }
-        if let Some(error) = unreadable {
-            return Err(error);
-        }
-        let names: Vec<_> = columns.iter().map(|column| column.name.as_str()).collect();
-        if nearest.0 > 0 {
-            return Err(format!(
-                "{}; the columns are {}",
-                nearest.1,
-                names.join(", ")
-            ));
-        }
-        Err(format!(
-            "no line near the beginning has only column names. Add one, such as {}; it may omit columns",
-            names.join(",")
-        ))
-    }
-
-    fn new(
-        server: Server,
-        delimiter: u8,
-        (titles, header): (usize, &Record),
-        fields: Vec<Option<&Column>>,
-        columns: &[Column],
-    ) -> Layout {
-        let names: Vec<_> = fields
-            .iter()
-            .flatten()
-            .map(|column| quoted(&column.name))
-            .collect();
-        let mut given = fields.iter().flatten();
-        let overriding = match given.any(|column| column.source == Source::Identity) {
-            true => "OVERRIDING SYSTEM VALUE ",
-            false => "",
-        };
-        let is_quoted = header.quoted.iter().all(|is_quoted| *is_quoted);
-        let field = |column: &Column| Field {
-            name: column.name.clone(),
-            kind: Kind::of(server, &column.base),
-            has_quoted_null: is_quoted && !Kind::accepts_empty_text(server, &column.base),
-        };
-        Layout {
-            delimiter,
-            header: header.line,
-            titles,
-            target: format!("{} ({})", columns[0].table_in_sql, names.join(", ")),
-            insert: format!(
-                "INSERT INTO {} ({}) {overriding}VALUES ",
-                columns[0].table_in_sql,
-                names.join(", ")
-            ),
-            server,
-            fields: fields.iter().map(|column| column.map(field)).collect(),
-        }
-    }
-
-    /// Returns the statement that inserts `rows` rows.
-    fn insert(&self, rows: usize) -> String {
-        let width = self.width();
-        let mut text = self.insert.clone();
-        for row in 0..rows {
-            let marks: Vec<_> = (1..=width)
-                .map(|column| match self.server {
-                    Server::Dqlite => "?".to_owned(),
-                    _ => format!("${}", row * width + column),
-                })
-                .collect();
-            text.push_str(if row == 0 { "(" } else { ", (" });
-            text.push_str(&marks.join(", "));
-            text.push(')');
-        }
-        text
-    }
-
-    /// Returns the number of columns that get a value.
-    fn width(&self) -> usize {
-        self.fields.iter().flatten().count()
-    }
-
-    /// Reads the file to its end, in the same way as for sending. Returns `None` if Ctrl-C was pressed meanwhile.
-    fn check(&self, file: &Input, interrupt: &Interrupt) -> Result<Option<Checked>, String> {
-        let mut rows = self.rows(file);
-        let mut checked = Checked::default();
-        while let Some(record) = rows.next()? {
-            if interrupt.was_pressed() {
-                return Ok(None);
-            }
-            let values = self.values(&record)?;
-            checked.exact.resize(values.len(), false);
-            for (is_exact, value) in checked.exact.iter_mut().zip(&values) {
-                *is_exact |= nanoseconds::has_nanoseconds(value);
-            }
-            checked.count += 1;
-            if record.has_late_quote {
-                checked.late_quote.get_or_insert(record.line);
-            }
-            if self.is_short(&record) {
-                checked.short.get_or_insert((record.line, 0)).1 += 1;
-            }
-        }
-        checked.ignored = rows.empty.len();
-        Ok(Some(checked))
-    }
-
-    /// Reports whether a record ends before the field of a column.
-    fn is_short(&self, record: &Record) -> bool {
-        let mut missing = self.fields.iter().skip(record.fields.len());
-        missing.any(Option::is_some)
-    }
-
-    /// Reads the rows of the file from its beginning.
-    fn rows(&self, file: &Input) -> RowReader {
-        let records = Records::new(file, self.delimiter, MAX_RECORD);
-        RowReader::new(records, self.header, self.fields.len())
-    }
-
-    fn values(&self, record: &Record) -> Result<Vec<Value>, String> {
-        let line = record.line;
-        let (found, expected) = (record.fields.len(), self.fields.len());
-        if let Some(line) = record.stray_quote {
-            return Err(format!(
-                "a field in double quotes in line {line} goes on after its closing quote; in a field in quotes, write \
-                 a quote twice, as in \"say \"\"yes\"\"\""
-            ));
-        }
-        if record.ends_file && self.is_short(record) {
-            return Err(format!(
-                "the file seems to be cut off: line {line} has {found} fields of {expected}, and no line end; if it \
-                 is complete, add the missing delimiters"
-            ));
-        }
-        // Spreadsheets omit empty fields at the end of a row, or add some.
-        let beyond = record.fields.iter().skip(expected).any(Option::is_some);
-        if beyond || found < expected && found == 1 {
-            return Err(format!(
-                "line {line} has {found} fields, but line {} names {expected} columns; a field that contains the \
-                 delimiter must be in double quotes",
-                self.header
-            ));
-        }
-        let mut values = Vec::with_capacity(expected);
-        for (index, column) in self.fields.iter().enumerate() {
-            let text = record.fields.get(index).and_then(Option::as_deref);
-            let is_quoted = record.quoted.get(index) == Some(&true);
-            match (column, text) {
-                (Some(field), text) => {
-                    let text = text.filter(|text| !(field.has_quoted_null && text.is_empty()));
-                    let value = field.kind.read(text, is_quoted);
-                    let name = &field.name;
-                    values.push(
-                        value.map_err(|error| format!("line {line}, column {name}: {error}"))?,
-                    );
-                }
-                (None, None) => {}
-                (None, Some(text)) => {
-                    return Err(format!(
-                        "line {line} has {text:?} in column {}, which line {} does not name",
-                        index + 1,
-                        self.header
-                    ));
-                }
-            }
-        }
-        Ok(values)
-    }
-}
-
-/// Returns the column with this name. Ignores case if no name matches exactly.
-fn column<'c>(name: &str, columns: &'c [Column]) -> Option<&'c Column> {
-    let exact = columns.iter().find(|column| column.name == name);
-    exact.or_else(|| {
-        let mut all = columns.iter();
-        all.find(|column| column.name.to_lowercase() == name.to_lowercase())
-    })
-}
-
-/// Returns the columns that the fields of a record name, or `None` if a name is unknown or occurs twice.
-fn header<'c>(record: &Record, columns: &'c [Column]) -> Option<Vec<Option<&'c Column>>> {
-    let mut found: Vec<Option<&Column>> = Vec::new();
-    for field in &record.fields {
-        let name = field
-            .as_deref()
-            .map(|name| column(name, columns).map_or(name.trim(), |_| name))
-            .filter(|name| !name.is_empty());
-        let Some(name) = name else {
-            found.push(None);
-            continue;
-        };
-        let column = column(name, columns)?;
-        if found
-            .iter()
-            .flatten()
-            .any(|other| other.name == column.name)
-        {
-            return None;
-        }
-        found.push(Some(column));
-    }
-    found.iter().any(Option::is_some).then_some(found)
 }
 
 /// An import in progress.
