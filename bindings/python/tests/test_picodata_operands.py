@@ -52,8 +52,11 @@ def text(statement: Any) -> str:
         (select(case((c.id == 1, c.i), else_=c.n)), "END AS DECIMAL)"),
         (c.i > 7.5, "> CAST(? AS DOUBLE)"),
         (c.i > 7, "> ?"),
+        ((c.i + c.id).is_(None), "(operands.i + operands.id) IS NULL"),
         (c.i.in_([7.5]), "CAST(operands.i AS DECIMAL) IN (?)"),
         (select(c.id % 2).where(c.i > 0).group_by(c.id % 2), "% 2 AS anon_1 \nFROM operands \nWHERE operands.i > ? GROUP BY"),
+        (select(func.coalesce(c.i, 3)).group_by(func.coalesce(c.i, 3)), "coalesce(operands.i, 3) AS"),
+        (c.i.is_distinct_from(c.id), "(NOT (coalesce(operands.i = operands.id, "),
     ],
 )
 def test_parameters_have_the_form_that_the_server_needs(expression: Any, part: str) -> None:
@@ -96,6 +99,11 @@ def test_numbers_of_several_types_are_combined(connection: sa.Connection) -> Non
         c.i / 2.0 > 3.5,
         func.abs(c.i) > 7.5,
         func.coalesce(c.i, 0.5) > 7,
+        (c.d + c.i + c.id).is_(None) & (c.i * 2).is_not(None),
+        c.i.is_not_distinct_from(8),
+        c.d.is_not_distinct_from(None),
+        c.d.is_not_distinct_from(c.d * 2),
+        c.i.is_distinct_from(7) & c.i.is_distinct_from(None) & c.d.is_distinct_from(1.5),
     ]
     for condition in conditions:
         assert connection.scalars(select(c.id).where(condition)).all() == [2], text(condition)
@@ -111,6 +119,8 @@ def test_rows_are_grouped_by_an_expression_with_a_parameter(connection: sa.Conne
     size = case((c.id > 1, "it's ?"), else_="small").label("size")
     query = select(size, func.sum(c.id * 2)).where(c.id > 0).group_by(size).having(func.count() > 1)
     assert [*map(tuple, connection.execute(query))] == [("it's ?", 10)]
+    query = select(func.coalesce(c.n, 2), func.count()).group_by(func.coalesce(c.n, 2))
+    assert sorted(map(tuple, connection.execute(query))) == [(1.25, 1), (2, 2)]
     inner = select((c.id % 2 + 10).label("x")).group_by(c.id % 2).having(c.id % 2 > 0).subquery()
     assert connection.scalars(select(sa.cast(inner.c.x, sa.Integer))).all() == [11]
 

@@ -20,7 +20,15 @@ from sqlalchemy import cast, exc, schema, true
 from sqlalchemy import types as sqltypes
 from sqlalchemy.engine import default, reflection
 from sqlalchemy.sql import compiler, operators
-from sqlalchemy.sql.elements import BindParameter, Label, UnaryExpression, _label_reference, _truncated_label
+from sqlalchemy.sql.elements import (
+    BindParameter,
+    Grouping,
+    Label,
+    OperatorExpression,
+    UnaryExpression,
+    _label_reference,
+    _truncated_label,
+)
 from sqlalchemy.sql.selectable import Join
 
 from quorate.sqlalchemy import unsettled
@@ -82,6 +90,10 @@ class PicodataCompiler(compiler.SQLCompiler):
             # The members of IN have no casts.
             binary = binary._clone()
             binary.left = cast(binary.left, sqltypes.DECIMAL)
+        if binary.operator in (operators.is_, operators.is_not) and isinstance(_unlabelled(binary.left), OperatorExpression):
+            # IS binds more tightly there than any other operator.
+            binary = binary._clone()
+            binary.left = Grouping(binary.left)
         parent: Any = super()
         return parent.visit_binary(binary, *args, **kw)
 
@@ -119,6 +131,16 @@ class PicodataCompiler(compiler.SQLCompiler):
     def visit_not_like_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         parent: Any = super()
         return f"NOT ({parent.visit_like_op_binary(binary, operator, **kw)})"
+
+    def visit_is_distinct_from_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        return f"(NOT {self.visit_is_not_distinct_from_binary(binary, operator, **kw)})"
+
+    def visit_is_not_distinct_from_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        # The server has no such operator. A comparison is NULL only if an operand is.
+        left, right = binary.left, binary.right
+        equal = self.process(left == right, **kw)
+        left_null, right_null = (self.process(one.is_(None), **{**kw, "cast_binds": True}) for one in (left, right))
+        return f"(coalesce({equal}, ({left_null}) AND ({right_null})) = true)"
 
     def visit_aggregate_strings_func(self, fn: Any, **kw: Any) -> str:
         if getattr(fn.clauses, "aggregate_order_by", None) is not None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable
+from itertools import chain
 from typing import Any
 
 from sqlalchemy import types as sqltypes
 from sqlalchemy.sql import operators, visitors
-from sqlalchemy.sql.elements import BindParameter, ExpressionClauseList, Grouping, Label, Null, _label_reference
+from sqlalchemy.sql.elements import BindParameter, ClauseList, ExpressionClauseList, Grouping, Label, Null, _label_reference
 from sqlalchemy.sql.functions import Function
 
 
@@ -83,7 +84,9 @@ def grouping_parameters(select: Any) -> set[str]:
     def parameters(element: Any) -> set[str]:
         return {one.key for one in visitors.iterate(element) if isinstance(one, BindParameter)}
 
-    groups = [_bare(one)._deannotate() for one in select._group_by_clauses if parameters(one)]
+    # SQLAlchemy puts a function into a list of its own.
+    lists = (one.clauses if isinstance(one, ClauseList) else [one] for one in select._group_by_clauses)
+    groups = [_bare(one)._deannotate() for one in chain.from_iterable(lists) if parameters(one)]
     found: set[str] = set()
     if groups:
         for part in (*select._group_by_clauses, *select._raw_columns, *select._having_criteria, *select._order_by_clauses):
