@@ -11,6 +11,7 @@ mod real_cluster;
 mod roles;
 mod servers;
 mod sharding;
+mod shell;
 mod standin;
 mod topology;
 mod waiting;

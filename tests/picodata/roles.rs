@@ -128,13 +128,3 @@ fn the_check_reports_the_health_of_each_instance_and_unknown_roles() {
         assert!(text.contains(part), "{text}");
     }
 }
-
-#[test]
-fn the_shell_names_the_grants_that_the_catalogue_needs() {
-    let cluster = PicodataCluster::start(1);
-    let url = cluster.url(0).replace(USER, FEW);
-    let mut shell = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let output = shell.args(["sql", &url, ".schema item"]).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("GRANT READ ON TABLE _pico_index"), "{said}");
-}

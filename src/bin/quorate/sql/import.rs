@@ -23,7 +23,7 @@ use super::fault::Fault;
 use super::input::Input;
 use super::interrupt::Interrupt;
 use super::output::text;
-use super::picodata::load;
+use super::picodata::load::{self, SentAsText};
 use super::shell::Shell;
 
 /// The most rows that are sent at once, and the number of their bytes from which on they are sent.
@@ -88,7 +88,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
         .with_finish(ProgressFinish::AndClear)
         .with_style(style());
     if server == Server::Picodata {
-        return to_picodata(shell, (&file, path), &layout, &checked.exact, &bar);
+        return to_picodata(shell, (&file, path), &layout, &checked.as_text, &bar);
     }
     let copies = server == Server::Postgres && copy::suits(shell, &columns[0].table_in_sql)?;
     let (connection, interrupt) = shell.connection()?;
@@ -137,7 +137,7 @@ fn to_picodata(
     shell: &mut Shell,
     (file, path): (&Input, &str),
     layout: &Layout,
-    exact: &[bool],
+    as_text: &[Option<SentAsText>],
     bar: &ProgressBar,
 ) -> Result<(), Fault> {
     let (connection, interrupt) = shell.connection()?;
@@ -151,7 +151,7 @@ fn to_picodata(
         values.map_err(|text| (ErrorKind::Misuse, text))
     });
     let written = interrupt.during(connection.cancel_handle(), || {
-        load::write(connection, (&layout.insert, exact), rows)
+        load::write(connection, (&layout.insert, as_text), rows)
     });
     bar.finish_and_clear();
     let stopped = match written {

@@ -8,7 +8,7 @@ use crate::sql::csv::values::Kind;
 use crate::sql::csv::{MAX_RECORD, Record, Records};
 use crate::sql::input::Input;
 use crate::sql::interrupt::Interrupt;
-use crate::sql::picodata::nanoseconds;
+use crate::sql::picodata::load::SentAsText;
 
 /// The maximum number of lines above the column names.
 const MAX_TITLES: usize = 10;
@@ -22,6 +22,7 @@ pub(super) const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 struct Field {
     name: String,
     kind: Kind,
+    is_double: bool,
     /// Whether `""` is NULL, because the file has every field in quotes, and the column accepts no empty text.
     has_quoted_null: bool,
 }
@@ -37,8 +38,8 @@ pub(super) struct Checked {
     pub(super) short: Option<(usize, u64)>,
     /// The first line with blanks before the quote of a field.
     pub(super) late_quote: Option<usize>,
-    /// Whether each column has a time with nanoseconds.
-    pub(super) exact: Vec<bool>,
+    /// For each column, whether Picodata must get its values as texts.
+    pub(super) as_text: Vec<Option<SentAsText>>,
 }
 
 /// The layout of a file, and how its rows are inserted.
@@ -137,6 +138,7 @@ impl Layout {
         let field = |column: &Column| Field {
             name: column.name.clone(),
             kind: Kind::of(server, &column.base),
+            is_double: column.base == "double",
             has_quoted_null: is_quoted && !Kind::accepts_empty_text(server, &column.base),
         };
         Layout {
@@ -190,9 +192,10 @@ impl Layout {
                 return Ok(None);
             }
             let values = self.values(&record)?;
-            checked.exact.resize(values.len(), false);
-            for (is_exact, value) in checked.exact.iter_mut().zip(&values) {
-                *is_exact |= nanoseconds::has_nanoseconds(value);
+            checked.as_text.resize(values.len(), None);
+            let fields = values.iter().zip(self.fields.iter().flatten());
+            for (kind, (value, field)) in checked.as_text.iter_mut().zip(fields) {
+                *kind = kind.or_else(|| SentAsText::of(value, field.is_double));
             }
             checked.count += 1;
             if record.has_late_quote {

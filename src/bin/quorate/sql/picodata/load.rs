@@ -10,6 +10,35 @@ use super::nanoseconds;
 const ROWS: usize = 256;
 const BYTES: usize = 16 << 20;
 
+/// The type of a column whose values are sent as texts, because a parameter of that type would change one of them.
+#[derive(Clone, Copy)]
+pub(crate) enum SentAsText {
+    Datetime,
+    Double,
+}
+
+impl SentAsText {
+    /// Returns the type, if a value needs this. The server takes a huge or tiny double for an integer.
+    pub(crate) fn of(value: &Value, is_double: bool) -> Option<SentAsText> {
+        let is_extreme = |number: f64| number != 0.0 && !(1e-15..1e18).contains(&number.abs());
+        match value {
+            Value::Decimal(text) if is_double && text.parse().is_ok_and(is_extreme) => {
+                Some(SentAsText::Double)
+            }
+            _ => nanoseconds::has_nanoseconds(value).then_some(SentAsText::Datetime),
+        }
+    }
+}
+
+fn to_text(value: &mut Value) {
+    match value {
+        Value::Int(number) => *value = Value::Text(number.to_string()),
+        Value::Float(number) => *value = Value::Text(number.to_string()),
+        Value::Decimal(text) => *value = Value::Text(std::mem::take(text)),
+        _ => nanoseconds::to_text(value),
+    }
+}
+
 /// A row, or the reason why it cannot be read.
 struct Row(std::result::Result<Vec<Value>, (ErrorKind, String)>);
 
@@ -29,16 +58,17 @@ pub(crate) struct Stopped {
     before: u64,
 }
 
-/// Inserts the rows, and returns their number. `head` is the statement up to its row. `exact` says for each column
-/// whether it has times with nanoseconds.
+/// Inserts the rows, and returns their number. `head` is the statement up to its row. `as_text` has an entry for each
+/// column.
 pub(crate) fn write(
     connection: &mut Connection,
-    (head, exact): (&str, &[bool]),
+    (head, as_text): (&str, &[Option<SentAsText>]),
     rows: impl Iterator<Item = std::result::Result<Vec<Value>, (ErrorKind, String)>>,
 ) -> std::result::Result<u64, Stopped> {
-    let marks = (1..).zip(exact).map(|(number, is_exact)| match is_exact {
-        true => nanoseconds::from_text(&format!("${number}")),
-        false => format!("${number}"),
+    let marks = (1..).zip(as_text).map(|(number, kind)| match kind {
+        Some(SentAsText::Datetime) => format!("CAST(CAST(${number} AS TEXT) AS DATETIME)"),
+        Some(SentAsText::Double) => format!("CAST(CAST(${number} AS TEXT) AS DOUBLE)"),
+        None => format!("${number}"),
     });
     let insert = format!("{head}({})", marks.collect::<Vec<_>>().join(", "));
     let (mut rows, mut before) = (rows.peekable(), 0);
@@ -50,9 +80,9 @@ pub(crate) fn write(
             if count % ROWS == 0 {
                 bytes = 0;
             }
-            for (value, is_exact) in row.iter_mut().flatten().zip(exact) {
-                if *is_exact {
-                    nanoseconds::to_text(value);
+            for (value, kind) in row.iter_mut().flatten().zip(as_text) {
+                if kind.is_some() {
+                    to_text(value);
                 }
                 if let Value::Text(text) = value {
                     bytes += text.len();
@@ -87,7 +117,11 @@ impl Stopped {
     fn failed_row(&self) -> Option<u64> {
         let is_refusal = matches!(
             self.error.kind(),
-            ErrorKind::Constraint | ErrorKind::Conversion | ErrorKind::Database | ErrorKind::Misuse
+            ErrorKind::Constraint
+                | ErrorKind::Conversion
+                | ErrorKind::Database
+                | ErrorKind::Misuse
+                | ErrorKind::Unsupported
         );
         let (number, _) = self.error.message().strip_prefix("row ")?.split_once(':')?;
         let row = self.before + number.parse::<u64>().ok()?;
@@ -125,6 +159,7 @@ impl Stopped {
                 "{written} rows were imported despite the error, and more may have been: check the table before you \
                  import them again"
             ),
+            None if written == 0 => "nothing was imported".to_owned(),
             None => format!("{written} rows were imported despite the error, because Picodata has no transactions"),
         });
         notes.extend(unknown.map(|lines| format!("lines that may have been imported: {lines}")));

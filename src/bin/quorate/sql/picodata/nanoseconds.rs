@@ -33,11 +33,6 @@ pub(crate) fn has_nanoseconds(value: &Value) -> bool {
     matches!(value, Value::Timestamp(time) if time.nanosecond() % 1000 != 0)
 }
 
-/// Returns the expression for a time that is given as the result of [`to_text`].
-pub(crate) fn from_text(parameter: &str) -> String {
-    format!("CAST(CAST({parameter} AS TEXT) AS DATETIME)")
-}
-
 /// Turns a time into a text with all its digits, in UTC like a parameter.
 pub(crate) fn to_text(value: &mut Value) {
     if let Value::Timestamp(time) = value {
