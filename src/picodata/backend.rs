@@ -6,8 +6,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::error::Error as _;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,6 +20,7 @@ use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{discover, has_topology, unknown_roles};
 use crate::picodata::nearest::{nearest, no_master};
+use crate::picodata::refusals::{is_final, is_permanent_refusal, may_be_restarting};
 use crate::picodata::sharding::Sharding;
 use crate::pool::capabilities::{InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
@@ -552,45 +551,6 @@ impl Instances for PicodataBackend {
         };
         Ok(parts.map(|parts| parts.into_iter().map(with_master).collect()))
     }
-}
-
-/// Reports whether every other instance would return the same error.
-fn is_final(error: &Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::Authentication
-            | ErrorKind::Config
-            | ErrorKind::Tls
-            | ErrorKind::Cancelled
-            | ErrorKind::Closed
-    )
-}
-
-/// Reports whether the server itself refuses the session, and would again: the database does not exist, for instance.
-fn is_permanent_refusal(error: &Error) -> bool {
-    error.kind() == ErrorKind::Database && !error.is_retryable()
-}
-
-/// Reports whether an instance that returned this error may respond a moment later.
-fn may_be_restarting(error: &Error) -> bool {
-    let is_transient = matches!(
-        error.kind(),
-        ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Timeout | ErrorKind::Busy
-    );
-    is_transient && !error.is_local() && !is_lookup(error)
-}
-
-/// Reports whether the name of the host could not be looked up.
-fn is_lookup(error: &Error) -> bool {
-    // Only the resolver shares its errors among callers.
-    let mut source = error.source();
-    while let Some(error) = source {
-        if error.is::<Arc<io::Error>>() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
 }
 
 fn cause(address: &str, error: Error) -> NodeCause {

@@ -5,11 +5,13 @@
 //! | `backend` | implements the backend of a pool: finds the instances, and opens sessions with them |
 //! | `discovery` | reads the topology |
 //! | `nearest` | chooses the instance for the rows of a call |
+//! | `refusals` | tells which errors of connecting may pass |
 //! | `sharding` | computes the bucket of a row, and finds the instance that has it |
 
 mod backend;
 pub(crate) mod discovery;
 mod nearest;
+mod refusals;
 pub(crate) mod sharding;
 
 use std::sync::Arc;
