@@ -32,16 +32,15 @@ def findings(url: str) -> dict[str, str]:
     return {one["code"]: one["message"] for one in json.loads(done.stdout)["findings"] if one["level"] != "ok"}
 
 
-class TwoTiers(unittest.TestCase):
-    """The tests run in the order of their names; the last one damages the cluster."""
-
+class OnCluster(unittest.TestCase):
+    layout: str
     cluster: RealPicodata
 
     @classmethod
     def setUpClass(cls) -> None:
         directory = tempfile.TemporaryDirectory(prefix="quorate-layout-")
         cls.addClassCleanup(directory.cleanup)
-        cls.cluster = RealPicodata(Path(directory.name), loopback(), "2x2,cold=1")
+        cls.cluster = RealPicodata(Path(directory.name), loopback(), cls.layout)
         cls.addClassCleanup(cls.cluster.end)
         cls.cluster.start()
 
@@ -49,6 +48,12 @@ class TwoTiers(unittest.TestCase):
         pool = quorate.Pool(self.cluster.url(user), **options)
         self.addCleanup(pool.close)
         return pool
+
+
+class TwoTiers(OnCluster):
+    """The tests run in the order of their names; the last one damages the cluster."""
+
+    layout = "2x2,cold=1"
 
     def test_a_role_needs_the_grant_that_the_error_names(self) -> None:
         masters, replicas = (self.pool("few", role=role, tier="default") for role in ("master", "replica"))
@@ -84,7 +89,8 @@ class TwoTiers(unittest.TestCase):
         pool.wait_balanced()
         with pool.connection(autocommit=True) as connection:
             connection.executemany("INSERT INTO near VALUES (?, ?)", [(key, 1) for key in range(12, 50)])
-        self.assertEqual(pool.query_row("SELECT count(*) FROM near WHERE n = 1 OPTION (forward = on)"), (50,))
+            connection.executemany("UPDATE near SET n = n + 1 WHERE id = ?", [(key,) for key in range(50)])
+        self.assertEqual(pool.query_row("SELECT count(*) FROM near WHERE n = 2 OPTION (forward = on)"), (50,))
 
     def test_d_the_check_finds_replicas_that_have_stopped(self) -> None:
         pool = self.pool(crash_guard="off")
@@ -104,6 +110,25 @@ class TwoTiers(unittest.TestCase):
 
         self.cluster.wait_for("the cluster to give up on the replica", refusal)
         self.assertIn("odd", findings(self.cluster.url()).get("replication", ""))
+
+
+class LostQuorum(OnCluster):
+    layout = "3"
+
+    def test_a_write_to_a_global_table_is_not_sent_without_a_leader(self) -> None:
+        self.pool().exec("CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY")
+        for index in 0, 1:
+            self.cluster.kill(index)
+        self.cluster.wait_for("no leader", lambda: self.cluster.ask(2, "SELECT pico_raft_leader_id()") == [["0"]] or None)
+        pool = self.pool()
+        with self.assertRaisesRegex(quorate.Error, "no raft leader") as raised:
+            pool.exec("INSERT INTO setting VALUES (?)", (1,), timeout=3)
+        self.assertEqual((raised.exception.kind, raised.exception.outcome), ("busy", quorate.Outcome.NOT_SENT))
+        for index in 0, 1:
+            self.cluster.restart(index)
+        pool.exec("INSERT INTO setting VALUES (?)", (2,), timeout=120)
+        with pool.query("SELECT id FROM setting") as rows:
+            self.assertEqual(list(rows), [(2,)])
 
 
 if __name__ == "__main__":

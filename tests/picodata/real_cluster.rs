@@ -235,10 +235,9 @@ fn a_fraction_as_a_key_has_the_computed_bucket_or_that_of_25_5() {
         connection.query_row::<(u64,)>(&select, [value]).unwrap().0
     });
     let computed = fractions.map(|value| key.bucket([value]).unwrap());
-    assert!(
-        stored == computed || stored == [366, 733, 1554],
-        "{stored:?}, {computed:?}"
-    );
+    // Those are for 3,000 buckets; the tests' clusters have 300.
+    let is_old = stored.map(|bucket| bucket % 300) == [366, 733, 1554].map(|bucket| bucket % 300);
+    assert!(stored == computed || is_old, "{stored:?}, {computed:?}");
 }
 
 #[test]

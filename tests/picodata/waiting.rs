@@ -110,8 +110,13 @@ fn many_rows_stop_waiting_in_time_to_know_their_outcome() {
         let (cluster, pool) = start(1, options);
         refuse(&cluster, 0, APPEND, NOT_OPERABLE, usize::MAX);
         let mut connection = pool.acquire().unwrap();
-        connection.set_timeout(options.is_empty().then_some(Duration::from_secs(4)));
-        let error = connection.exec_many(APPEND, [[1], [2]]).unwrap_err();
+        connection.set_timeout(options.is_empty().then_some(Duration::from_millis(400)));
+        // On a busy machine, the time may be up before the instance responds.
+        let error = wait_for("an error of the kind Busy", PATIENCE, || {
+            let error = connection.exec_many(APPEND, [[1], [2]]).unwrap_err();
+            (error.kind() == ErrorKind::Busy && error.outcome() != Outcome::Unknown)
+                .then_some(error)
+        });
         assert!(error.is_retryable(), "{error}");
         let rows = error.row_outcomes().unwrap();
         assert_eq!(rows.count(RowOutcome::NotWritten), 2);

@@ -10,6 +10,7 @@ import random
 import time
 import uuid
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -112,3 +113,19 @@ def test_conflicts_are_resolved_in_the_order_of_the_rows(database: Database, act
     assert database.rows(table) == list(enumerate(kept))
     error = database.fails(insert, [(100 + n, None if n == 20 else n) for n in range(100)])
     assert database.was_gathered() and error.rows_written == 99
+
+
+def test_a_load_outlasts_changes_of_its_table(database: Database) -> None:
+    table = database.create("id INTEGER PRIMARY KEY")
+    taken: list[int] = []
+    with quorate.Pool(URL) as other, ThreadPoolExecutor(1) as thread:
+        changes = thread.submit(lambda: [other.exec(f"ALTER TABLE {table} ADD COLUMN c{n} INT") for n in range(4)])
+
+        def rows() -> Iterator[tuple[int]]:
+            while not changes.done() or not taken:
+                taken.append(len(taken))
+                yield (taken[-1],)
+
+        written = database.connection.executemany(f"INSERT INTO {table} (id) VALUES (?)", rows()).rowcount
+        changes.result()
+        assert other.query_row(f"SELECT count(*) FROM {table} OPTION (sql_vdbe_opcode_max = 0)") == (written,) == (len(taken),)
