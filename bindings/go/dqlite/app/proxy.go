@@ -10,7 +10,6 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
@@ -168,7 +167,7 @@ func (p *proxy) dialForNode(ctx context.Context, address string) (net.Conn, erro
 	if err != nil || conn == nil {
 		return nil, err
 	}
-	if _, isSocket := conn.(syscall.Conn); isSocket {
+	if relay.IsSocket(conn) {
 		return conn, nil
 	}
 	ours, theirs, err := relay.Pair()

@@ -209,11 +209,11 @@ func errno(err error) syscall.Errno {
 	return syscall.ECONNREFUSED
 }
 
-// descriptor returns the socket of conn, which the library then owns. If conn has no socket, as with TLS, two
+// descriptor returns the socket of conn, which the library then owns. If conn is more than a socket, as with TLS, two
 // goroutines copy its data to and from one.
 func descriptor(conn net.Conn) (int, error) {
-	if withFile, ok := conn.(syscall.Conn); ok {
-		raw, err := withFile.SyscallConn()
+	if relay.IsSocket(conn) {
+		raw, err := conn.(syscall.Conn).SyscallConn()
 		if err != nil {
 			return -1, err
 		}
@@ -238,11 +238,11 @@ func descriptor(conn net.Conn) (int, error) {
 }
 
 //export quorateGoStoreGet
-func quorateGoStoreGet(handle C.uintptr_t, list *C.quorate_nodes) C.int32_t {
+func quorateGoStoreGet(handle C.uintptr_t, list *C.quorate_nodes, current *C.quorate_cancel) C.int32_t {
 	store := cgo.Handle(handle).Value().(NodeStore)
 	var nodes []Node
 	var err error
-	if !guard("the store of nodes", func() { nodes, err = store.Get(context.Background()) }) {
+	if !guard("the store of nodes", func() { nodes, err = store.Get(contextOf(current)) }) {
 		return storeFailed
 	}
 	if err != nil {

@@ -96,6 +96,11 @@ func (c *Cluster) call(ctx context.Context, f func(b *bounds, native **C.quorate
 		return err
 	}
 	defer b.release()
+	// The dial function and the store find ctx by the thread.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	outer := C.qg_swap_current(b.handle())
+	defer func() { C.qg_swap_current(outer) }()
 	return call(ctx, nil, func(native **C.quorate_error) C.quorate_status {
 		return f(&b, native)
 	})

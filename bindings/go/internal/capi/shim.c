@@ -42,7 +42,7 @@ static int32_t credentials(void *user_data, const quorate_credentials *buffers)
 
 static int32_t store_get(void *user_data, quorate_nodes *nodes)
 {
-    return quorateGoStoreGet((uintptr_t)user_data, nodes);
+    return quorateGoStoreGet((uintptr_t)user_data, nodes, (quorate_cancel *)qg_current);
 }
 
 static int32_t store_set(void *user_data, const quorate_nodes *nodes)

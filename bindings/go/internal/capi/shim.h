@@ -10,8 +10,16 @@
 #include <string.h>
 
 // The cancel handle of the call that this thread makes; NULL outside of calls, and in those that cannot be cancelled.
-// The dial function finds its context by it.
+// The dial function and the store find their context by it.
 extern _Thread_local const quorate_cancel *qg_current;
+
+// Sets qg_current, and returns its last value. The goroutine must be locked to its thread until it has restored that.
+static inline const quorate_cancel *qg_swap_current(const quorate_cancel *cancel)
+{
+    const quorate_cancel *outer = qg_current;
+    qg_current = cancel;
+    return outer;
+}
 
 // Defines a wrapper for a library function that may dial. It sets qg_current to the call's cancel handle.
 #define QG_WITHIN(name, declared, given)                  \

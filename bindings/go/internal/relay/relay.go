@@ -9,6 +9,16 @@ import (
 	"syscall"
 )
 
+// IsSocket reports whether conn is nothing but a socket. A type that embeds one has its methods too, but may buffer, count or
+// change the data, so that has to pass through it.
+func IsSocket(conn net.Conn) bool {
+	switch conn.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return true
+	}
+	return false
+}
+
 // Pair returns two sockets that are connected to each other.
 func Pair() (one, other net.Conn, err error) {
 	// macOS has no SOCK_CLOEXEC. The lock keeps a program that is started meanwhile from inheriting the sockets.
@@ -54,7 +64,12 @@ func Carry(one, other net.Conn) {
 }
 
 func carry(to, from net.Conn) {
-	_, _ = io.Copy(to, from)
+	if IsSocket(to) && IsSocket(from) {
+		_, _ = io.Copy(to, from)
+	} else {
+		// ReadFrom and WriteTo of an embedded socket would bypass Write and Read.
+		_, _ = io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from})
+	}
 	_ = to.Close()
 	_ = from.Close()
 }
