@@ -38,6 +38,13 @@ func (e DriverError) MarshalJSON() ([]byte, error) {
 	}{e.Code, e.Code, e.Message})
 }
 
+// IsSelect reports whether a text is one SELECT, with or without WITH. It may be run again even if its outcome is unknown: outside
+// of a transaction, the library refuses the few that write.
+func IsSelect(sql string) bool {
+	text := capi.ReadSQLite(sql)
+	return text.IsOne && text.Command == "SELECT"
+}
+
 // driverError converts an error that has a code to a DriverError. Programs for go-dqlite retry on driver.ErrBadConn and on
 // its text, so an error has both if that is safe.
 func driverError(err error) error {

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// SQL describes what a text does, by PostgreSQL's rules.
+// SQL describes what a text does.
 type SQL struct {
 	// Command is PostgreSQL's name for what the first statement does, such as INSERT or CREATE TABLE. It is empty if
 	// there is no statement.
@@ -30,7 +30,7 @@ var read = struct {
 	texts map[string]SQL
 }{texts: map[string]SQL{}}
 
-// ReadSQL parses a text.
+// ReadSQL parses a text by PostgreSQL's rules.
 func ReadSQL(text string) SQL {
 	read.RLock()
 	known, ok := read.texts[text]
@@ -38,11 +38,7 @@ func ReadSQL(text string) SQL {
 	if ok {
 		return known
 	}
-	var native C.quorate_sql
-	// This fails if the text is not UTF-8. Such a text is rejected when it is sent.
-	C.quorate_sql_read(stringData(text), C.size_t(len(text)), C.int32_t(C.QUORATE_DIALECT_POSTGRES), &native, nil)
-	runtime.KeepAlive(text)
-	found := SQL{Command: C.GoString(&native.command[0]), IsOne: native.statements == 1}
+	found := readSQL(text, C.QUORATE_DIALECT_POSTGRES)
 	if len(text) <= maxText {
 		read.Lock()
 		if len(read.texts) == maxTexts {
@@ -52,4 +48,15 @@ func ReadSQL(text string) SQL {
 		read.Unlock()
 	}
 	return found
+}
+
+// ReadSQLite parses a text by SQLite's rules.
+func ReadSQLite(text string) SQL { return readSQL(text, C.QUORATE_DIALECT_SQLITE) }
+
+func readSQL(text string, dialect C.int32_t) SQL {
+	var native C.quorate_sql
+	// This fails if the text is not UTF-8. Such a text is rejected when it is sent.
+	C.quorate_sql_read(stringData(text), C.size_t(len(text)), dialect, &native, nil)
+	runtime.KeepAlive(text)
+	return SQL{Command: C.GoString(&native.command[0]), IsOne: native.statements == 1}
 }

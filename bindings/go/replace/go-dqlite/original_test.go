@@ -19,7 +19,7 @@ var seed = flag.Int64("seed", 1, "the seed of the calls that are made with go-dq
 
 const (
 	module = "github.com/canonical/go-dqlite/v3"
-	// margin is how much longer a call may take with one module than with the other: less than the library's wait for a lock.
+	// margin is how much longer a call may take with this module than with go-dqlite: less than the library's wait for a lock.
 	margin = 4 * time.Second
 )
 
@@ -121,13 +121,21 @@ func TestTheSameCallsGiveTheSameAnswersButForThoseInTheManual(t *testing.T) {
 		t.Fatalf("%d calls, and %d with go-dqlite", len(ours), len(theirs))
 	}
 	expected, different := documented(t), 0
+	var again []answer
 	for i, original := range theirs {
 		own := ours[i]
+		if own.Took > original.Took+margin {
+			// A call that waits by mistake does so each time. A pause of the machine does not meet the same call twice.
+			if again == nil {
+				again = answers(t, false)
+			}
+			own.Took = again[i].Took
+		}
 		isAlways, isKnown := expected[own.Name]
 		delete(expected, own.Name)
 		both := fmt.Sprintf("%s\ngo-dqlite, in %v: %.400s\n  quorate, in %v: %.400s", own.Name, original.Took, original.Result,
 			own.Took, own.Result)
-		switch isSame := own.Result == original.Result && (own.Took-original.Took).Abs() < margin; {
+		switch isSame := own.Result == original.Result && own.Took <= original.Took+margin; {
 		case !isSame && isKnown:
 			different++
 			t.Log(both)

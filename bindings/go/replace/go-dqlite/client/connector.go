@@ -15,7 +15,7 @@ const attemptTimeout = 15 * time.Second
 // If it finds none, it logs why and returns driver.ErrNoAvailableLeader.
 func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Client, error) {
 	o := newOptions(options)
-	found, err := core.FindLeader(ctx, adapt.CoreStore(store), o.core(o.dial)...)
+	found, err := core.FindLeader(ctx, adapt.CoreStore(store, o.log), o.core(o.dial)...)
 	if adapt.IsNoLeader(err) {
 		o.log(LogWarn, "%v", err)
 		return nil, adapt.ErrNoAvailableLeader

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/canonical/go-dqlite/v3/client"
+	"github.com/canonical/go-dqlite/v3/internal/adapt"
 	"github.com/canonical/go-dqlite/v3/tracing"
 	core "github.com/quorate/quorate/bindings/go/dqlite"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
 // Conn is a connection to the leader. Only one goroutine at a time may use it.
@@ -20,6 +22,8 @@ type Conn struct {
 	isPooledInTransaction bool
 	// mayBeLost reports whether a call since then has failed in a way that can end a transaction.
 	mayBeLost bool
+	// isBad reports whether the last failure of the connection, since a transaction began, was driver.ErrBadConn.
+	isBad bool
 }
 
 // ResetSession notes that database/sql uses the connection again. A transaction stays open, as in go-dqlite.
@@ -58,6 +62,24 @@ func positional(args []driver.NamedValue) []driver.NamedValue {
 	return args
 }
 
+// fitted returns as many arguments as query has parameters, if the library has refused it for another number. As dqlite does,
+// it takes NULL for the missing ones and ignores the others.
+func (c *Conn) fitted(ctx context.Context, query string, args []driver.NamedValue, refused error) ([]driver.NamedValue, bool) {
+	if refused == nil {
+		return nil, false
+	}
+	if failure := adapt.Failure(refused); failure == nil || failure.Kind != quorate.KindMisuse || failure.Outcome != quorate.NotSent {
+		return nil, false
+	}
+	prepared, err := c.conn.PrepareContext(ctx, query)
+	if err != nil || prepared.NumInput() == len(args) {
+		return nil, false
+	}
+	all := numbered(make([]driver.Value, prepared.NumInput()))
+	copy(all, positional(args))
+	return all, true
+}
+
 func numbered(values []driver.Value) []driver.NamedValue {
 	args := make([]driver.NamedValue, len(values))
 	for i := range values {
@@ -70,17 +92,23 @@ func (c *Conn) exec(ctx context.Context, span, request, query string, args []dri
 	ctx, end := c.trace(ctx, span, request, query)
 	defer end()
 	result, err := c.conn.ExecContext(ctx, query, positional(args))
-	return result, c.fail(err)
+	if all, ok := c.fitted(ctx, query, args, err); ok {
+		result, err = c.conn.ExecContext(ctx, query, all)
+	}
+	return result, c.fail(query, err)
 }
 
 func (c *Conn) query(ctx context.Context, span, request, query string, args []driver.NamedValue) (driver.Rows, error) {
 	ctx, end := c.trace(ctx, span, request, query)
 	defer end()
 	rows, err := c.conn.QueryContext(ctx, query, positional(args))
-	if err != nil {
-		return nil, c.fail(err)
+	if all, ok := c.fitted(ctx, query, args, err); ok {
+		rows, err = c.conn.QueryContext(ctx, query, all)
 	}
-	return &Rows{conn: c, rows: rows.(*core.Rows)}, nil
+	if err != nil {
+		return nil, c.fail(query, err)
+	}
+	return &Rows{conn: c, query: query, rows: rows.(*core.Rows)}, nil
 }
 
 // ExecContext runs statements that return no rows.
@@ -109,7 +137,7 @@ func (c *Conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 	defer end()
 	prepared, err := c.conn.PrepareContext(ctx, query)
 	if err != nil {
-		return nil, c.fail(err)
+		return nil, c.fail(query, err)
 	}
 	return &Stmt{conn: c, query: query, parameters: prepared.NumInput()}, nil
 }
@@ -124,6 +152,7 @@ func (c *Conn) BeginTx(ctx context.Context, _ driver.TxOptions) (driver.Tx, erro
 	if _, err := c.ExecContext(ctx, "BEGIN", nil); err != nil {
 		return nil, err
 	}
+	c.isBad = false
 	return &Tx{c}, nil
 }
 
@@ -159,9 +188,12 @@ func (t *Tx) Commit() error {
 	return err
 }
 
-// Rollback rolls back the transaction.
+// Rollback rolls back the transaction. If that was lost, it returns driver.ErrBadConn, as in go-dqlite.
 func (t *Tx) Rollback() error {
 	_, err := t.conn.ExecContext(context.Background(), "ROLLBACK", nil)
+	if err == nil && t.conn.isBad {
+		return driver.ErrBadConn
+	}
 	return err
 }
 
@@ -203,18 +235,19 @@ type Result = core.Result
 
 // Rows is the result set of a query.
 type Rows struct {
-	conn *Conn
-	rows *core.Rows
+	conn  *Conn
+	query string
+	rows  *core.Rows
 }
 
 // Columns returns the names of the columns.
 func (r *Rows) Columns() []string { return r.rows.Columns() }
 
 // Next reads the next row into dest, or returns io.EOF after the last one.
-func (r *Rows) Next(dest []driver.Value) error { return r.conn.fail(r.rows.Next(dest)) }
+func (r *Rows) Next(dest []driver.Value) error { return r.conn.fail(r.query, r.rows.Next(dest)) }
 
 // Close ends the reading, whether or not all rows were read.
-func (r *Rows) Close() error { return r.conn.fail(r.rows.Close()) }
+func (r *Rows) Close() error { return r.conn.fail(r.query, r.rows.Close()) }
 
 // ColumnTypeDatabaseTypeName returns the type of the column's value in the first row, or in the one that was read last.
 func (r *Rows) ColumnTypeDatabaseTypeName(i int) string { return r.rows.ColumnTypeDatabaseTypeName(i) }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"io"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -107,9 +108,28 @@ func New(store client.NodeStore, options ...Option) (*Driver, error) {
 	return d, nil
 }
 
+// searchLimit returns the library's limit of retries. A statement whose leader is gone must fail soon, as in go-dqlite, so
+// there is always one. Connect searches on if the program has set none.
+func (d *Driver) searchLimit() uint {
+	if d.hasRetryLimit() {
+		return d.retryLimit
+	}
+	return 1
+}
+
+func (d *Driver) hasRetryLimit() bool { return d.retryLimit != 0 && d.retryLimit <= math.MaxUint32 }
+
+// duration returns the option name, or standard if the program has not set it.
+func (d *Driver) duration(name string, standard time.Duration) time.Duration {
+	if value := d.durations[name]; value != 0 {
+		return value
+	}
+	return standard
+}
+
 // core returns a driver of quorate's package with the present options.
 func (d *Driver) core() (*core.Driver, error) {
-	options := []core.DriverOption{core.WithLogFunc(adapt.CoreLog(d.log)), core.WithRetryLimit(d.retryLimit)}
+	options := []core.DriverOption{core.WithLogFunc(adapt.CoreLog(d.log)), core.WithRetryLimit(d.searchLimit())}
 	for _, option := range adapt.ClientDefaults {
 		options = append(options, core.WithOption(option[0], option[1]))
 	}
@@ -129,7 +149,7 @@ func (d *Driver) core() (*core.Driver, error) {
 	if d.ctx != nil {
 		options = append(options, core.WithContext(d.ctx))
 	}
-	return coredriver.New(adapt.CoreStore(d.store), options...)
+	return coredriver.New(adapt.CoreStore(d.store, d.log), options...)
 }
 
 // Open opens a connection to the database name, a file name without a directory.
@@ -167,7 +187,7 @@ type Connector struct {
 
 // Connect opens a connection to the leader.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.connector.Connect(ctx)
+	conn, err := c.search(ctx)
 	switch {
 	case adapt.IsNoLeader(err):
 		return nil, c.driver.noLeader(err)
@@ -175,6 +195,37 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, sqliteError(err)
 	}
 	return &Conn{driver: c.driver, conn: conn.(*core.Conn)}, nil
+}
+
+// search connects, and looks for the leader until a context or a limit of the driver ends that.
+func (c *Connector) search(ctx context.Context) (driver.Conn, error) {
+	d := c.driver
+	ctx, cancel := context.WithTimeout(ctx, d.duration("acquire_timeout", math.MaxInt64))
+	defer cancel()
+	var ended <-chan struct{}
+	if d.ctx != nil {
+		ended = d.ctx.Done()
+	}
+	pause, longest := d.duration("backoff_factor", adapt.BackoffFactor), d.duration("backoff_cap", adapt.BackoffCap)
+	for {
+		conn, err := c.connector.Connect(ctx)
+		if d.hasRetryLimit() || !adapt.IsNoLeader(err) {
+			return conn, err
+		}
+		if pause > longest {
+			pause = longest
+		}
+		timer := time.NewTimer(pause)
+		select {
+		case <-timer.C:
+			pause *= 2
+			continue
+		case <-ctx.Done():
+		case <-ended:
+		}
+		timer.Stop()
+		return nil, err
+	}
 }
 
 // Driver returns the driver that created the connector.

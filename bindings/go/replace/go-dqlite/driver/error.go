@@ -9,6 +9,7 @@ import (
 
 	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/internal/adapt"
+	"github.com/quorate/quorate/bindings/go/dqlite"
 	core "github.com/quorate/quorate/bindings/go/dqlite/driver"
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
@@ -54,9 +55,23 @@ func sqliteError(err error) error {
 	return Error{Code: int(failure.Code), Message: message}
 }
 
-// fail converts the error of a call, which may be nil. Unlike go-dqlite, it never returns driver.ErrBadConn, on which
+// isBad reports whether go-dqlite has driver.ErrBadConn for a failure of query, and running that again applies nothing twice.
+func isBad(failure *quorate.Error, query string) bool {
+	switch failure.Kind {
+	case quorate.KindDisconnected, quorate.KindNotLeader:
+		return errors.Is(failure, driver.ErrBadConn) || dqlite.IsSelect(query)
+	case quorate.KindNoLeader, quorate.KindPoolTimeout:
+		return failure.Outcome != quorate.Unknown
+	case quorate.KindTimeout:
+		// For go-dqlite, a connection is also bad once a deadline has passed on it.
+		return failure.Retryable
+	}
+	return errors.Is(failure, driver.ErrBadConn)
+}
+
+// fail converts the error of query, which may be nil. Unlike go-dqlite, it never returns driver.ErrBadConn, on which
 // database/sql and programs retry, if that could apply something twice.
-func (c *Conn) fail(err error) error {
+func (c *Conn) fail(query string, err error) error {
 	if err == nil || err == io.EOF {
 		return err
 	}
@@ -70,17 +85,14 @@ func (c *Conn) fail(err error) error {
 	if kind := failure.Kind; kind != quorate.KindMisuse && kind != quorate.KindConversion && kind != quorate.KindUnsupported {
 		c.mayBeLost = true
 	}
-	// For go-dqlite, a connection is also bad once a deadline has passed on it.
-	isBad := errors.Is(failure, driver.ErrBadConn) || failure.Kind == quorate.KindTimeout && failure.Retryable
+	c.isBad = isBad(failure, query)
 	switch {
-	case isBad && c.isPooledInTransaction:
+	case c.isBad && c.isPooledInTransaction:
 		// database/sql would run the statement again on another connection, outside of its transaction.
 		return fmt.Errorf("%v: %s", driver.ErrBadConn, failure.Message)
-	case isBad:
+	case c.isBad:
 		c.driver.log(client.LogDebug, "%v", failure)
 		return driver.ErrBadConn
-	case failure.Kind == quorate.KindNoLeader:
-		return c.driver.noLeader(failure)
 	case failure.Unwrap() != nil:
 		// The context has ended the call.
 		return failure.Unwrap()

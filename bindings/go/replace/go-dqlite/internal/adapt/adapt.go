@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"github.com/canonical/go-dqlite/v3/logging"
 	core "github.com/quorate/quorate/bindings/go/dqlite/client"
@@ -14,12 +15,18 @@ import (
 // ErrNoAvailableLeader has the text of go-dqlite's error, which programs compare.
 var ErrNoAvailableLeader = errors.New("no available dqlite leader server found")
 
+// The first and the longest pause between two attempts to find the leader, in go-dqlite.
+const (
+	BackoffFactor = 100 * time.Millisecond
+	BackoffCap    = time.Second
+)
+
 // ClientDefaults are the options of the library that give a client or a driver go-dqlite's defaults, as names and values.
 var ClientDefaults = [][2]string{
 	{"timeout", "0"},
 	{"max_message", "4294967295"},
-	{"backoff_factor", "100ms"},
-	{"backoff_cap", "1s"},
+	{"backoff_factor", BackoffFactor.String()},
+	{"backoff_cap", BackoffCap.String()},
 	// A node that is slow to connect to gets the whole time of an attempt.
 	{"probe_delay", "15s"},
 	{"refresh", "off"},
@@ -84,19 +91,27 @@ func each[From, To any](list []From, convert func(From) To) []To {
 	return converted
 }
 
-// CoreStore returns store for quorate's packages, which only read it.
-func CoreStore(store NodeStore) core.NodeStore {
+// CoreStore returns store for quorate's packages, which only read it. log receives its errors.
+func CoreStore(store NodeStore, log logging.Func) core.NodeStore {
 	if store == nil {
 		return nil
 	}
-	return coreStore{store}
+	return coreStore{store, log}
 }
 
-type coreStore struct{ store NodeStore }
+type coreStore struct {
+	store NodeStore
+	log   logging.Func
+}
 
 // Get returns the nodes that can be asked. The library would refuse the whole list for one without an address or a role.
 func (s coreStore) Get(ctx context.Context) ([]core.NodeInfo, error) {
 	nodes, err := s.store.Get(ctx)
+	if err != nil {
+		// The search goes on in either case. The library would write the error to package log.
+		s.log(logging.Warn, "the store of nodes: %v", err)
+		return nil, nil
+	}
 	var usable []core.NodeInfo
 	for _, node := range nodes {
 		if !node.Role.isKnown() {
@@ -106,7 +121,7 @@ func (s coreStore) Get(ctx context.Context) ([]core.NodeInfo, error) {
 			usable = append(usable, CoreNode(node))
 		}
 	}
-	return usable, err
+	return usable, nil
 }
 
 func (s coreStore) Set(ctx context.Context, nodes []core.NodeInfo) error {

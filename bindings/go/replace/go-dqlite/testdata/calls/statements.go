@@ -150,6 +150,9 @@ func statements() {
 	query("the type of NULL in a DATETIME column", db, "SELECT at AS time FROM t")
 	query("a write in Query", db, "CREATE TABLE w (n)")
 	query("too few arguments", db, "SELECT ?, ?", 1)
+	exec("too few arguments in Exec", db, "UPDATE t SET at = ?")
+	query("a text that is not UTF-8", db, "SELECT ?", "\xff")
+	query("a stored text that is not UTF-8", db, "SELECT CAST(x'ff' AS TEXT)")
 	query("too many arguments", db, "SELECT ?", 1, 2)
 	query("a text with a NUL", db, "SELECT ?", "a\x00b")
 	exec("Exec of a SELECT", db, "SELECT 1")
@@ -166,6 +169,14 @@ func statements() {
 		query("the name "+name, other, "SELECT count(*) FROM sqlite_master")
 		other.Close()
 	}
+
+	try("a database name with a slash", func(ctx context.Context) error {
+		connector, err := must(driver.New(storeOf(first))).OpenConnector("a/b")
+		if err == nil {
+			err = sql.OpenDB(connector).Close()
+		}
+		return err
+	})
 
 	call("tracing", func(ctx context.Context) (interface{}, error) {
 		var seen spans

@@ -110,6 +110,28 @@ func (f *faulty) Read(answer []byte) (int, error) {
 	}
 }
 
+// counting has all methods of a socket, and counts the calls of Read.
+type counting struct {
+	*net.TCPConn
+	reads *atomic.Int32
+}
+
+func (c counting) Read(data []byte) (int, error) {
+	c.reads.Add(1)
+	return c.TCPConn.Read(data)
+}
+
+// blocked is a store that answers only when its context ends.
+type blocked struct{ client.NodeStore }
+
+func (blocked) Get(ctx context.Context) ([]client.NodeInfo, error) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(patience):
+	}
+	return nil, ctx.Err()
+}
+
 func connections() {
 	lossy, hanging := &network{}, &network{hangs: true}
 	db := open("connections", driver.WithDialFunc(lossy.dial))
@@ -125,11 +147,23 @@ func connections() {
 	query("rows after a lost transaction", db, "SELECT count(*) FROM t")
 
 	lossy.lose("of a read")
-	query("a lost answer to a query", db, "SELECT ?", "of a read")
+	query("lost answer to a SELECT", db, "SELECT ?", "of a read")
+	lossy.lose("of a read")
+	query("lost answer to a SELECT after WITH", db, "WITH [insert] AS (SELECT ? AS v) SELECT v FROM [insert]", "of a read")
 	call("a lost answer to a write", func(ctx context.Context) (interface{}, error) {
 		lossy.lose("of a write")
 		_, err := db.ExecContext(ctx, "INSERT INTO t VALUES (?)", "of a write")
 		return fmt.Sprint(err != nil, must(table(db.Query("SELECT count(*) FROM t")))), nil
+	})
+
+	call("a connection with an embedded socket", func(ctx context.Context) (interface{}, error) {
+		var reads atomic.Int32
+		db := open("connections", driver.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
+			return counting{must(client.DefaultDialFunc(ctx, address)).(*net.TCPConn), &reads}, nil
+		}))
+		defer db.Close()
+		err := db.PingContext(ctx)
+		return reads.Load() > 0, err
 	})
 
 	slow := open("deadlines", driver.WithDialFunc(hanging.dial))
@@ -159,6 +193,10 @@ func connections() {
 	}
 	ping("no node", short, storeOf(nobody))
 	ping("empty store", short, storeOf())
+	ping("store that blocks", short, blocked{})
+	callWithin("store that blocks a client", short, func(ctx context.Context) (interface{}, error) {
+		return client.FindLeader(ctx, blocked{})
+	})
 	ping("no leader", short, storeOf(second))
 	ping("one of the nodes", patience, storeOf("", nobody, second, first))
 	ping("connection timeout", patience, storeOf(nobody), driver.WithConnectionTimeout(short))
@@ -174,6 +212,13 @@ func lostLeader() {
 	defer db.Close()
 	tx := must(db.Begin())
 	must(tx.Exec("INSERT INTO t VALUES (1)"))
+	held := must(db.Conn(context.Background()))
+	life, end := context.WithCancel(context.Background())
+	ending := open("connections", driver.WithContext(life))
+	defer ending.Close()
+	must(0, ending.Ping())
+	end()
+	query("open connection after the context of the driver", ending, "SELECT 1")
 	fmt.Println("stop")
 	must(bufio.NewReader(os.Stdin).ReadString('\n'))
 	node := must(client.New(context.Background(), first))
@@ -188,7 +233,9 @@ func lostLeader() {
 		}
 	})
 	exec("transaction without a leader", tx, "INSERT INTO t VALUES (2)")
-	rollback("Rollback of a lost transaction", tx)
+	rollback("rollback of a lost transaction", tx)
+	exec("held connection without a leader", held, "INSERT INTO t VALUES (3)")
+	exec("no leader after the context of the driver", ending, "INSERT INTO t VALUES (4)")
 	call("nodes without a majority", func(ctx context.Context) (interface{}, error) { return node.Cluster(ctx) })
 	try("change without a majority", func(ctx context.Context) error { return node.Remove(ctx, 2) })
 }
