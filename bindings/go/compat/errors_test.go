@@ -22,6 +22,10 @@ func TestAProgramFindsThePgError(t *testing.T) {
 	defer pool.Close()
 	_, err = pool.Exec(ctx, "CREATE TABLE pg_errors (id int CONSTRAINT one_of_each PRIMARY KEY)")
 	must(t, err)
+	defer func() {
+		_, err := pool.Exec(ctx, "DROP TABLE pg_errors")
+		must(t, err)
+	}()
 	_, err = pool.Exec(ctx, "INSERT INTO pg_errors VALUES ($1), ($1)", 1)
 	var found *pgconn.PgError
 	if !errors.As(err, &found) || found.Code != "23505" || found.ConstraintName != "one_of_each" ||

@@ -152,10 +152,6 @@ func (c counting) Write(data []byte) (int, error) {
 	return c.TCPConn.Write(data)
 }
 
-func (c counting) ReadFrom(from io.Reader) (int64, error) {
-	return io.Copy(struct{ io.Writer }{c}, from)
-}
-
 func isWrittenThrough(t *testing.T, c *pgxpool.Config, written *atomic.Int64) {
 	only[string](t, opened(t, c), "SELECT $1::text", strings.Repeat("x", 50000))
 	is(t, written.Load() > 50000, true)
@@ -199,10 +195,17 @@ func behindTLS(t *testing.T, c *pgxpool.Config, isDirect bool) *atomic.Int64 {
 var effects = map[string]func(t *testing.T, c *pgxpool.Config, field reflect.Value){
 	"MaxConnLifetime":               endsSessions,
 	"MaxConnLifetimeJitter":         isOption("pool_max_conn_lifetime_jitter"),
-	"MaxConnIdleTime":               isOption("pool_max_conn_idle_time"),
 	"HealthCheckPeriod":             isOption("pool_health_check_period"),
 	"ConnConfig.MinProtocolVersion": isOption("min_protocol_version"),
 	"ConnConfig.MaxProtocolVersion": isOption("max_protocol_version"),
+	"MaxConnIdleTime": func(t *testing.T, c *pgxpool.Config, _ reflect.Value) {
+		c.MaxConnIdleTime, c.HealthCheckPeriod = time.Millisecond, 10*time.Millisecond
+		backend := only[int](t, opened(t, c), "SELECT pg_backend_pid()")
+		other := opened(t, configOf(t, c.ConnString()))
+		testcluster.Eventually(t, "the end of the session", func() bool {
+			return only[int](t, other, "SELECT count(*) FROM pg_stat_activity WHERE pid = $1", backend) == 0
+		})
+	},
 	"MaxConns": func(t *testing.T, c *pgxpool.Config, _ reflect.Value) {
 		c.MaxConns = 1
 		pool := opened(t, c)
@@ -225,6 +228,9 @@ var effects = map[string]func(t *testing.T, c *pgxpool.Config, field reflect.Val
 		c.MinConns = 4
 		pool := opened(t, c)
 		testcluster.Eventually(t, "four connections", func() bool { return sessions(t, pool) >= 4 })
+		opened(t, c, replacement.WithMaxConnPerInstance(2))
+		c.MaxConns = 1
+		opened(t, c)
 	},
 	"AfterConnect": func(t *testing.T, c *pgxpool.Config, _ reflect.Value) {
 		c.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {

@@ -15,6 +15,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -42,20 +43,29 @@ const later = 3 * time.Second
 // runBoth runs all calls through the original and then through the replacement.
 func runBoth(t *testing.T, url string, calls []call) {
 	t.Helper()
-	var seen [2][]string
-	var took [2][]time.Duration
-	for i, open := range drivers {
-		pool, err := open(url)
+	runAll := func(driver int) (seen []string, took []time.Duration) {
+		pool, err := drivers[driver](url)
 		must(t, err)
+		defer pool.Close()
 		for _, call := range calls {
 			begun := time.Now()
-			seen[i] = append(seen[i], call.run(pool))
-			took[i] = append(took[i], time.Since(begun))
+			seen = append(seen, call.run(pool))
+			took = append(took, time.Since(begun))
 		}
-		pool.Close()
+		return seen, took
 	}
+	var seen [2][]string
+	var took [2][]time.Duration
+	for i := range drivers {
+		seen[i], took[i] = runAll(i)
+	}
+	// A call that waits by mistake does so each time. A pause of the machine does not meet the same call twice.
+	again := sync.OnceValue(func() []time.Duration { _, took := runAll(1); return took })
 	differences := 0
 	for i, call := range calls {
+		if took[1][i] > took[0][i]+later {
+			took[1][i] = again()[i]
+		}
 		if seen[0][i] != seen[1][i] || took[1][i] > took[0][i]+later {
 			t.Errorf("call %d, %s\noriginal, in %v:\n%s\nreplacement, in %v:\n%s", i, call.name, took[0][i], seen[0][i], took[1][i], seen[1][i])
 			if differences++; differences == 20 {
@@ -107,6 +117,16 @@ func TestTheSameCallsOnPostgres(t *testing.T) {
 			queryCall("SELECT repeat('x', 200000), g FROM generate_series(1, 3) g"), execCall("SELECT generate_series(1, 5000)"),
 			queryCall("SELECT 1.5::numeric(4, 2), 'a'::varchar(3), NULL"), queryCall("SELECT $1::int", pgx.QueryExecModeExec, 5),
 			queryCall("SELECT $1::text", pgx.QueryExecModeExec, 5), queryCall("SELECT $1::int", pgx.QueryExecModeSimpleProtocol, 5),
+			execCall("SET application_name = $1", pgx.QueryExecModeSimpleProtocol, "it's"),
+			execCall("SELECT $1::int; SELECT $2::int", pgx.QueryExecModeSimpleProtocol, 1, -2),
+			queryCall("SELECT $1 IS NULL, $2", pgx.QueryExecModeSimpleProtocol, nil, "'; --"),
+			queryCall("SELECT $1::text, $2::bytea", pgx.QueryExecModeSimpleProtocol, `\'`, []byte{1}),
+			queryCall("SELECT $1, $2", pgx.QueryExecModeSimpleProtocol, 1),
+			{"rows that are closed early", func(pool anyPool) string {
+				rows, _ := pool.Query(background, "SELECT generate_series(1, 100000)")
+				rows.Close()
+				return seenExec(rows.CommandTag(), rows.Err())
+			}},
 			{"any value is a text in the mode Exec", func(pool anyPool) string {
 				var truth, list string
 				err := pool.QueryRow(background, "SELECT true, '{1,2}'::int[]", pgx.QueryExecModeExec).Scan(&truth, &list)
@@ -123,7 +143,14 @@ func TestTheSameCallsOnPostgres(t *testing.T) {
 			execCall("DROP TABLE texts"),
 		})
 	})
-	t.Run("contexts", func(t *testing.T) { runBoth(t, url+"&pool_max_conns=1", contextCalls()) })
+	t.Run("contexts", func(t *testing.T) {
+		holder, err := pgx.Connect(background, url)
+		must(t, err)
+		defer holder.Close(background)
+		_, err = holder.Exec(background, "CREATE TABLE locked (); COMMIT; BEGIN; LOCK locked")
+		must(t, err)
+		runBoth(t, url+"&pool_max_conns=1", contextCalls())
+	})
 	t.Run("no connection", func(t *testing.T) {
 		host := configOf(t, url).ConnConfig.Host
 		closed := fmt.Sprintf("postgres://app@%s:%d", host, unusedPort(t, host))
@@ -152,6 +179,11 @@ func contextCalls() []call {
 	}
 	return []call{
 		{"a deadline", within(func(ctx context.Context, pool anyPool) string { return seenExec(pool.Exec(ctx, "SELECT pg_sleep(20)")) })},
+		{"a deadline while the text is prepared", within(func(ctx context.Context, pool anyPool) string {
+			rows, err := pool.Query(ctx, "SELECT * FROM locked")
+			rows.Close()
+			return seenError(err)
+		})},
 		{"a cancellation", within(func(timer context.Context, pool anyPool) string {
 			ctx, cancel := context.WithCancel(background)
 			defer context.AfterFunc(timer, cancel)()

@@ -1,9 +1,12 @@
 package compat
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -152,6 +155,47 @@ func TestTheOptionsOfTheReplacement(t *testing.T) {
 		_, err := replacement.New(background, server, opt)
 		is(t, err != nil, true)
 	}
+}
+
+// picodata-go opens a pool if only the host of the configuration answers.
+func TestAPoolOpensWithItsFirstHostAlone(t *testing.T) {
+	config := configOf(t, server)
+	host, dial := config.ConnConfig.Host, config.ConnConfig.DialFunc
+	down := fmt.Sprintf("postgres://app@%s:%d", host, unusedPort(t, host))
+	is(t, only[int](t, opened(t, config, replacement.WithServiceConnString(down)), "SELECT 1"), 1)
+
+	inner := net.JoinHostPort(host, fmt.Sprint(config.ConnConfig.Port))
+	config.ConnConfig.Port = 7
+	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !strings.HasSuffix(address, ":7") {
+			return nil, errors.New("only the mapped port can be reached")
+		}
+		return dial(ctx, network, inner)
+	}
+	is(t, only[int](t, opened(t, config), "SELECT 1"), 1)
+}
+
+// cut is a connection that ends in place of the answer to a request with the word "lost".
+type cut struct{ net.Conn }
+
+func (c cut) Write(request []byte) (int, error) {
+	if bytes.Contains(request, []byte("lost")) {
+		return len(request), c.Conn.(*net.TCPConn).CloseWrite()
+	}
+	return c.Conn.Write(request)
+}
+
+func TestALostConnectionIsAnUnexpectedEOF(t *testing.T) {
+	config := configOf(t, server)
+	dial := config.ConnConfig.DialFunc
+	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		return cut{conn}, err
+	}
+	pool := opened(t, config)
+	_, err := pool.Exec(background, "SELECT $1::text", "lost")
+	is(t, errors.Is(err, io.ErrUnexpectedEOF) && !pgconn.SafeToRetry(err), true)
+	is(t, errors.Is(pool.QueryRow(background, "SELECT 'lost'").Scan(nil), io.ErrUnexpectedEOF), true)
 }
 
 // pgx has read the environment, and the program may have changed what it found there.

@@ -51,6 +51,9 @@ func (b *batchResults) send(batch *pgx.Batch) error {
 		s, err := p.newStatement(b.ctx, query.SQL, query.Arguments)
 		if err == nil {
 			query.SQL, query.Arguments = s.sql, s.args
+			s, err = p.withLiterals(b.ctx, s)
+		}
+		if err == nil {
 			statements[i].SQL = s.sql
 			statements[i].Args, err = b.call.bind(b.ctx, s)
 		}

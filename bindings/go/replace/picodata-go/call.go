@@ -172,6 +172,9 @@ func (c *call) sendBatch(ctx context.Context, statements []wire.Statement) (wire
 func (c *call) exec(ctx context.Context, sql string, args []any) (tag string, err error) {
 	p := c.pool
 	s, err := p.newStatement(ctx, sql, args)
+	if err == nil {
+		s, err = p.withLiterals(ctx, s)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -191,8 +191,9 @@ var fixedOptions = url.Values{
 	"application_name": {""}, "options": {""}, "client_encoding": {"UTF8"}, "target_session_attrs": {"any"},
 }
 
-// nativeConfig returns the library's configuration, or an error that names each field which cannot be honoured.
-func nativeConfig(config, defaults *pgxpool.Config) (wire.Config, error) {
+// nativeConfig returns the library's configuration, or an error that names each field which cannot be honoured. A
+// maxConns other than 0 replaces the field MaxConns.
+func nativeConfig(config, defaults *pgxpool.Config, maxConns int32) (wire.Config, error) {
 	var hosts []string
 	for _, route := range routesOf(config.ConnConfig) {
 		host := net.JoinHostPort(route.Host, strconv.Itoa(int(route.Port)))
@@ -209,6 +210,12 @@ func nativeConfig(config, defaults *pgxpool.Config) (wire.Config, error) {
 		config.ConnConfig.Database = config.ConnConfig.User
 	}
 	config.ConnConfig.ConnectTimeout = connectTimeout(config.ConnConfig)
+	if maxConns != 0 {
+		config.MaxConns = maxConns
+	}
+	// pgxpool accepts these values, and the library does not.
+	config.MinConns = max(min(config.MinConns, config.MaxConns), 0)
+	config.MaxConnLifetime, config.MaxConnIdleTime = max(config.MaxConnLifetime, 0), max(config.MaxConnIdleTime, 0)
 
 	usual := map[string]reflect.Value{}
 	visitFields(reflect.ValueOf(defaults).Elem(), "", func(name string, field reflect.Value) { usual[name] = field })

@@ -22,7 +22,7 @@ import (
 // means what it means there. The library then logs in.
 type dialer struct {
 	config, defaults *pgxpool.Config
-	// failures has the last error of each address, unless a dial has succeeded since. The library only learns a number.
+	// failures has the error of the last dial of each address, or nil. The library only learns a number.
 	failures sync.Map
 	// changed has the configuration that BeforeConnect has last made for each address.
 	changed sync.Map
@@ -87,17 +87,8 @@ func (d *dialer) configFor(host string, port uint16) *pgx.ConnConfig {
 
 func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := d.open(ctx, address)
-	if err != nil {
-		d.failures.Store(address, err)
-		return nil, err
-	}
-	d.failures.Delete(address)
-	switch conn.(type) {
-	case *net.TCPConn, *net.UnixConn:
-		return conn, nil
-	}
-	// The library would use the socket inside of a wrapper, and bypass the wrapper.
-	return struct{ net.Conn }{conn}, nil
+	d.failures.Store(address, err)
+	return conn, err
 }
 
 func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
@@ -110,7 +101,7 @@ func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
 		config = changed.(*pgx.ConnConfig).Copy()
 	}
 	for {
-		conn, _, err := connectWithoutLogin(ctx, config, d.defaults)
+		conn, _, err := connectWithoutLogin(ctx, config, d.defaults, strings.NewReader(loggedIn))
 		if err != nil {
 			return nil, err
 		}
@@ -156,6 +147,20 @@ func (d *dialer) beforeConnect(ctx context.Context, config *pgx.ConnConfig) erro
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// reachesOnlySeeds reports whether a host of the configuration could be dialled, and an address from the topology could not.
+// That is so behind a mapped port or a load balancer.
+func (d *dialer) reachesOnlySeeds() bool {
+	var isReached, isMissed bool
+	d.failures.Range(func(address, err any) bool {
+		isSeed := slices.ContainsFunc(routesOf(d.config.ConnConfig), func(route *pgconn.FallbackConfig) bool {
+			return strings.EqualFold(joinAddress(route.Host, route.Port), address.(string))
+		})
+		isReached, isMissed = isReached || isSeed && err == nil, isMissed || !isSeed && err != nil
+		return true
+	})
+	return isReached && isMissed
 }
 
 // failure returns the error of the last dial of an address, or nil if that has succeeded.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 
@@ -19,7 +20,7 @@ func (p *Pool) pgxError(err error) error {
 		return err
 	}
 	switch ended := own.Unwrap(); {
-	case ended == context.Canceled, ended != nil && own.Outcome == quorate.NotSent && !isConnectError(own):
+	case ended == context.Canceled, ended != nil && hadNoConnection(own):
 		return ended
 	case ended != nil:
 		return &failure{own: own, text: "timeout: " + ended.Error(), cause: ended}
@@ -31,8 +32,16 @@ func (p *Pool) pgxError(err error) error {
 		return pgError(own)
 	case isInvalidText(own):
 		return &pgconn.PgError{Severity: "ERROR", Code: "22P02", Message: own.Message}
+	case own.Kind == quorate.KindDisconnected, strings.Contains(own.Message, "the server went down while it prepared"):
+		// Programs tell a lost connection by this error of pgx, or by its text.
+		return &failure{own: own, text: own.Error() + ": " + io.ErrUnexpectedEOF.Error(), cause: io.ErrUnexpectedEOF}
 	}
 	return &failure{own: own, text: own.Error()}
+}
+
+// hadNoConnection reports whether a call has ended before it got a connection. pgxpool returns the bare error of the context then.
+func hadNoConnection(own *quorate.Error) bool {
+	return own.Outcome == quorate.NotSent && !isConnectError(own) && (own.Kind == quorate.KindPoolTimeout || own.Node == "")
 }
 
 func isConnectError(own *quorate.Error) bool {

@@ -1,12 +1,12 @@
 package picodata
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -22,9 +22,10 @@ import (
 // loggedIn is AuthenticationOk and ReadyForQuery (PostgreSQL's manual, "Message Formats").
 const loggedIn = "R\x00\x00\x00\x08\x00\x00\x00\x00Z\x00\x00\x00\x05I"
 
-// writeCounter counts writes, and discards their data.
+// writeCounter counts writes, and keeps the data of the last one.
 type writeCounter struct {
 	atomic.Int32
+	last []byte
 	// err is what each write returns.
 	err error
 }
@@ -34,12 +35,14 @@ func (w *writeCounter) Write(data []byte) (int, error) {
 		return 0, w.err
 	}
 	w.Add(1)
+	w.last = append(w.last[:0], data...)
 	return len(data), nil
 }
 
 // connectWithoutLogin has pgx dial and begin TLS. Nothing else is sent or received: pgx's messages go to the counter, and
-// its login succeeds at once. It changes config.
-func connectWithoutLogin(ctx context.Context, config *pgx.ConnConfig, defaults *pgxpool.Config) (*pgx.Conn, *writeCounter, error) {
+// it reads replies, which begin with the end of a login. It changes config.
+func connectWithoutLogin(ctx context.Context, config *pgx.ConnConfig, defaults *pgxpool.Config,
+	replies io.Reader) (*pgx.Conn, *writeCounter, error) {
 	writes := new(writeCounter)
 	config.BuildFrontend = func(_ io.Reader, conn io.Writer) *pgproto3.Frontend {
 		// pgx leaves the handshake of TLS to its first write, and takes its error from there.
@@ -47,7 +50,7 @@ func connectWithoutLogin(ctx context.Context, config *pgx.ConnConfig, defaults *
 		if _, isPlain := conn.(*net.TCPConn); !isPlain && config.TLSConfig != nil {
 			_, writes.err = conn.Write(nil)
 		}
-		return pgproto3.NewFrontend(bytes.NewReader([]byte(loggedIn)), writes)
+		return pgproto3.NewFrontend(replies, writes)
 	}
 	config.BuildContextWatcherHandler = defaults.ConnConfig.BuildContextWatcherHandler
 	config.ValidateConnect, config.StatementCacheCapacity, config.DescriptionCacheCapacity = nil, 1, 1
@@ -76,18 +79,17 @@ func withoutNetwork(config *pgx.ConnConfig, dial func() (net.Conn, error)) *pgx.
 	return config
 }
 
-// offlineConn returns a closed connection, for which the program's AfterConnect was called if there is one.
-func offlineConn(ctx context.Context, config, defaults *pgxpool.Config) (*pgx.Conn, error) {
+// offlineConn returns a connection that reads replies, for which the program's AfterConnect was called if there is one.
+func offlineConn(ctx context.Context, config, defaults *pgxpool.Config, replies io.Reader) (*pgx.Conn, *writeCounter, error) {
 	dial := func() (net.Conn, error) {
 		near, far := net.Pipe()
 		return near, far.Close()
 	}
 	ctx = context.WithoutCancel(ctx)
-	conn, writes, err := connectWithoutLogin(ctx, withoutNetwork(config.ConnConfig, dial), defaults)
+	conn, writes, err := connectWithoutLogin(ctx, withoutNetwork(config.ConnConfig, dial), defaults, replies)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	defer conn.Close(ctx)
 	if config.AfterConnect != nil {
 		err = config.AfterConnect(ctx, conn)
 	}
@@ -95,7 +97,7 @@ func offlineConn(ctx context.Context, config, defaults *pgxpool.Config) (*pgx.Co
 		err = fieldError("AfterConnect",
 			errors.New("it may register types, but not run statements; put settings into ConnConfig.RuntimeParams"))
 	}
-	return conn, err
+	return conn, writes, err
 }
 
 // codec converts values, as the map of types of one connection does in pgx. Only one goroutine at a time may use it.
@@ -104,6 +106,8 @@ type codec struct {
 	types *pgtype.Map
 	// plans has the last plan of each column. The next rows often need the same.
 	plans []scanPlan
+	// quoter is made when it is first needed.
+	quoter *quoter
 }
 
 type scanPlan struct {
@@ -130,10 +134,12 @@ func (c *codecs) take(ctx context.Context) (*codec, error) {
 		return taken, nil
 	}
 	c.mu.Unlock()
-	conn, err := offlineConn(ctx, c.config, c.defaults)
+	conn, _, err := offlineConn(ctx, c.config, c.defaults, strings.NewReader(loggedIn))
 	if err != nil {
 		return nil, err
 	}
+	// It has no socket, so there is nothing that could fail to close.
+	_ = conn.Close(context.Background())
 	return &codec{conn: conn, types: conn.TypeMap()}, nil
 }
 

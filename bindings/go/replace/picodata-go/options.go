@@ -3,8 +3,8 @@ package picodata
 import (
 	"errors"
 	"fmt"
-	"strconv"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/picodata/picodata-go/logger"
 	"github.com/picodata/picodata-go/strategies"
 	own "github.com/quorate/quorate/bindings/go/picodata/strategies"
@@ -22,6 +22,8 @@ type poolOpts struct {
 	maxConns int32
 	// isFixed reports whether the pool keeps the instances that it finds at its start.
 	isFixed bool
+	// hasOnlySeeds reports whether the pool uses no instances but the hosts of its configuration.
+	hasOnlySeeds bool
 }
 
 // WithBalanceStrategy sets the strategy that chooses the instance for each call. Without one, the instances take turns,
@@ -90,21 +92,44 @@ func WithMaxConnPerInstance(maxConns int32) PoolOption {
 // never is the interval of what is not to be repeated: the longest that the library knows.
 const never = "876000h"
 
-// apply sets the logger of all pools, and the options of one.
-func (o *poolOpts) apply(native wire.Config) error {
+// applyLogger sets the logger of all pools. As in picodata-go, a level that it refuses does not keep the pool from opening.
+func (o *poolOpts) applyLogger() {
 	if o.logger != nil {
 		logger.SetDefaultLogger(o.logger)
 	}
 	if o.level != nil {
 		if err := logger.SetLevel(*o.level); err != nil {
-			return fmt.Errorf("WithLogLevel: %w", err)
+			logger.Log(logger.LevelWarn, "WithLogLevel has no effect: %v", err)
 		}
 	}
-	errs := []error{native.SetLog(log), o.applyStrategy(native)}
-	if o.maxConns > 0 {
-		errs = append(errs, native.Set("pool_max_conns", strconv.Itoa(int(o.maxConns))))
+}
+
+// fallBack changes the options after the first connection has failed with err, and reports whether another attempt may
+// succeed. picodata-go opens a pool if only the first host answers.
+func (o *poolOpts) fallBack(err error, d *dialer) bool {
+	if !errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(*pgconn.PgError)) || o.hasOnlySeeds {
+		// A login is not tried again: Picodata blocks a user after a few wrong passwords.
+		return false
 	}
-	if o.isFixed {
+	switch {
+	case o.service != "" && !o.isFixed:
+		logger.Log(logger.LevelWarn, "the topology is read from the pool's own instances: %v", err)
+		o.service = ""
+	case d.reachesOnlySeeds():
+		logger.Log(logger.LevelWarn, "only the hosts of the configuration are used, not the addresses that the cluster lists: %v", err)
+		o.hasOnlySeeds = true
+	default:
+		return false
+	}
+	return true
+}
+
+// apply sets the options of a pool.
+func (o *poolOpts) apply(native wire.Config) error {
+	errs := []error{native.SetLog(log), o.applyStrategy(native)}
+	if o.hasOnlySeeds {
+		errs = append(errs, native.Set("topology", "off"))
+	} else if o.isFixed {
 		// The places of rows would not be kept up to date either.
 		errs = append(errs, native.Set("topology_interval", never), native.Set("sharding", "off"))
 	} else if o.service != "" {

@@ -36,28 +36,33 @@ func New(ctx context.Context, connString string, opts ...PoolOption) (*Pool, err
 // NewWithConfig returns a pool with a configuration from ParseConfig, after it has asked the cluster for its instances. A
 // field of the configuration that cannot be honoured is an error, which names it.
 func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOption) (*Pool, error) {
-	p, err := open(ctx, config, opts)
-	if err != nil {
-		return nil, fmt.Errorf("picodata: %w", err)
-	}
-	first := call{pool: p}
-	if err := first.hold(ctx); err != nil {
-		p.Close()
-		return nil, fmt.Errorf("picodata: %w", err)
-	}
-	// Nothing has run on it, so nothing can fail.
-	_ = first.conn.Release()
-	return p, nil
-}
-
-// open returns a pool that has not used the network yet.
-func open(ctx context.Context, config *pgxpool.Config, opts []PoolOption) (*Pool, error) {
 	var options poolOpts
 	for i, opt := range opts {
 		if err := opt(&options); err != nil {
-			return nil, fmt.Errorf("option %d: %w", i+1, err)
+			return nil, fmt.Errorf("picodata: option %d: %w", i+1, err)
 		}
 	}
+	options.applyLogger()
+	for {
+		p, err := open(ctx, config, &options)
+		if err != nil {
+			return nil, fmt.Errorf("picodata: %w", err)
+		}
+		first := call{pool: p}
+		if err = first.hold(ctx); err == nil {
+			// Nothing has run on it, so nothing can fail.
+			_ = first.conn.Release()
+			return p, nil
+		}
+		p.Close()
+		if ctx.Err() != nil || !options.fallBack(err, p.dialer) {
+			return nil, fmt.Errorf("picodata: %w", err)
+		}
+	}
+}
+
+// open returns a pool that has not used the network yet.
+func open(ctx context.Context, config *pgxpool.Config, options *poolOpts) (*Pool, error) {
 	if config == nil || config.ConnConfig == nil || config.ConnConfig.BuildContextWatcherHandler == nil {
 		return nil, errors.New("the configuration must be created by ParseConfig")
 	}
@@ -66,7 +71,7 @@ func open(ctx context.Context, config *pgxpool.Config, opts []PoolOption) (*Pool
 	if err != nil {
 		return nil, err
 	}
-	native, err := nativeConfig(config, defaults)
+	native, err := nativeConfig(config, defaults, options.maxConns)
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +135,9 @@ func (p *Pool) query(ctx context.Context, sql string, args []any) (*rows, error)
 		r.ctx = p.trace.query.TraceQueryStart(ctx, p.trace.conn, pgx.TraceQueryStartData{SQL: sql, Args: args})
 	}
 	s, err := p.newStatement(r.ctx, sql, args)
+	if err == nil {
+		s, err = p.withLiterals(r.ctx, s)
+	}
 	if err != nil {
 		return r, r.fail(err)
 	}

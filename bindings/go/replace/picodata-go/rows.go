@@ -56,6 +56,9 @@ func (r *rows) Close() {
 	r.isClosed, r.hasRow = true, false
 	p := r.call.pool
 	if r.isStarted {
+		// As in pgx, the statement runs to its end. Closing the rows early could stop it.
+		for r.native.Next() {
+		}
 		var err error
 		if r.tag, err = r.native.Close(); r.err == nil {
 			r.err = p.pgxError(err)
