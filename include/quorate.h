@@ -2181,7 +2181,7 @@ quorate_status quorate_config_new(const char *url,
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
  * - `crash_guard` (default on): whether statements and values that end or damage a Picodata instance are refused; see [Picodata](picodata.md#what-ends-or-damages-an-instance)
- * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read yet; `off` returns that error at once
+ * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, many rows or a write to a global table yet; `off` returns that error at once
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
