@@ -10,7 +10,7 @@ import (
 )
 
 // In the mode SimpleProtocol, pgx writes the arguments into the text. Programs use it where a server takes no parameter, as
-// in Picodata's LIMIT. pgx does not export the function for that, so it runs the statement on a connection without a server.
+// in SET. pgx does not export the function for that, so it runs the statement on a connection without a server.
 
 const (
 	// quotingSettings are the two ParameterStatus messages without which pgx writes no literals.
