@@ -95,6 +95,16 @@ impl<'a> Call<'a> {
         self.check_cancelled()
     }
 
+    /// Same as [`check`](Call::check), for a call that may receive without ever waiting long. Also calls the interrupt
+    /// function if `next` has passed, and then moves `next`.
+    pub(crate) fn check_and_ask(&self, next: &mut Deadline) -> Result<()> {
+        if self.cancel.is_some_and(CancelHandle::asks) && next.has_passed() {
+            *next = next_ask();
+            self.ask()?;
+        }
+        self.check()
+    }
+
     fn check_cancelled(&self) -> Result<()> {
         if self.cancel.is_some_and(CancelHandle::is_cancelled) {
             return Err(Error::new(
@@ -172,6 +182,11 @@ impl<'a> Call<'a> {
             self.ask()?;
         }
     }
+}
+
+/// Returns the time at which an interrupt function that is not called before is due.
+pub(crate) fn next_ask() -> Deadline {
+    Deadline::after(INTERRUPT_CHECK_INTERVAL)
 }
 
 /// Returns how long to wait at a time if `left` is left.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use rustix::event::PollFlags;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::call::Call;
+use crate::net::call::{Call, next_ask};
 use crate::net::deadline::Deadline;
 use crate::net::early_reads::EarlyReads;
 use crate::net::socket::{Idle, READ_SLEEP_MARGIN, Socket, disconnected};
@@ -94,6 +94,8 @@ pub(crate) struct Stream {
     is_silent: bool,
     /// The error of a read in [`submit`](Stream::submit), which the next read returns.
     early_error: Option<Error>,
+    /// When a read calls the interrupt function of its call, although no wait was interrupted.
+    next_ask: Deadline,
 }
 
 /// How much of a request was sent ahead of the call that reads its response.
@@ -124,6 +126,7 @@ impl Stream {
             part_reads: 0,
             is_silent: false,
             early_error: None,
+            next_ask: next_ask(),
         }
     }
 
@@ -331,7 +334,7 @@ impl Stream {
             let wait_first = std::mem::take(&mut self.wait_first) || (can_sleep && !acknowledge);
             if !wait_first {
                 // If data arrives as fast as it is read, the call never waits, so its limits are checked here.
-                call.check()?;
+                call.check_and_ask(&mut self.next_ask)?;
                 let read = self.socket.try_read(&mut self.input[self.end..]);
                 if self.received(read)? {
                     return Ok(());
