@@ -136,6 +136,12 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
     job = gevent.spawn(release)
     print(cursor.fetch_arrow_table().num_rows)
     job.get()
+    cursor = reader.execute("SELECT 1 / (9000 - n) FROM generate_series(1, 9000) n")
+    cursor.arrow_batch_rows = 100
+    try:
+        cursor.fetch_arrow_table()
+    except OSError:
+        reader.rollback()
 """
     assert programs.run(PATCH + IMPORT + program, picodata) == "3000\n"
 

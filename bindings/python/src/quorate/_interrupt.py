@@ -3,7 +3,7 @@
 Python runs its signal handlers on the main thread, between two steps of Python code; a foreign call is one long step.
 So calls of the main thread carry a cancel handle with a callback, which the library uses to ask whether to continue:
 when a signal has interrupted the wait for the server, and every half a second. The callback runs the handlers, and an
-exception from them ends the call. A call that gets its reply at once never asks.
+exception from them ends the call. A call that gets its reply at once hardly ever asks.
 
 The alternative is a helper thread that makes the call while the main thread waits on a lock. It costs a point query
 38 % more CPU, this one 3 %. `signal.set_wakeup_fd` belongs to the program.
@@ -19,6 +19,7 @@ import threading
 import weakref
 from collections.abc import Callable, Generator
 from ctypes import byref, c_void_p
+from functools import partial
 from threading import get_ident
 from time import monotonic
 from types import TracebackType
@@ -143,7 +144,7 @@ def raise_later(error: BaseException) -> bool:
     if threading.get_ident() != _main.thread:
         return False
     _raised.append(error)
-    # A call that receives all the time, such as notices, never asks.
+    # A call that receives all the time, such as notices, would ask only after half a second.
     invoke(library.quorate_cancel_fire, _main.asker().handle)
     _cancel_own_calls()
     return True
@@ -174,9 +175,7 @@ def run_in_thread(work: Callable[[], T]) -> T:
 
     def run() -> None:
         try:
-            answers.append(work())
-        except BaseException as error:
-            failures.append(error)
+            _record(work, answers, failures)
         finally:
             done.set()
 
@@ -195,14 +194,28 @@ def run_to_end(work: Callable[[], T]) -> T:
     """Do work in which another library makes calls that wait."""
     if not _gevent.gevent:
         return work()
-    result, raised = _gevent.wait_for(work, _cancel_own_calls)
+    # gevent would print an exception that leaves the helper thread.
+    answers: list[T] = []
+    failures: list[BaseException] = []
+    result, raised = _gevent.wait_for(partial(_record, work, answers, failures), _cancel_own_calls)
     try:
         if raised is not None:
             raise raised
-        return result()
+        result()
+        if failures:
+            raise failures.pop()
+        return answers.pop()
     finally:
         # See check_call.
         del raised
+        failures.clear()
+
+
+def _record(work: Callable[[], T], answers: list[T], failures: list[BaseException]) -> None:
+    try:
+        answers.append(work())
+    except BaseException as error:
+        failures.append(error)
 
 
 class ConnectionLock:
