@@ -15,6 +15,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::SystemTime;
 
 use crate::dqlite::channel::Channel;
 use crate::dqlite::wire::VERSION;
@@ -38,8 +39,11 @@ pub(super) const FOUNDED: &str = "quorate-founded";
 const MAX_LIST: u32 = 1 << 20;
 
 /// Returns a term that is above `term`, and above that of any cluster that was founded or recovered earlier.
+///
+/// It counts milliseconds, because each election adds one to a term, and a cluster can hold several in a second.
 pub(super) fn new_term(term: u64) -> u64 {
-    repair::now().max(term.saturating_add(1))
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    (now.as_millis() as u64).max(term.saturating_add(1))
 }
 
 /// Fails if an outsider has called the node of this directory.
@@ -163,5 +167,20 @@ impl Gate {
         let stop = move || node.stop_for(reason);
         start_thread("quorate-stop", "that stops the node", stop)?;
         noted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn no_cluster_holds_elections_faster_than_new_terms_grow() {
+        let (founded, elections) = (new_term(0), 10);
+        std::thread::sleep(elections * Duration::from_millis(2));
+        assert!(new_term(0) > founded + u64::from(elections));
+        assert_eq!(new_term(1 << 60), (1 << 60) + 1);
     }
 }

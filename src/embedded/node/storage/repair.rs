@@ -150,15 +150,10 @@ pub(crate) fn remove(directory: &Path, name: &str) -> Result<()> {
     }
 }
 
-/// Returns the seconds since 1970.
-pub(crate) fn now() -> u64 {
-    let since = SystemTime::UNIX_EPOCH.elapsed();
-    since.unwrap_or_default().as_secs()
-}
-
 /// Returns a name that begins with `prefix`, ends with the time, and is not in the directory.
 fn unused_name(directory: &Path, prefix: &str) -> String {
-    let mut time = now();
+    let now = SystemTime::UNIX_EPOCH.elapsed();
+    let mut time = now.unwrap_or_default().as_secs();
     while directory.join(format!("{prefix}-{time}")).exists() {
         time += 1;
     }
