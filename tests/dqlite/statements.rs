@@ -133,17 +133,6 @@ fn a_statement_is_prepared_once_and_the_oldest_is_finalized() {
     pool.exec("CREATE TABLE u (x)", ()).unwrap();
     assert_eq!(tap.take(), [EXEC_SQL]);
     assert_eq!(pool.stats().connects, 1);
-    // Many more texts than the cache holds, directly over TCP, where a response that
-    // waits for an acknowledgement waits 40 ms.
-    let pool = db.pool_with("pool_max_conns=1&statement_cache=2");
-    let ((), time) = timed(|| {
-        for number in 0..100 {
-            let row = pool.query_row::<(i64,)>(format!("SELECT {}", number % 20), ());
-            assert_eq!(row.unwrap(), (number % 20,));
-        }
-    });
-    assert!(time < Duration::from_secs(2), "{time:?}");
-    assert_eq!(pool.stats().connects, 1);
 }
 
 #[test]
@@ -1234,4 +1223,24 @@ fn a_prepared_pragma_does_not_reach_the_next_user() {
     drop(connection);
     let (is_on,): (bool,) = db.query_row("PRAGMA foreign_keys", ()).unwrap();
     assert!(is_on);
+}
+
+mod linux_calls {
+    use super::*;
+
+    #[test]
+    fn an_eviction_waits_for_no_acknowledgement() {
+        let db = database();
+        // Many more texts than the cache holds, directly over TCP, where a response that
+        // waits for an acknowledgement waits 40 ms.
+        let pool = db.pool_with("pool_max_conns=1&statement_cache=2");
+        let ((), time) = timed(|| {
+            for number in 0..100 {
+                let row = pool.query_row::<(i64,)>(format!("SELECT {}", number % 20), ());
+                assert_eq!(row.unwrap(), (number % 20,));
+            }
+        });
+        assert!(time < Duration::from_secs(2), "{time:?}");
+        assert_eq!(pool.stats().connects, 1);
+    }
 }

@@ -20,41 +20,8 @@ use quorate::{Config, ErrorKind, Outcome, Pool};
 
 const SOON: Duration = Duration::from_secs(10);
 
-/// The least time by which Linux delays an acknowledgement: 40 ms (`TCP_DELACK_MIN`). A server waits for the
-/// acknowledgement before it sends the second of two small responses.
-const DELAYED: Duration = Duration::from_millis(40);
-
 fn select(pool: &Pool) -> quorate::Result<i64> {
     pool.query_row::<(i64,)>("SELECT 1", ()).map(|(one,)| one)
-}
-
-/// Returns the least time of several runs, so that a busy machine makes no difference.
-fn least(mut once: impl FnMut() -> Duration) -> Duration {
-    (0..20).map(|_| once()).min().unwrap()
-}
-
-#[test]
-fn no_response_waits_for_a_tcp_acknowledgement() {
-    let cluster = Cluster::start(1);
-    let url = format!("dqlite://{}/test", cluster.address(0));
-    let first = least(|| {
-        let start = Instant::now();
-        let pool = Pool::open(&url).unwrap();
-        select(&pool).unwrap();
-        start.elapsed()
-    });
-    assert!(first < DELAYED, "the first row of a pool took {first:?}");
-
-    let pool = Pool::open(&url).unwrap();
-    let further = least(|| {
-        let _held = pool.acquire().unwrap();
-        let start = Instant::now();
-        select(&pool).unwrap();
-        let time = start.elapsed();
-        pool.reset();
-        time
-    });
-    assert!(further < DELAYED, "that of a connection {further:?}");
 }
 
 /// Runs `test` with the connection string and the address of a server of each database.
@@ -206,4 +173,41 @@ fn idle_connections_work_without_a_free_descriptor() {
         let all: Vec<_> = (0..4).map(|_| pool.acquire().unwrap()).collect();
         drop(all);
     });
+}
+
+mod linux_calls {
+    use super::*;
+
+    /// The least time by which Linux delays an acknowledgement: 40 ms (`TCP_DELACK_MIN`). A server waits for the
+    /// acknowledgement before it sends the second of two small responses.
+    const DELAYED: Duration = Duration::from_millis(40);
+
+    /// Returns the least time of several runs, so that a busy machine makes no difference.
+    fn least(mut once: impl FnMut() -> Duration) -> Duration {
+        (0..20).map(|_| once()).min().unwrap()
+    }
+
+    #[test]
+    fn no_response_waits_for_a_tcp_acknowledgement() {
+        let cluster = Cluster::start(1);
+        let url = format!("dqlite://{}/test", cluster.address(0));
+        let first = least(|| {
+            let start = Instant::now();
+            let pool = Pool::open(&url).unwrap();
+            select(&pool).unwrap();
+            start.elapsed()
+        });
+        assert!(first < DELAYED, "the first row of a pool took {first:?}");
+
+        let pool = Pool::open(&url).unwrap();
+        let further = least(|| {
+            let _held = pool.acquire().unwrap();
+            let start = Instant::now();
+            select(&pool).unwrap();
+            let time = start.elapsed();
+            pool.reset();
+            time
+        });
+        assert!(further < DELAYED, "that of a connection {further:?}");
+    }
 }
