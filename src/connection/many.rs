@@ -44,16 +44,49 @@ impl Many {
     /// Sends a batch and reads all its results. Returns the first error, with the outcome of all batches together and,
     /// on Picodata, that of each row.
     pub(crate) fn send(&mut self, connection: &mut Connection, batch: &Batch) -> Result<()> {
-        let send = |many: &mut Many, connection: &mut Connection| {
-            let sent = many.try_send(connection, batch);
-            sent.map_err(|error| many.with_outcome(connection, error))
-        };
         match batch.items() {
             [first, rest @ ..] if rest.iter().all(|item| Arc::ptr_eq(&item.sql, &first.sql)) => {
-                self.reported(connection, &first.sql, batch.len(), send)
+                self.reported(connection, &first.sql, batch.len(), |many, connection| {
+                    let sent = many.try_send_rows(connection, &first.sql, batch);
+                    sent.map_err(|error| many.with_outcome(connection, error))
+                })
             }
             // Different statements have a report each.
-            _ => send(self, connection),
+            _ => {
+                let sent = self.try_send(connection, batch);
+                sent.map_err(|error| self.with_outcome(connection, error))
+            }
+        }
+    }
+
+    /// Sends a batch whose statements are all `sql`. They go one at a time while the error of one may end the transaction,
+    /// after which dqlite would commit those behind it.
+    fn try_send_rows(
+        &mut self,
+        connection: &mut Connection,
+        sql: &str,
+        batch: &Batch,
+    ) -> Result<()> {
+        if batch.len() == 1
+            || connection.dialect() != Dialect::Sqlite
+            || !connection.is_open_on_server()
+        {
+            return self.try_send(connection, batch);
+        }
+        let guard = KeepsDeadline::new(connection);
+        let connection = &mut *guard.connection;
+        connection.deadline = Some(connection.next_deadline());
+        let mut sent = 0;
+        while sent + 1 < batch.len() && connection.may_roll_back(sql)? {
+            self.try_send(connection, &batch.select(&[sent]))?;
+            sent += 1;
+        }
+        match sent {
+            0 => self.try_send(connection, batch),
+            _ => self.try_send(
+                connection,
+                &batch.select(&Vec::from_iter(sent..batch.len())),
+            ),
         }
     }
 
@@ -317,6 +350,13 @@ impl Connection {
             }
             Err(error) => Err(error),
         }
+    }
+
+    fn may_roll_back(&mut self, sql: &str) -> Result<bool> {
+        self.run("", |session, call| match session.single_writer() {
+            Some(writer) => writer.may_roll_back(sql, call),
+            None => Ok(false),
+        })
     }
 
     /// `own` is the deadline that the program has set. Without one, the current deadline is that of the first round

@@ -190,7 +190,8 @@ impl Doubt {
     }
 }
 
-// How an instruction resolves a conflict (`OE_Abort` and `OE_Fail` in `sqliteInt.h`).
+// How an instruction resolves a conflict (`OE_Rollback`, `OE_Abort` and `OE_Fail` in `sqliteInt.h`).
+const ROLLBACK: i64 = 1;
 const ABORT: i64 = 2;
 const FAIL: i64 = 3;
 
@@ -210,6 +211,8 @@ pub(super) struct Program {
     has_journal: bool,
     /// Whether it has a loop or a trigger, so that it may write a row before it checks another.
     may_write_several: bool,
+    /// Whether it may resolve a conflict by ROLLBACK.
+    pub(super) may_roll_back: bool,
 }
 
 impl Program {
@@ -218,6 +221,7 @@ impl Program {
         Program {
             may_always_fail: has_fail,
             may_write_several: true,
+            may_roll_back: true,
             ..Program::default()
         }
     }
@@ -226,6 +230,7 @@ impl Program {
     pub(super) fn add(&mut self, opcode: &str, [p1, p2, p5]: [i64; 3]) {
         match opcode {
             "Halt" | "HaltIfNull" if p2 == FAIL => self.fails_with.push(p1),
+            "Halt" | "HaltIfNull" if p2 == ROLLBACK => self.may_roll_back = true,
             "Halt" | "HaltIfNull" => self.has_journal |= p1 != 0 && p2 == ABORT,
             "Function" | "PureFunc" => self.has_journal = true,
             "VUpdate" => {

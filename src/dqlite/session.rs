@@ -2,7 +2,8 @@
 //!
 //! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
 //! request and receives the response (`run`, and here), and processes what the statement has changed (`effects`). A write
-//! may need a `savepoint` around it, and its `failure` a question to the server.
+//! may need a `savepoint` around it, and its `failure` a question to the server. `rollback` finds the writes that may end
+//! their transaction.
 
 mod batch;
 mod effects;
@@ -14,6 +15,7 @@ mod kind;
 mod name;
 mod operands;
 mod pragmas;
+mod rollback;
 mod rows;
 mod run;
 mod savepoint;
@@ -628,6 +630,10 @@ impl SingleWriter for DqliteSession {
 
     fn may_have_kept_rows(&mut self, error: &Error) -> bool {
         error.outcome() == Outcome::Unknown && Doubt::of(error, false).is_some()
+    }
+
+    fn may_roll_back(&mut self, sql: &str, call: &Call<'_>) -> Result<bool> {
+        self.may_end_transaction(sql, call)
     }
 
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {

@@ -135,6 +135,10 @@ pub(crate) trait SingleWriter {
     /// Reports whether a write that has failed in a transaction may have kept rows that it would also keep outside of one.
     fn may_have_kept_rows(&mut self, error: &Error) -> bool;
 
+    /// Reports whether a conflict of the write `sql` may end the open transaction, or that cannot be known before it has
+    /// run once. Asks the server once in a transaction.
+    fn may_roll_back(&mut self, sql: &str, call: &Call<'_>) -> Result<bool>;
+
     /// Rolls back the transaction, and returns false if an error has ended it before. The session is broken if this fails.
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool>;
 

@@ -80,7 +80,7 @@ pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{Tables, begins_write};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
-    Pragma, attaches, calls_optimize, drops_table, has_fail_clause, may_have_more_columns,
+    Pragma, attaches, calls_optimize, drops_table, has_conflict_clause, may_have_more_columns,
     may_optimize, pragma,
 };
 pub use crate::sql::transaction::TransactionMode;

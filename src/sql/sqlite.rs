@@ -4,13 +4,14 @@ use crate::sql::dialect::Dialect;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
-/// Reports whether a text has OR FAIL, ON CONFLICT FAIL or RAISE(FAIL. A column called `fail` after OR counts too.
-pub(crate) fn has_fail_clause(sql: &str) -> bool {
+/// Reports whether a text has `resolution`, such as `fail`, after OR, ON CONFLICT or `RAISE(`. A column of that name after OR
+/// counts too.
+pub(crate) fn has_conflict_clause(sql: &str, resolution: &str) -> bool {
     let mut before = [None, None];
     Tokens::new(sql, Dialect::Sqlite).any(|token| {
-        let is_clause = token.is_word(sql, "fail")
+        let is_clause = token.is_word(sql, resolution)
             && match before {
-                [Some(first), Some(second)] => is_before_fail(sql, first, second),
+                [Some(first), Some(second)] => is_before_resolution(sql, first, second),
                 _ => false,
             };
         before = [before[1], Some(token)];
@@ -18,7 +19,7 @@ pub(crate) fn has_fail_clause(sql: &str) -> bool {
     })
 }
 
-fn is_before_fail(sql: &str, first: Token, second: Token) -> bool {
+fn is_before_resolution(sql: &str, first: Token, second: Token) -> bool {
     second.is_word(sql, "or")
         || second.is_word(sql, "conflict")
         || first.is_word(sql, "raise") && second.kind == TokenKind::Open
@@ -152,7 +153,7 @@ mod tests {
                 let gaps = [" ", "\n", "/* or fail */", "-- or fail\n"];
                 let mut gap = || random.choice(gaps).unwrap();
                 let text: String = text.split(' ').flat_map(|word| [word, gap()]).collect();
-                assert_eq!(has_fail_clause(&text), expected, "{text}");
+                assert_eq!(has_conflict_clause(&text, "fail"), expected, "{text}");
             }
         }
     }

@@ -661,6 +661,34 @@ fn the_time_that_a_program_takes_for_its_rows_is_not_limited() {
 }
 
 #[test]
+fn no_row_is_committed_behind_a_conflict_that_rolls_back() {
+    let db = database();
+    db.exec("CREATE TABLE strict (id UNIQUE ON CONFLICT ROLLBACK)", ())
+        .unwrap();
+    let trigger =
+        "CREATE TRIGGER copy AFTER INSERT ON t BEGIN INSERT INTO strict VALUES (NEW.id % 10); END";
+    db.exec(trigger, ()).unwrap();
+    for mode in [TransactionMode::Immediate, TransactionMode::Deferred] {
+        // In the second, the first row fails.
+        for (before, row) in [
+            ("DELETE FROM t", "row 11: "),
+            ("INSERT INTO strict VALUES (0)", "row 1: "),
+        ] {
+            db.exec(before, ()).unwrap();
+            let mut transaction = db.begin(mode).unwrap();
+            let error = transaction
+                .exec_many(INSERT_ID, (0..15).map(|id| [id]))
+                .unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Constraint);
+            assert!(error.message().contains(row), "{error}");
+            assert!(transaction.commit().is_err());
+            assert_eq!(count(&db), 0);
+            db.exec("DELETE FROM strict", ()).unwrap();
+        }
+    }
+}
+
+#[test]
 fn an_error_names_its_row_among_many() {
     let db = database();
     let mut connection = db.acquire().unwrap();

@@ -19,6 +19,10 @@ pub(super) struct Transaction {
     pub(super) is_open: bool,
     /// Whether it has held the write lock since it began.
     pub(super) holds_lock: bool,
+    /// Whether one of its statements has changed rows, and so has taken that lock.
+    pub(super) has_written: bool,
+    /// The write that was last examined in it, and whether a conflict of that may roll it back.
+    pub(super) examined: Option<(String, bool)>,
     /// Whether a savepoint opened it.
     pub(super) by_savepoint: bool,
     /// The savepoints of such a transaction, by the hashes of their names.
@@ -30,11 +34,17 @@ pub(super) struct Transaction {
 impl Transaction {
     fn end(&mut self) {
         self.is_open = false;
+        self.has_written = false;
         self.by_savepoint = false;
         self.ended += 1;
     }
 
     fn apply(&mut self, kind: Kind) {
+        if kind.changes_schema || kind.effect != Effect::None {
+            self.examined = None;
+        }
+        self.has_written =
+            self.is_open && kind.effect != Effect::Begin && (self.has_written || kind.counts);
         match kind.effect {
             Effect::Begin => {
                 // Within a transaction, only a text that has ended it before can begin one.

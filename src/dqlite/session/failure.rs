@@ -14,10 +14,6 @@ use crate::pool::driver::NextRow;
 use crate::sql::{self, Dialect, Effect};
 use crate::value::row::Row;
 
-/// The definitions that may have a FAIL clause.
-const DEFINITIONS: &str = "SELECT sql FROM sqlite_master WHERE instr(upper(sql), 'FAIL') \
-                           UNION ALL SELECT sql FROM sqlite_temp_master WHERE instr(upper(sql), 'FAIL')";
-
 impl DqliteSession {
     /// Returns the error of the write `sql` with its outcome: `Unknown`, unless there is no doubt or the server has
     /// settled it.
@@ -73,7 +69,7 @@ impl DqliteSession {
     }
 
     /// Returns the program of the statement that has just run, or `None` if the server does not tell it.
-    fn program(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
+    pub(super) fn program(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
         let statement = sql::statements(sql, Dialect::Sqlite).next()?;
         let mut program = Program::default();
         let listed = self.each_row(&format!("EXPLAIN {statement}"), call, |row| {
@@ -85,11 +81,8 @@ impl DqliteSession {
             if self.channel.is_broken() {
                 return Err(error);
             }
-            let mut has_fail = sql::has_fail_clause(sql);
-            self.each_row(DEFINITIONS, call, |row| {
-                has_fail |= sql::has_fail_clause(row.get(0)?);
-                Ok(())
-            })?;
+            let has_fail =
+                sql::has_conflict_clause(sql, "fail") || self.schema_has_clause("fail", call)?;
             Ok(Program::unlisted(has_fail))
         });
         let log = |error: &Error| {
@@ -99,6 +92,20 @@ impl DqliteSession {
             ));
         };
         found.inspect_err(log).ok()
+    }
+
+    /// Reports whether a table or a trigger resolves a conflict by `resolution`, which is in lower case.
+    pub(super) fn schema_has_clause(&mut self, resolution: &str, call: &Call<'_>) -> Result<bool> {
+        let query = format!(
+            "SELECT sql FROM sqlite_master WHERE instr(lower(sql), '{resolution}') \
+             UNION ALL SELECT sql FROM sqlite_temp_master WHERE instr(lower(sql), '{resolution}')"
+        );
+        let mut has_clause = false;
+        self.each_row(&query, call, |row| {
+            has_clause |= sql::has_conflict_clause(row.get(0)?, resolution);
+            Ok(())
+        })?;
+        Ok(has_clause)
     }
 
     /// Runs a query of the driver's own, whose parameters stay NULL, and calls `take` with each row. After an error, no

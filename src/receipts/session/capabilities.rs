@@ -55,6 +55,10 @@ impl SingleWriter for ReceiptSession {
             .is_ok_and(|writer| writer.may_have_kept_rows(error))
     }
 
+    fn may_roll_back(&mut self, sql: &str, call: &Call<'_>) -> Result<bool> {
+        self.writer()?.may_roll_back(sql, call)
+    }
+
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {
         self.writer()?.roll_back(call)
     }

@@ -49,7 +49,7 @@ class Many:
         self._cursor._rowcount = self._rows
 
     def _run_part(self, sql: str, part: list[Parameters]) -> None:
-        # After the failure of an INSERT OR ROLLBACK, the server would commit each of the rows behind it.
+        # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
         if len(part) > 1 and "rollback" not in sql.lower() and self._run_together(sql, part):
             return
         for parameters in part:
