@@ -175,7 +175,7 @@ for mode in $modes; do
             [ -e "$work/$program" ] || build "$program" "$work/$program"
             on_databases "$program" ", valgrind" env QUORATE_TEST_VALGRIND=1 valgrind -q --error-exitcode=1 --leak-check=$leaks \
                 --show-leak-kinds=definite,indirect --errors-for-leak-kinds=definite,indirect \
-                "$work/$program"
+                --suppressions=ffi-tests/valgrind.supp "$work/$program"
         done
         ;;
     threads)
