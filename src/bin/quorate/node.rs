@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
-use quorate::dqlite::node::{Node, NodeBuilder, library_version};
+use quorate::dqlite::node::{Node, NodeBuilder, library_version, sqlite_version};
 use quorate::dqlite::store::NodeRole;
 use quorate::{Config, Deadline, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
 use rustix::process::getppid;
@@ -23,7 +23,8 @@ const DESCRIPTION: &str = "\
 Runs a dqlite node. On SIGTERM or SIGINT, stops it and exits with status 0. Once
 the node accepts connections and has joined the cluster, it prints one line to
 standard output:
-  ready id=N address=HOST:PORT version=MAJOR.MINOR.RELEASE
+  ready id=N address=HOST:PORT sqlite=VERSION version=VERSION
+The last version is that of dqlite.
 
 To run a cluster of three on one machine, start each node in its own terminal:
   quorate node --address 127.0.0.1:9001 --dir data1
@@ -231,8 +232,10 @@ fn wait(
 
 fn announce(id: u64, address: &str) -> Result<(), Stop> {
     let (major, minor, release) = library_version()?;
+    // A libdqlite with an SQLite of its own may hide that.
+    let sqlite = sqlite_version().unwrap_or("unknown");
     say(&format!(
-        "ready id={id} address={address} version={major}.{minor}.{release}"
+        "ready id={id} address={address} sqlite={sqlite} version={major}.{minor}.{release}"
     ))
 }
 

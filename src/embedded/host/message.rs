@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::config::Config;
 use crate::embedded::linux;
-use crate::embedded::node::PATH_VARIABLE;
+use crate::embedded::node::{PATCHES_VARIABLE, PATH_VARIABLE};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::net::call::Call;
@@ -90,7 +90,7 @@ impl Settings {
             software: format!(
                 "{} {:?}",
                 env!("CARGO_PKG_VERSION"),
-                std::env::var_os(PATH_VARIABLE)
+                [PATH_VARIABLE, PATCHES_VARIABLE].map(std::env::var_os)
             ),
         }
     }

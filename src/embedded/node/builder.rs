@@ -248,7 +248,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the number of threads for SQLite's disk work. The default is 4. Since libdqlite 1.16.5.
+    /// Sets the number of threads that run statements. The default is 4. The libdqlite of this library's packages adds one
+    /// for each statement that is slow. Since libdqlite 1.16.5.
     pub fn pool_threads(mut self, threads: u32) -> Self {
         self.pool_threads = Some(threads);
         self
@@ -379,6 +380,7 @@ impl NodeBuilder {
         if self.dial.is_none() {
             startup.note_address(&self.address);
         }
+        startup.note_version(library.version(), &self.address);
         startup.found(&own)?;
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
         // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
@@ -394,12 +396,8 @@ impl NodeBuilder {
             )?;
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(transport.inner())?;
-            if !self.disk_mode {
-                raw.correct_snapshots();
-            }
-            if self.has_exact_values {
-                raw.send_exact_values();
-            }
+            raw.patch(self.has_exact_values, self.disk_mode)?;
+            startup.watch_log(raw.patches().failed_writes());
             let params = match follows_data {
                 true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
                 false => None,
@@ -412,7 +410,7 @@ impl NodeBuilder {
             if let Some(params) = params {
                 raw.keep(log_size::follow(directory.path().to_owned(), params)?);
             }
-            self.watch_leader(library, &mut raw, &directory, &bind_address)?;
+            self.watch_leader(&mut raw, &directory, &bind_address)?;
             Ok::<_, Error>((raw, bound, bind_address))
         })
         .map_err(|error| error.with_node(&self.address))?;
@@ -435,7 +433,6 @@ impl NodeBuilder {
     /// Starts the thread for [`fast_election`](NodeBuilder::fast_election), if the node is to have it.
     fn watch_leader(
         &self,
-        library: &Library,
         raw: &mut RawNode,
         directory: &Directory,
         local_address: &str,
@@ -446,12 +443,12 @@ impl NodeBuilder {
             let is_in_network = self.dial.is_none() && is_tcp;
             is_in_network && self.network_latency.is_none() && election::is_marked(directory.path())
         };
-        match raw.memory().filter(|_| library.has_clock) {
-            Some(memory) if self.fast_election.unwrap_or_else(is_default) => {
+        match raw.patches().clock() {
+            Some(clock) if self.fast_election.unwrap_or_else(is_default) => {
                 let node = Follower {
                     address: self.address.clone(),
                     local_address: local_address.to_owned(),
-                    memory,
+                    clock,
                     latency: self.network_latency,
                 };
                 raw.keep(election::watch(node, &self.tls)?);
@@ -459,7 +456,7 @@ impl NodeBuilder {
             }
             None if self.fast_election == Some(true) => Err(Error::new(
                 ErrorKind::Unsupported,
-                "fast_election does not work with this build of libdqlite: set network_latency instead",
+                "fast_election needs a patch that this libdqlite does not have: set network_latency instead",
             )),
             _ => Ok(()),
         }

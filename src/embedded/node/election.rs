@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use crate::config::Config;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::probe::Prober;
-use crate::embedded::node::clock;
+use crate::embedded::node::patches::Clock;
 use crate::embedded::node::periodic::Periodic;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
@@ -63,8 +63,7 @@ pub(super) struct Follower {
     pub(super) address: String,
     /// Where this process reaches it in plain text.
     pub(super) local_address: String,
-    /// The memory of its object.
-    pub(super) memory: Range<usize>,
+    pub(super) clock: Clock,
     pub(super) latency: Option<Duration>,
 }
 
@@ -156,7 +155,7 @@ impl Watch {
         let times = self.node.latency.map(|one| (one * 15, one * 3 / 2));
         let (timeout, tick) = times.unwrap_or(DEFAULT_TIMES);
         // Raft waits for a random time of up to twice the timeout.
-        clock::advance(&self.node.memory, timeout * 2);
+        self.node.clock.advance(timeout * 2);
         tick * fastrand::u32(RETRY_PAUSE) / 100
     }
 
@@ -209,7 +208,7 @@ mod tests {
         let follower = Follower {
             address: node.address().into(),
             local_address: node.local_address().into(),
-            memory: node.running.memory().unwrap(),
+            clock: node.running.clock().unwrap(),
             latency,
         };
         Watch::new(follower, &TlsConfig::new(TlsMode::Disable)).unwrap()

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use crate::embedded::node::exit::Uv;
-use crate::embedded::node::imports::Object;
+use crate::embedded::node::patches::Patches;
+use crate::embedded::node::patches::system::imports::Object;
 use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
-use crate::embedded::node::{clock, columns, memory};
+use crate::embedded::node::version::{self, Version};
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 
@@ -105,8 +106,8 @@ pub(super) struct Library {
     pub(super) sqlite: Option<Sqlite>,
     /// The libuv that libdqlite uses, if its functions were found.
     pub(super) uv: Option<Uv>,
-    /// Whether the [`clock`] of a node can be set forward.
-    pub(super) has_clock: bool,
+    pub(super) patches: Patches,
+    version: Version,
     /// Locked from the check of a node's address to the end of its start. libdqlite numbers its nodes without a lock,
     /// and two nodes that listen on one address at the same moment would hang in `dqlite_node_start`.
     pub(super) setup: Mutex<()>,
@@ -186,27 +187,12 @@ impl Library {
             )
             .with_source(error)
         })?;
-        let object = Object::at(functions.create as usize).unwrap_or_default();
-        let is_installed = |installed: std::io::Result<()>, otherwise: &str| {
-            let warn = |error: &_| {
-                log::warn!(target: "quorate", "with {}, {otherwise}: {error}", name.display());
-            };
-            installed.inspect_err(warn).is_ok()
-        };
-        is_installed(
-            columns::install(library, &object),
-            "a value that does not match a column declared BOOLEAN, DATE, DATETIME or TIMESTAMP aborts the node",
-        );
-        is_installed(
-            memory::install(library, &object),
-            "the log does not follow the size of the data",
-        );
-        let has_clock = is_installed(
-            clock::install(library, &object),
-            "a dead leader is replaced only after the election timeout",
-        );
+        // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
+        let reported = version_of(unsafe { (functions.version_number)() });
+        let version = version::corrected(reported, library);
         Ok(Library {
-            has_clock,
+            patches: Patches::install(library, &name, version)?,
+            version,
             name,
             functions,
             sqlite: Sqlite::look_up(library),
@@ -216,14 +202,12 @@ impl Library {
         })
     }
 
-    /// Returns the major, minor and release number that the library reports.
-    pub(super) fn version(&self) -> (u32, u32, u32) {
-        // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
-        version_of(unsafe { (self.functions.version_number)() })
+    pub(super) fn version(&self) -> Version {
+        self.version
     }
 
     /// Reports whether a node that has run can be destroyed safely. 1.18.6 aborts the process if a query of the node
-    /// was cancelled; the package of Debian 12, which reports 1.10.0, does not.
+    /// was cancelled; 1.11.1 does not.
     pub(super) fn may_destroy_after_run(&self) -> bool {
         self.version() < (1, 12, 0)
     }
@@ -242,7 +226,7 @@ impl Library {
             Error::new(
                 ErrorKind::Unsupported,
                 format!(
-                    "{option} needs libdqlite {} or later: {} (it says {major}.{minor}.{release}) has no {}",
+                    "{option} needs libdqlite {} or later: {} (version {major}.{minor}.{release}) has no {}",
                     wanted.since,
                     self.name.display(),
                     wanted.symbol

@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::embedded::node::memory::SnapshotParams;
+use crate::embedded::node::patches::SnapshotParams;
 use crate::embedded::node::periodic::Periodic;
 use crate::error::Result;
 

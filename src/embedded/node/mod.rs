@@ -31,8 +31,9 @@
 //!
 //! - A node has a thread of its own, on which libdqlite runs everything, and uses the threads of libuv's pool, which
 //!   all nodes of a process share. A process may run several nodes, each with its own directory and address.
-//! - Two more threads limit the size of the node's log and watch its leader. For them, and so that no value in a column
-//!   aborts the node, three functions that libdqlite imports are replaced. Other users of SQLite and libuv are not affected.
+//! - Two more threads limit the size of the node's log and watch its leader. These, the end of a statement whose client
+//!   has gone, and other corrections are patches of libdqlite, which `QUORATE_PATCHES=off` turns off. Other users of SQLite
+//!   and libuv are not affected.
 //! - libdqlite installs no signal handler and changes no disposition. But libuv, which writes for it, does not
 //!   suppress SIGPIPE: a client that closes its side and resets the connection can end a process that has
 //!   left SIGPIPE at its default (1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these threads with all
@@ -56,24 +57,19 @@
 mod address;
 mod bounded;
 mod builder;
-mod clock;
-mod columns;
 pub(crate) mod daemon;
 mod directory;
 mod election;
 mod exit;
 mod files;
-mod finalize;
 mod history;
 mod identity;
-#[cfg_attr(not(target_os = "linux"), path = "no_imports.rs")]
-mod imports;
 mod library;
 mod log_size;
 pub(crate) mod marks;
-mod memory;
 mod options;
 pub(crate) mod owner;
+mod patches;
 mod periodic;
 mod raw;
 mod recovery;
@@ -84,6 +80,7 @@ mod sqlite;
 mod startup;
 mod storage;
 mod transport;
+mod version;
 
 use std::ffi::CString;
 use std::fmt;
@@ -109,6 +106,7 @@ pub(crate) use crate::embedded::node::files::{
 pub(crate) use crate::embedded::node::identity::{CLUSTER, JOIN, is_first, members, recorded};
 pub(crate) use crate::embedded::node::library::PATH_VARIABLE;
 pub(crate) use crate::embedded::node::options::OptionValue;
+pub(crate) use crate::embedded::node::patches::PATCHES_VARIABLE;
 pub(crate) use crate::embedded::node::recovery::reconfigure_in;
 pub(crate) use crate::embedded::node::relay::Carrier;
 pub(crate) use crate::embedded::node::salvage::check_records;
@@ -181,7 +179,8 @@ impl Node {
     }
 
     /// Returns the reason if the node has stopped by itself. It does so if it has founded a cluster in an empty
-    /// directory, and an older cluster turns out to have a member at its address.
+    /// directory, and an older cluster turns out to have a member at its address. With libdqlite 1.11, it also does if it
+    /// leads other nodes and cannot write to its log.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
     }
@@ -267,15 +266,27 @@ pub(crate) fn may_pass_leadership() -> bool {
     library_version().is_ok_and(|version| version >= (1, 12, 0))
 }
 
-/// Returns the version that libdqlite reports: major, minor, release.
+/// Returns the version of libdqlite: major, minor, release.
 ///
-/// Some releases report an older version: 1.11.1, the package of Debian 12, reports 1.10.0, and 1.15 reports 1.14.
+/// The number that 1.11 and 1.15 give for themselves is corrected. 1.16.6, 1.17.2 and 1.18.1 cannot be told from the release
+/// before them.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Node`] if libdqlite is missing.
 pub fn library_version() -> Result<(u32, u32, u32)> {
     Ok(Library::open(None)?.version())
+}
+
+/// Returns the version of the SQLite with which libdqlite runs statements, such as `3.53.2`.
+///
+/// # Errors
+///
+/// [`ErrorKind::Node`] if libdqlite is missing, or does not show its SQLite.
+pub fn sqlite_version() -> Result<&'static str> {
+    let sqlite = Library::open(None)?.sqlite.as_ref();
+    let unknown = || Error::new(ErrorKind::Node, "the SQLite of libdqlite was not found");
+    sqlite.map(|sqlite| sqlite.version).ok_or_else(unknown)
 }
 
 const _: () = {

@@ -13,7 +13,6 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_uint};
 use std::fs;
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
@@ -26,17 +25,17 @@ use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown
 
 use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
-use crate::embedded::node::columns::Exact;
 use crate::embedded::node::library::{
     Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
 };
-use crate::embedded::node::memory::{SnapshotParams, first_allocation};
+use crate::embedded::node::patches::{NodePatches, SnapshotParams};
 use crate::embedded::node::periodic::Periodic;
-use crate::embedded::node::{exit, finalize, sqlite, transport};
+use crate::embedded::node::{exit, sqlite, transport};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
+use crate::net::socket::Keepalive;
 use crate::node_store::NodeInfo;
 use crate::process::{self, Own};
 
@@ -62,11 +61,9 @@ pub(super) struct RawNode {
     stop_timeout: Duration,
     /// The process that created the node. A forked child has a copy of the object but not its thread.
     process: u32,
-    /// The addresses of the object's bytes, if they are known.
-    memory: Option<Range<usize>>,
     /// The address of the node's VFS, if it is known.
     file_system: Option<usize>,
-    exact: Own<Option<Exact>>,
+    patches: Own<NodePatches>,
     /// The threads that serve the node. They end before it stops.
     threads: Own<Vec<Periodic>>,
 }
@@ -104,7 +101,7 @@ impl RawNode {
         let before = sqlite::Before::take(library);
         let mut handle = ptr::null_mut();
         // SAFETY: both texts end with a NUL and are copied before the call returns; `handle` is valid for writes.
-        let (code, memory) = first_allocation(|| unsafe {
+        let (code, patches) = library.patches.create(|| unsafe {
             (library.functions.create)(id, address.as_ptr(), directory.as_ptr(), &raw mut handle)
         });
         let Some(handle) = NonNull::new(handle) else {
@@ -133,9 +130,8 @@ impl RawNode {
             dial: dial.map(Box::new),
             stop_timeout,
             process: process::id(),
-            memory: memory.filter(|memory| memory.start == handle.addr().get()),
             file_system,
-            exact: Own::new(None),
+            patches: Own::new(patches),
             threads: Own::new(Vec::new()),
         };
         let argument: *const Arc<DialFn> = node.dial.as_deref().map_or(ptr::null(), ptr::from_ref);
@@ -177,6 +173,8 @@ impl RawNode {
             tcp => tcp,
         };
         close_on_exec(&bound);
+        // Accepted sockets inherit this. A client whose machine is gone would otherwise keep its lock for ever.
+        for_each_socket(&bound, |socket| Keepalive::default().apply(socket));
         self.address = Some(bound.clone());
         Ok((bound, written))
     }
@@ -320,41 +318,31 @@ impl RawNode {
 
 /// What this library adds to a node.
 impl RawNode {
-    pub(super) fn memory(&self) -> Option<Range<usize>> {
-        self.memory.clone()
+    /// Patches a node that is not started. `has_exact_values` makes it send each value as it is stored.
+    pub(super) fn patch(&mut self, has_exact_values: bool, is_on_disk: bool) -> Result<()> {
+        let exact = self.file_system.filter(|_| has_exact_values);
+        // SAFETY: the handle is that of the node that the patches were made with, and `drop` detaches them.
+        unsafe { self.patches.attach(self.handle, exact, is_on_disk) }
     }
 
-    /// Makes the node send each value as it is stored; see [`Exact`].
-    pub(super) fn send_exact_values(&mut self) {
-        *self.exact = self.file_system.map(Exact::new);
+    /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).
+    pub(super) fn patches(&self) -> &NodePatches {
+        &self.patches
     }
 
-    /// Sets the snapshot parameters of a node that is not started, and returns their place if it is found. Only a
-    /// thread that is given to [`keep`](Self::keep) may use it.
+    /// Sets the snapshot parameters of a node that is not started, and returns a way to change them later, if there is one.
+    /// Only a thread that is given to [`keep`](Self::keep) may use it.
     pub(super) fn find_snapshot_params(
         &mut self,
         (threshold, trailing): (u32, u32),
     ) -> Result<Option<SnapshotParams>> {
-        let Some(memory) = self.memory() else {
-            return Ok(None);
-        };
+        let patches = std::mem::take(&mut *self.patches);
         let set = |threshold, trailing| self.set_snapshot_params(threshold, trailing, None);
-        // SAFETY: this is the node's first allocation, and the thread that uses the result ends before the node does.
-        let found = unsafe { SnapshotParams::find(&memory, set) }?;
+        // SAFETY: the node is not started, and the thread that uses the result ends before the node does.
+        let found = unsafe { patches.snapshot_params(set) };
+        *self.patches = patches;
         self.set_snapshot_params(threshold, trailing, None)?;
-        Ok(found)
-    }
-
-    /// Corrects the end of a snapshot, in the versions that need it. The node must not be in disk mode.
-    pub(super) fn correct_snapshots(&mut self) {
-        // SAFETY: the memory is the node's first allocation, which starts out as zeros, and the version is checked.
-        let install = |memory: &Range<usize>| unsafe { finalize::install(memory) };
-        if self.state == State::Created
-            && finalize::is_needed(self.library.version())
-            && !self.memory.as_ref().is_some_and(install)
-        {
-            log::warn!(target: "quorate", "this libdqlite may crash after a snapshot if it has several databases");
-        }
+        found
     }
 
     /// Keeps a thread until the running node is stopped.
@@ -369,6 +357,11 @@ impl Drop for RawNode {
         if self.state == State::Abandoned {
             // libdqlite's threads may still call it.
             std::mem::forget(self.dial.take());
+        }
+        if self.is_ours() && matches!(self.state, State::Created | State::Stopped) {
+            self.threads.clear();
+            // SAFETY: the node's thread has ended or was never started, and so have those that use its patches.
+            unsafe { self.patches.detach() };
         }
         let is_left = match self.state {
             State::Created => halted.is_err(),

@@ -36,9 +36,9 @@ impl Running {
     }
 
     #[cfg(test)]
-    pub(super) fn memory(&self) -> Option<std::ops::Range<usize>> {
+    pub(super) fn clock(&self) -> Option<crate::embedded::node::patches::Clock> {
         match &*self.state.lock() {
-            State::Runs(raw, _) => raw.memory(),
+            State::Runs(raw, _) => raw.patches().clock(),
             _ => None,
         }
     }

@@ -10,7 +10,7 @@
 //! ended. So the forking thread takes these locks itself, for as long as the fork takes.
 #![allow(unsafe_code)]
 
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::OnceLock;
 
 use crate::embedded::node::library::Library;
@@ -29,6 +29,7 @@ const MAIN_MUTEX: c_int = 2;
 
 /// The functions of the SQLite that libdqlite uses.
 pub(super) struct Sqlite {
+    pub(super) version: &'static str,
     find: unsafe extern "C" fn(*const c_char) -> *mut Vfs,
     mutex: unsafe extern "C" fn(c_int) -> *mut c_void,
     enter: unsafe extern "C" fn(*mut c_void),
@@ -40,7 +41,10 @@ impl Sqlite {
     pub(super) fn look_up(library: &'static libloading::Library) -> Option<Sqlite> {
         // SAFETY: the types are those of `sqlite3.h`; the library is never unloaded.
         unsafe {
+            let version: unsafe extern "C" fn() -> *const c_char =
+                *library.get(b"sqlite3_libversion\0").ok()?;
             Some(Sqlite {
+                version: CStr::from_ptr(version()).to_str().ok()?,
                 find: *library.get(b"sqlite3_vfs_find\0").ok()?,
                 mutex: *library.get(b"sqlite3_mutex_alloc\0").ok()?,
                 enter: *library.get(b"sqlite3_mutex_enter\0").ok()?,

@@ -1,16 +1,19 @@
 //! What happens to a data directory before libdqlite sees it, at every start of a node.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::embedded::node::address::{Address, Bindable};
-use crate::embedded::node::history::{self, Gate};
+use crate::embedded::node::history::{self, Gate, Stoppable};
+use crate::embedded::node::patches::FailedWrites;
 use crate::embedded::node::running::Running;
 use crate::embedded::node::storage::listing::{END, record_end};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
+use crate::embedded::node::version::{self, Version};
 use crate::embedded::node::{identity, salvage, transport};
-use crate::error::Result;
+use crate::embedded::thread::start_thread;
+use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::net::dial::DialFn;
 use crate::node_store::NodeInfo;
@@ -20,6 +23,8 @@ pub(super) struct Startup {
     directory: PathBuf,
     survey: Survey,
     gate: Arc<Gate>,
+    /// Set before the node starts, if it has that patch.
+    failed_writes: Arc<OnceLock<Arc<FailedWrites>>>,
     messages: Vec<(LogLevel, String)>,
     has_founded: bool,
 }
@@ -58,6 +63,7 @@ impl Startup {
             directory: directory.to_owned(),
             gate: Gate::new(directory, own.id, survey.members.clone()),
             survey,
+            failed_writes: Arc::default(),
             messages: warnings
                 .into_iter()
                 .map(|text| (LogLevel::Warn, text))
@@ -111,10 +117,34 @@ impl Startup {
 
     /// Returns the function with which the node connects to others. `own` is that of the program or of TLS.
     pub(super) fn dial(&self, own: Option<Arc<DialFn>>) -> Arc<DialFn> {
-        self.gate.around(move |address, deadline| match &own {
-            Some(own) => own(address, deadline),
-            None => transport::dial(address),
+        let failed_writes = Arc::clone(&self.failed_writes);
+        self.gate.around(move |address, deadline| {
+            if let Some(failed_writes) = failed_writes.get() {
+                failed_writes.note_peer();
+            }
+            match &own {
+                Some(own) => own(address, deadline),
+                None => transport::dial(address),
+            }
         })
+    }
+
+    /// Notes what the node at `address` risks with this version of libdqlite.
+    pub(super) fn note_version(&mut self, version: Version, address: &str) {
+        // A node at an abstract socket has no cluster, and starts whenever a program opens its directory.
+        let level = match address.starts_with('@') {
+            true => LogLevel::Info,
+            false => LogLevel::Warn,
+        };
+        self.messages
+            .extend(version::risk(version).map(|text| (level, text)));
+    }
+
+    /// Makes the node stop after a failed write to its log, if it has that patch.
+    pub(super) fn watch_log(&self, failed_writes: Option<Arc<FailedWrites>>) {
+        if let Some(failed_writes) = failed_writes {
+            self.failed_writes.get_or_init(|| failed_writes);
+        }
     }
 
     /// Ends the start of a node that runs. Returns the messages for its operator.
@@ -125,6 +155,14 @@ impl Startup {
     ) -> Vec<(LogLevel, String)> {
         self.gate
             .attach(local_address, Arc::<Running>::downgrade(node));
+        if let Some(failed_writes) = self.failed_writes.get() {
+            let (node, directory) = (Arc::downgrade(node), self.directory.clone());
+            failed_writes.on_failure(move || {
+                if let Some(node) = node.upgrade() {
+                    stop_after_failed_write(node, &directory);
+                }
+            });
+        }
         if voters(&self.survey.members).count() <= 1 {
             record_end(&self.directory);
         }
@@ -139,6 +177,20 @@ impl Drop for Startup {
         {
             log::warn!(target: "quorate", "{error}");
         }
+    }
+}
+
+/// Stops a node from its own thread, for which the stop waits.
+fn stop_after_failed_write(node: Arc<Running>, directory: &Path) {
+    let message = format!(
+        "the node has stopped, because it could not write to its log in {} while it was the leader, after which dqlite 1.11 \
+         would lose acknowledged writes: make room on that disk, and start the node again",
+        directory.display()
+    );
+    let stop = move || node.stop_for(Error::new(ErrorKind::Node, message));
+    if let Err(error) = start_thread("quorate-stop", "that stops the node", stop) {
+        // The node refuses every write nevertheless.
+        log::error!(target: "quorate", "{error}");
     }
 }
 

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use crate::embedded::node::imports::{Object, imported};
+use crate::embedded::node::patches::system::imports::{Object, imported};
 use crate::lock::RwLock;
 use crate::process::PerProcess;
 
@@ -42,7 +42,7 @@ unsafe extern "C" fn now(event_loop: *const c_void) -> u64 {
 }
 
 /// Sets the clock of the node whose object is the memory `node` forward.
-pub(super) fn advance(node: &Range<usize>, by: Duration) {
+pub(crate) fn advance(node: &Range<usize>, by: Duration) {
     let by = u64::try_from(by.as_millis()).unwrap_or(0);
     let mut leads = LEADS.get().write();
     match leads.iter_mut().find(|(other, _)| other == node) {

@@ -6,14 +6,14 @@ use std::io;
 use std::path::PathBuf;
 
 #[derive(Default)]
-pub(super) struct Object {}
+pub(crate) struct Object {}
 
 impl Object {
-    pub(super) fn at(_address: usize) -> Option<Object> {
+    pub(crate) fn at(_address: usize) -> Option<Object> {
         None
     }
 
-    pub(super) fn path(&self) -> io::Result<PathBuf> {
+    pub(crate) fn path(&self) -> io::Result<PathBuf> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

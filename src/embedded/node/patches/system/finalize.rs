@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 use std::{ptr, slice};
 
-use crate::embedded::node::imports::Object;
+use crate::embedded::node::patches::system::imports::Object;
 
 /// `snapshot_finalize` of `struct raft_fsm`: the state machine, the list of buffers, and its length.
 type Finalize = unsafe extern "C" fn(*mut c_void, *mut c_void, *mut c_uint) -> c_int;
@@ -22,11 +22,6 @@ const WORDS: usize = 7;
 const FINALIZE: usize = 5;
 
 static ORIGINAL: OnceLock<Finalize> = OnceLock::new();
-
-/// Reports whether a version has the fault. 1.18.1 reports 1.18.0.
-pub(super) fn is_needed(version: (u32, u32, u32)) -> bool {
-    matches!(version, (1, 17, 0..=2) | (1, 18, 0..=1))
-}
 
 /// Makes the node in `object` call [`finalize`]. Returns false if its state machine is not found.
 ///

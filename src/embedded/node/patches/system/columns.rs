@@ -10,7 +10,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::OnceLock;
 use std::{io, ptr};
 
-use crate::embedded::node::imports::{Object, imported};
+use crate::embedded::node::patches::system::imports::{Object, imported};
 use crate::lock::RwLock;
 use crate::process::PerProcess;
 

@@ -42,7 +42,7 @@ struct Relocation {
 
 /// A loaded library, or the program.
 #[derive(Default)]
-pub(super) struct Object {
+pub(crate) struct Object {
     /// Empty for the program.
     name: PathBuf,
     base: usize,
@@ -53,7 +53,7 @@ pub(super) struct Object {
 
 impl Object {
     /// Returns the object that has `address`.
-    pub(super) fn at(address: usize) -> Option<Object> {
+    pub(crate) fn at(address: usize) -> Option<Object> {
         type Search = (usize, Option<Object>);
 
         unsafe extern "C" fn visit(
@@ -100,7 +100,7 @@ impl Object {
     }
 
     /// Returns the file from which the object was loaded.
-    pub(super) fn path(&self) -> io::Result<PathBuf> {
+    pub(crate) fn path(&self) -> io::Result<PathBuf> {
         match self.name.as_os_str().is_empty() {
             true => env::current_exe(),
             false => self.name.canonicalize(),

@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::{io, ptr, slice};
 
-use crate::embedded::node::imports::{Object, imported};
+use crate::embedded::node::patches::system::imports::{Object, imported};
 use crate::error::Result;
 
 static ALLOCATE: OnceLock<unsafe extern "C" fn(c_int) -> *mut c_void> = OnceLock::new();
@@ -65,7 +65,7 @@ pub(super) fn first_allocation<T>(create: impl FnOnce() -> T) -> (T, Option<Rang
 }
 
 /// The threshold and the trailing of a node, where raft reads them.
-pub(super) struct SnapshotParams {
+pub(crate) struct SnapshotParams {
     address: usize,
 }
 
@@ -103,7 +103,7 @@ impl SnapshotParams {
     }
 
     /// Sets both. Raft may see the new value of one with the old value of the other, which is harmless.
-    pub(super) fn set(&self, threshold: u32, trailing: u32) {
+    pub(crate) fn set(&self, threshold: u32, trailing: u32) {
         let first = ptr::with_exposed_provenance_mut::<u32>(self.address);
         // SAFETY: the words are aligned and alive, as `find` requires. The node's thread only reads them, with loads of
         // one word, which the processors that `imports` supports do not divide.

@@ -1,0 +1,85 @@
+//! The interface of the C code in `linked/`, which is part of the libdqlite that this project builds.
+#![allow(unsafe_code)]
+
+use std::ffi::{CString, c_char, c_uint, c_void};
+use std::ptr::NonNull;
+use std::time::Duration;
+
+use crate::embedded::node::version::Version;
+use crate::error::{Error, ErrorKind, Result};
+
+/// The functions of `linked/node.c`.
+pub(crate) struct Functions {
+    attach: unsafe extern "C" fn(*mut c_void, *const c_char, bool) -> *mut c_void,
+    detach: unsafe extern "C" fn(*mut c_void),
+    set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
+    advance_clock: unsafe extern "C" fn(*mut c_void, u64),
+    version: CString,
+}
+
+impl Functions {
+    pub(super) fn look_up(
+        library: &'static libloading::Library,
+        (major, minor, release): Version,
+    ) -> Option<Functions> {
+        // SAFETY: the types are those of `linked/node.c`, and the library is never unloaded.
+        unsafe {
+            Some(Functions {
+                attach: *library.get(b"quorate_engine_attach\0").ok()?,
+                detach: *library.get(b"quorate_engine_detach\0").ok()?,
+                set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
+                advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
+                version: CString::new(format!("{major}.{minor}.{release}")).ok()?,
+            })
+        }
+    }
+
+    /// # Safety
+    ///
+    /// `node` must be a node that is not started.
+    pub(super) unsafe fn attach(
+        &'static self,
+        node: NonNull<c_void>,
+        has_exact_values: bool,
+    ) -> Result<Node> {
+        // SAFETY: the caller guarantees the node, and the text is copied.
+        let patches =
+            unsafe { (self.attach)(node.as_ptr(), self.version.as_ptr(), has_exact_values) };
+        let no_memory = || Error::new(ErrorKind::Node, "cannot create the node: out of memory");
+        Ok(Node {
+            functions: self,
+            patches: NonNull::new(patches).ok_or_else(no_memory)?,
+        })
+    }
+}
+
+/// The patches of one node. All copies are valid until one is detached.
+#[derive(Clone, Copy)]
+pub(crate) struct Node {
+    functions: &'static Functions,
+    patches: NonNull<c_void>,
+}
+
+// SAFETY: the safe methods only make atomic writes.
+unsafe impl Send for Node {}
+
+impl Node {
+    pub(super) fn set_snapshot_params(self, threshold: u32, trailing: u32) {
+        // SAFETY: the patches are not detached, and any thread may call this.
+        unsafe { (self.functions.set_snapshot_params)(self.patches.as_ptr(), threshold, trailing) }
+    }
+
+    pub(super) fn advance_clock(self, by: Duration) {
+        let by = u64::try_from(by.as_millis()).unwrap_or(0);
+        // SAFETY: as above.
+        unsafe { (self.functions.advance_clock)(self.patches.as_ptr(), by) }
+    }
+
+    /// # Safety
+    ///
+    /// The node's thread must have ended or never have run, and no copy may be used again.
+    pub(super) unsafe fn detach(self) {
+        // SAFETY: guaranteed by the caller.
+        unsafe { (self.functions.detach)(self.patches.as_ptr()) }
+    }
+}

@@ -1,0 +1,99 @@
+/* The functions that ../linked.rs calls, and the setup of each client's connection. */
+#include "patches.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* The heartbeat timeout in the answer to CLIENT, which no client uses. This value tells the driver that it may close a
+ * connection at any moment (ENDS_STATEMENTS in src/dqlite/channel.rs). */
+#define ENDS_STATEMENTS 15001
+
+#define CLIENT_DATA "quorate"
+
+EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
+EXPORTED void quorate_engine_detach(struct patches *patches);
+EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
+EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
+WRAPPED(leader__init);
+
+struct patches *quorate_patches_of(struct raft_io *io)
+{
+	return CONTAINER_OF(io, struct dqlite_node, raft_io)->loop.data;
+}
+
+struct client *quorate_client_of(struct gateway *gateway)
+{
+	return gateway->leader == NULL ? NULL : sqlite3_get_clientdata(gateway->leader->conn, CLIENT_DATA);
+}
+
+static raft_time time_with_lead(struct raft_io *io)
+{
+	struct patches *patches = quorate_patches_of(io);
+	return patches->time(io) + atomic_load_explicit(&patches->lead, memory_order_relaxed);
+}
+
+/* Patches a node that is not started. Returns NULL if there is no memory. */
+struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values)
+{
+	struct patches *patches = calloc(1, sizeof *patches);
+	if (patches == NULL) {
+		return NULL;
+	}
+	patches->node = node;
+	snprintf(patches->version, sizeof patches->version, "%s", version);
+	patches->has_exact_values = has_exact_values;
+	patches->time = node->raft_io.time;
+	node->raft_io.time = time_with_lead;
+	node->config.heartbeat_timeout = ENDS_STATEMENTS;
+	node->loop.data = patches;
+	quorate_threads_begin(patches);
+	return patches;
+}
+
+/* Frees the patches of a node that has stopped, or has never run. */
+void quorate_engine_detach(struct patches *patches)
+{
+	quorate_threads_end(patches);
+	patches->node->raft_io.time = patches->time;
+	patches->node->loop.data = NULL;
+	free(patches);
+}
+
+/* May be called from any thread. Raft reads each value anew at each use, and any pair of them is harmless. */
+void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing)
+{
+	__atomic_store_n(&patches->node->raft.snapshot.threshold, threshold, __ATOMIC_RELAXED);
+	__atomic_store_n(&patches->node->raft.snapshot.trailing, trailing, __ATOMIC_RELAXED);
+}
+
+/* May be called from any thread. */
+void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds)
+{
+	atomic_fetch_add_explicit(&patches->lead, milliseconds, memory_order_relaxed);
+}
+
+static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	(void)count, (void)arguments;
+	sqlite3_result_text(context, sqlite3_user_data(context), -1, SQLITE_TRANSIENT);
+}
+
+/* Opens the database of a client. Without memory for the additions, the connection is an ordinary one of dqlite. */
+int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
+{
+	int code = __real_leader__init(leader, db, raft);
+	struct patches *patches = quorate_patches_of(raft->io);
+	if (code != 0 || patches == NULL) {
+		return code;
+	}
+	struct client *client = calloc(1, sizeof *client);
+	if (client != NULL) {
+		client->patches = patches;
+		sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free);
+	}
+	/* A schema that used the function could not be read by other nodes. */
+	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
+				dqlite_version, NULL, NULL);
+	quorate_set_authorizer(leader->conn);
+	return 0;
+}

@@ -1,0 +1,99 @@
+/* The code that is linked with the libdqlite that this project builds. ../README.md lists what it corrects.
+ *
+ * It is compiled with dqlite's own headers, so the compiler checks each field. Where it defines __wrap_NAME, the linker
+ * sends the calls of NAME from other files there, and __real_NAME is the original. All of it leaves a node alone that has not
+ * been given to quorate_engine_attach. */
+#ifndef QUORATE_PATCHES_H
+#define QUORATE_PATCHES_H
+
+#include <pthread.h>
+#include <sqlite3.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "include/dqlite.h"
+#include "src/conn.h"
+#include "src/gateway.h"
+#include "src/server.h"
+#include "src/utils.h"
+
+#define EXPORTED __attribute__((visibility("default")))
+
+/* Declares both names of a wrapped function, with the type that its header gives it. */
+#define WRAPPED(name) __typeof__(name) __wrap_##name, __real_##name
+
+struct client;
+
+/* Clients in the order of their arrival. */
+struct clients {
+	struct client *first, *last;
+};
+
+/* The threads that run the statements of one node. */
+struct threads {
+	pthread_mutex_t lock;
+	pthread_cond_t has_work, has_ended;
+	struct clients waiting, finished;
+	unsigned waiting_count;
+	/* All threads, those without a statement, and those whose statement has run for long. */
+	unsigned count, idle, slow;
+	bool is_ending;
+	/* The rest belongs to the node's loop. */
+	uv_async_t wake;
+	bool has_wake;
+	unsigned unfinished;
+};
+
+/* What is added to a node. Its loop points to it. */
+struct patches {
+	dqlite_node *node;
+	/* What dqlite_version() returns. */
+	char version[32];
+	bool has_exact_values;
+	/* The milliseconds by which raft's clock is ahead. */
+	_Atomic uint64_t lead;
+	/* The functions of raft_io that were replaced. */
+	__typeof__(((struct raft_io *)0)->time) time;
+	__typeof__(((struct raft_io *)0)->async_work) async_work;
+	/* The client whose statement raft is passing to libuv at this moment. */
+	struct client *submitting;
+	struct threads threads;
+};
+
+/* What is added to the connection of a client. It lives as long as its SQLite connection. */
+struct client {
+	struct patches *patches;
+	struct gateway *gateway;
+	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
+	uint64_t next_look;
+	bool is_gone;
+	/* The part of a statement that waits or runs: up to its end, or to the end of one message of rows. */
+	sqlite3_stmt *statement;
+	uint64_t slow_from;
+	bool is_slow;
+	uv_work_t *work;
+	uv_work_cb run;
+	uv_after_work_cb after;
+	struct client *next;
+};
+
+/* node.c. Both return NULL for a node that is not attached. */
+struct patches *quorate_patches_of(struct raft_io *io);
+/* No statement of the connection may be running. */
+struct client *quorate_client_of(struct gateway *gateway);
+
+/* statements.c */
+extern _Thread_local struct client *quorate_running;
+void quorate_run_statement(struct client *client);
+
+/* threads.c */
+void quorate_threads_begin(struct patches *patches);
+void quorate_threads_note_slow(struct client *client);
+void quorate_threads_end(struct patches *patches);
+
+/* authorizer.c */
+void quorate_set_authorizer(sqlite3 *db);
+
+#endif

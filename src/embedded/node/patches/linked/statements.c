@@ -1,0 +1,146 @@
+/* Ends the statement of a client that has gone.
+ *
+ * dqlite does not read from a connection while it works for it, so it notices no hang-up. SQLite's progress handler looks
+ * at the socket instead. SQLite rolls back the transaction of a write that is stopped. */
+#include "patches.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <time.h>
+
+/* The instructions of SQLite between two calls of the progress handler. */
+#define INSTRUCTIONS 200
+/* The milliseconds from the arrival of a request to the first look at its socket, and between two looks. */
+#define FIRST_LOOK 50
+#define LOOK_INTERVAL 20
+/* The milliseconds after which a statement leaves its place among the threads to others. */
+#define SLOW 10
+
+WRAPPED(gateway__handle);
+WRAPPED(gateway__close);
+WRAPPED(sqlite3_progress_handler);
+WRAPPED(transport__write);
+
+_Thread_local struct client *quorate_running;
+
+static uint64_t now(void)
+{
+	struct timespec time;
+	clock_gettime(CLOCK_MONOTONIC_COARSE, &time);
+	return (uint64_t)time.tv_sec * 1000 + (uint64_t)time.tv_nsec / 1000000;
+}
+
+/* The socket stays open until the request in progress has ended. */
+static int socket_of(struct gateway *gateway)
+{
+	uv_os_fd_t socket = -1;
+	uv_fileno((uv_handle_t *)CONTAINER_OF(gateway, struct conn, gateway)->transport.stream, &socket);
+	return socket;
+}
+
+static bool must_stop(struct client *client, uint64_t time)
+{
+	struct gateway *gateway = client->gateway;
+	if (!client->is_gone && time >= client->next_look) {
+		client->next_look = time + LOOK_INTERVAL;
+		struct pollfd socket = { .fd = socket_of(gateway), .events = POLLRDHUP };
+		if (poll(&socket, 1, 0) > 0) {
+			/* The answer then fails, and dqlite closes the connection. It would otherwise run the requests that were
+			 * sent behind this one, outside of the transaction that they were meant for. */
+			shutdown(socket.fd, SHUT_RDWR);
+			client->is_gone = true;
+		}
+	}
+	/* The node's loop sets these when it closes the connection, or loses the leadership. */
+	return client->is_gone || __atomic_load_n(&gateway->req->cancellation_requested, __ATOMIC_RELAXED) ||
+	       __atomic_load_n(&gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL;
+}
+
+static int on_progress(void *argument)
+{
+	struct client *client = argument;
+	/* SQLite also calls this after a statement has committed, and would report it as interrupted. */
+	if (!sqlite3_stmt_busy(client->statement)) {
+		return 0;
+	}
+	uint64_t time = now();
+	if (!client->is_slow && time >= client->slow_from) {
+		quorate_threads_note_slow(client);
+	}
+	return must_stop(client, time);
+}
+
+void quorate_run_statement(struct client *client)
+{
+	sqlite3 *db = sqlite3_db_handle(client->statement);
+	uint64_t time = now();
+	client->slow_from = time + SLOW;
+	/* A statement may have waited for a thread, for the lock, or for others of its text. */
+	__real_sqlite3_progress_handler(db, must_stop(client, time) ? 1 : INSTRUCTIONS, on_progress, client);
+	quorate_running = client;
+	client->run(client->work);
+	quorate_running = NULL;
+	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
+}
+
+int __wrap_gateway__handle(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
+			   handle_cb answer)
+{
+	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
+	if (client != NULL) {
+		client->gateway = gateway;
+		client->next_look = now() + FIRST_LOOK;
+	}
+	return __real_gateway__handle(gateway, request, type, schema, buffer, answer);
+}
+
+/* dqlite calls this from its loop to stop a statement. It would wait there for the mutex that the statement holds, and so
+ * for its end. must_stop sees the reason for the call. */
+void __wrap_sqlite3_progress_handler(sqlite3 *db, int instructions, int (*handler)(void *), void *argument)
+{
+	sqlite3_mutex *mutex = sqlite3_db_mutex(db);
+	if (sqlite3_mutex_try(mutex) == SQLITE_OK) {
+		__real_sqlite3_progress_handler(db, instructions, handler, argument);
+		sqlite3_mutex_leave(mutex);
+	}
+}
+
+/* Makes a write of rows fail that waits for a client which does not read. The close waits for that write. */
+void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
+{
+	if (gateway->req != NULL && quorate_patches_of(gateway->raft->io) != NULL) {
+		shutdown(socket_of(gateway), SHUT_RDWR);
+	}
+	__real_gateway__close(gateway, closed);
+}
+
+/* dqlite has one function for the end of all writes to clients. */
+static _Atomic(transport_write_cb) after_write;
+
+/* Ends a query whose rows could not be sent. dqlite cancels it and waits for its end, but only a write that succeeds
+ * would let it go on. Its transaction would keep the lock for ever. */
+static void end_unsent_query(struct transport *transport, int status)
+{
+	struct gateway *gateway = &CONTAINER_OF(transport, struct conn, transport)->gateway;
+	atomic_load_explicit(&after_write, memory_order_relaxed)(transport, status);
+	if (status == 0 || gateway->req == NULL) {
+		return;
+	}
+	sqlite3_stmt *statement = gateway->leader->exec->stmt;
+	if (sqlite3_stmt_busy(statement) && !sqlite3_stmt_readonly(statement)) {
+		/* A mere reset would commit a write with RETURNING. */
+		sqlite3_interrupt(gateway->leader->conn);
+		sqlite3_step(statement);
+	}
+	bool is_finished;
+	gateway__resume(gateway, &is_finished);
+}
+
+int __wrap_transport__write(struct transport *transport, uv_buf_t *bytes, transport_write_cb written)
+{
+	if (transport->stream->loop->data == NULL) {
+		return __real_transport__write(transport, bytes, written);
+	}
+	atomic_store_explicit(&after_write, written, memory_order_relaxed);
+	return __real_transport__write(transport, bytes, end_unsent_query);
+}

@@ -1,0 +1,221 @@
+/* The threads on which the statements of a node run.
+ *
+ * dqlite runs them on libuv's four threads, which also prepare the files of the log and connect to other nodes. Four slow
+ * statements would stop replication, and every other client. Here a node has `pool_threads` threads of its own, and one
+ * more for each statement that is slow. */
+#include "patches.h"
+
+#include <stdlib.h>
+
+/* As for libuv's threads. SQLite's limits on nesting count on it. */
+#define STACK_SIZE (8 << 20)
+
+WRAPPED(uv_queue_work);
+
+static void push(struct clients *list, struct client *client)
+{
+	client->next = NULL;
+	*(list->first == NULL ? &list->first : &list->last->next) = client;
+	list->last = client;
+}
+
+/* The lock is held. */
+static void finish(struct threads *threads, struct client *client)
+{
+	push(&threads->finished, client);
+	uv_async_send(&threads->wake);
+}
+
+static void *serve(void *argument)
+{
+	struct patches *patches = argument;
+	struct threads *threads = &patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	while (!threads->is_ending) {
+		struct client *client = threads->waiting.first;
+		if (client == NULL && threads->count - threads->slow > patches->node->config.pool_thread_count) {
+			break;
+		}
+		if (client == NULL) {
+			pthread_cond_wait(&threads->has_work, &threads->lock);
+			continue;
+		}
+		threads->waiting.first = client->next;
+		threads->waiting_count--;
+		threads->idle--;
+		pthread_mutex_unlock(&threads->lock);
+		quorate_run_statement(client);
+		pthread_mutex_lock(&threads->lock);
+		threads->idle++;
+		threads->slow -= client->is_slow;
+		push(&threads->finished, client);
+		/* The loop would wake only to wait for the lock. The handle lives until this thread has ended. */
+		pthread_mutex_unlock(&threads->lock);
+		uv_async_send(&threads->wake);
+		pthread_mutex_lock(&threads->lock);
+	}
+	threads->idle--;
+	threads->count--;
+	pthread_cond_signal(&threads->has_ended);
+	pthread_mutex_unlock(&threads->lock);
+	return NULL;
+}
+
+/* Starts a thread if a statement waits for one and may have it. If that fails, it waits for another. The lock is held. */
+static void grow(struct patches *patches)
+{
+	struct threads *threads = &patches->threads;
+	pthread_attr_t attributes;
+	pthread_t thread;
+	if (threads->waiting_count <= threads->idle ||
+	    threads->count - threads->slow >= patches->node->config.pool_thread_count || pthread_attr_init(&attributes) != 0) {
+		return;
+	}
+	pthread_attr_setstacksize(&attributes, STACK_SIZE);
+	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+	if (pthread_create(&thread, &attributes, serve, patches) == 0) {
+		threads->count++;
+		threads->idle++;
+	}
+	pthread_attr_destroy(&attributes);
+}
+
+void quorate_threads_note_slow(struct client *client)
+{
+	struct threads *threads = &client->patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	client->is_slow = true;
+	threads->slow++;
+	grow(client->patches);
+	pthread_mutex_unlock(&threads->lock);
+}
+
+/* Lets dqlite go on with the statements that have run. */
+static void on_wake(uv_async_t *wake)
+{
+	struct threads *threads = CONTAINER_OF(wake, struct threads, wake);
+	pthread_mutex_lock(&threads->lock);
+	struct client *next = threads->finished.first;
+	threads->finished.first = NULL;
+	pthread_mutex_unlock(&threads->lock);
+	while (next != NULL) {
+		struct client *client = next;
+		next = client->next;
+		if (--threads->unfinished == 0) {
+			uv_unref((uv_handle_t *)wake);
+		}
+		/* This may free the client. */
+		client->after(client->work, 0);
+	}
+}
+
+/* Reports whether a statement only begins or ends a transaction. That takes less time than the way to a thread and back,
+ * or, for a large commit, about as long as the loop needs afterwards to copy its pages. */
+static bool is_brief(sqlite3_stmt *statement)
+{
+	static const char *const verbs[] = { "BEGIN*", "COMMIT*", "SAVEPOINT *", "RELEASE *" };
+	const char *text = sqlite3_sql(statement);
+	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
+		if (sqlite3_strglob(verbs[i], text) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_after_work_cb after)
+{
+	struct patches *patches = loop->data;
+	if (patches == NULL || patches->submitting == NULL) {
+		return __real_uv_queue_work(loop, work, run, after);
+	}
+	struct client *client = patches->submitting;
+	struct threads *threads = &patches->threads;
+	if (!threads->has_wake) {
+		int code = uv_async_init(loop, &threads->wake, on_wake);
+		if (code != 0) {
+			return code;
+		}
+		threads->has_wake = true;
+	}
+	client->work = work;
+	client->run = run;
+	client->after = after;
+	bool runs_here = is_brief(client->statement);
+	/* A statement on the loop has no place among the threads that it could leave. */
+	client->is_slow = runs_here;
+	if (runs_here) {
+		quorate_run_statement(client);
+	}
+	pthread_mutex_lock(&threads->lock);
+	if (runs_here) {
+		finish(threads, client);
+	} else {
+		push(&threads->waiting, client);
+		threads->waiting_count++;
+		grow(patches);
+	}
+	bool has_no_thread = !runs_here && threads->count == 0;
+	if (has_no_thread) {
+		threads->waiting.first = NULL;
+		threads->waiting_count = 0;
+	}
+	pthread_mutex_unlock(&threads->lock);
+	if (has_no_thread) {
+		uv_unref((uv_handle_t *)&threads->wake);
+		return UV_EAGAIN;
+	}
+	if (!runs_here) {
+		pthread_cond_signal(&threads->has_work);
+	}
+	threads->unfinished++;
+	uv_ref((uv_handle_t *)&threads->wake);
+	return 0;
+}
+
+/* raft_io's async_work. Raft still counts the work, and so does not close before its end. */
+static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_async_work_cb done)
+{
+	struct patches *patches = quorate_patches_of(io);
+	/* Raft's own work is a snapshot. All other work is that of a gateway. */
+	if (work->data != &patches->node->raft) {
+		struct exec *exec = work->data;
+		patches->submitting = quorate_client_of(exec->data);
+		if (patches->submitting != NULL) {
+			patches->submitting->statement = exec->stmt;
+		}
+	}
+	int code = patches->async_work(io, work, done);
+	patches->submitting = NULL;
+	return code;
+}
+
+void quorate_threads_begin(struct patches *patches)
+{
+	pthread_mutex_init(&patches->threads.lock, NULL);
+	pthread_cond_init(&patches->threads.has_work, NULL);
+	pthread_cond_init(&patches->threads.has_ended, NULL);
+	patches->async_work = patches->node->raft_io.async_work;
+	patches->node->raft_io.async_work = submit;
+}
+
+/* The node's own thread has ended, or was never started. */
+void quorate_threads_end(struct patches *patches)
+{
+	struct threads *threads = &patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	threads->is_ending = true;
+	pthread_cond_broadcast(&threads->has_work);
+	while (threads->count > 0) {
+		pthread_cond_wait(&threads->has_ended, &threads->lock);
+	}
+	pthread_mutex_unlock(&threads->lock);
+	if (threads->has_wake) {
+		uv_close((uv_handle_t *)&threads->wake, NULL);
+		uv_run(&patches->node->loop, UV_RUN_NOWAIT);
+	}
+	patches->node->raft_io.async_work = patches->async_work;
+	pthread_cond_destroy(&threads->has_ended);
+	pthread_cond_destroy(&threads->has_work);
+	pthread_mutex_destroy(&threads->lock);
+}

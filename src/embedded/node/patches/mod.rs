@@ -1,0 +1,184 @@
+//! The patches of libdqlite. `README.md` in this folder has their table: the fault, the versions, the test, and the change
+//! in dqlite that would retire each.
+//!
+//! The libdqlite that this project builds has them [`linked`] in. That of a [`system`] is patched from outside, if the table
+//! lists its version. Nothing outside this folder depends on the inside of libdqlite.
+#![allow(unsafe_code)]
+
+mod linked;
+pub(super) mod system;
+
+use std::env;
+use std::ffi::c_void;
+use std::ops::Range;
+use std::path::Path;
+use std::ptr::NonNull;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) use crate::embedded::node::patches::system::failed_writes::FailedWrites;
+
+use crate::config::parse_switch;
+use crate::embedded::node::patches::system::{clock, memory};
+use crate::embedded::node::version::Version;
+use crate::error::{Error, ErrorKind, Result};
+
+/// The environment variable that turns all patches off.
+pub(crate) const PATCHES_VARIABLE: &str = "QUORATE_PATCHES";
+
+/// The patches of the library.
+pub(super) enum Patches {
+    Off,
+    Linked(linked::Functions),
+    System(system::Installed),
+}
+
+impl Patches {
+    /// Patches the library that was opened as `name`. It must have no node yet.
+    pub(super) fn install(
+        library: &'static libloading::Library,
+        name: &Path,
+        version: Version,
+    ) -> Result<Patches> {
+        if !are_wanted()? {
+            return Ok(Patches::Off);
+        }
+        Ok(match linked::Functions::look_up(library, version) {
+            Some(functions) => Patches::Linked(functions),
+            None => Patches::System(system::Installed::new(library, name, version)),
+        })
+    }
+
+    /// Runs `create`, which creates a node, and returns the patches for that node.
+    pub(super) fn create<T>(&'static self, create: impl FnOnce() -> T) -> (T, NodePatches) {
+        match self {
+            Patches::Off => (create(), NodePatches::None),
+            Patches::Linked(functions) => (create(), NodePatches::Unattached(functions)),
+            Patches::System(installed) => {
+                let (created, node) = installed.create(create);
+                (created, NodePatches::System(node))
+            }
+        }
+    }
+}
+
+fn are_wanted() -> Result<bool> {
+    let Some(value) = env::var_os(PATCHES_VARIABLE).filter(|value| !value.is_empty()) else {
+        return Ok(true);
+    };
+    value.to_str().and_then(parse_switch).ok_or_else(|| {
+        let message = format!("{PATCHES_VARIABLE} is {value:?}, which is not on or off");
+        Error::new(ErrorKind::Config, message)
+    })
+}
+
+/// The patches of one node.
+#[derive(Default)]
+pub(super) enum NodePatches {
+    #[default]
+    None,
+    Unattached(&'static linked::Functions),
+    Linked(linked::Node),
+    System(system::Node),
+}
+
+impl NodePatches {
+    /// Patches the node. `exact` is the address of its VFS, if it is to send each value as it is stored.
+    ///
+    /// # Safety
+    ///
+    /// `node` must be the node that was created with these patches, and not started. It must not be destroyed before
+    /// [`detach`](Self::detach).
+    pub(super) unsafe fn attach(
+        &mut self,
+        node: NonNull<c_void>,
+        exact: Option<usize>,
+        is_on_disk: bool,
+    ) -> Result<()> {
+        // SAFETY: the caller guarantees the node.
+        unsafe {
+            match self {
+                NodePatches::Unattached(functions) => {
+                    *self = NodePatches::Linked(functions.attach(node, exact.is_some())?);
+                }
+                NodePatches::System(patches) => patches.attach(node, exact, is_on_disk),
+                NodePatches::None | NodePatches::Linked(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// # Safety
+    ///
+    /// The node's thread must have ended or never have run, and its [`Clock`] and [`SnapshotParams`] must not be used again.
+    pub(super) unsafe fn detach(&mut self) {
+        if let NodePatches::Linked(node) = std::mem::take(self) {
+            // SAFETY: guaranteed by the caller.
+            unsafe { node.detach() };
+        }
+    }
+
+    pub(super) fn clock(&self) -> Option<Clock> {
+        match self {
+            NodePatches::Linked(node) => Some(Clock::Linked(*node)),
+            NodePatches::System(node) => node.clock().map(Clock::System),
+            NodePatches::None | NodePatches::Unattached(_) => None,
+        }
+    }
+
+    /// Finds the snapshot parameters. `set` calls libdqlite's setter, and they may be left at arbitrary values.
+    ///
+    /// # Safety
+    ///
+    /// The node must not be started, and must outlive the result.
+    pub(super) unsafe fn snapshot_params(
+        &self,
+        set: impl FnMut(u32, u32) -> Result<()>,
+    ) -> Result<Option<SnapshotParams>> {
+        Ok(match self {
+            NodePatches::Linked(node) => Some(SnapshotParams::Linked(*node)),
+            NodePatches::System(node) => {
+                // SAFETY: guaranteed by the caller.
+                unsafe { node.snapshot_params(set) }?.map(SnapshotParams::System)
+            }
+            NodePatches::None | NodePatches::Unattached(_) => None,
+        })
+    }
+
+    pub(super) fn failed_writes(&self) -> Option<Arc<FailedWrites>> {
+        match self {
+            NodePatches::System(node) => node.failed_writes(),
+            _ => None,
+        }
+    }
+}
+
+/// The clock by which the raft of a node measures its timeouts.
+pub(super) enum Clock {
+    Linked(linked::Node),
+    System(Range<usize>),
+}
+
+impl Clock {
+    pub(super) fn advance(&self, by: Duration) {
+        match self {
+            Clock::Linked(node) => node.advance_clock(by),
+            Clock::System(memory) => clock::advance(memory, by),
+        }
+    }
+}
+
+/// The threshold and the trailing of a node that runs. libdqlite's own setter refuses them then.
+pub(super) enum SnapshotParams {
+    Linked(linked::Node),
+    System(memory::SnapshotParams),
+}
+
+impl SnapshotParams {
+    pub(super) fn set(&self, threshold: u32, trailing: u32) {
+        match self {
+            SnapshotParams::Linked(node) => node.set_snapshot_params(threshold, trailing),
+            SnapshotParams::System(place) => place.set(threshold, trailing),
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Keeps a leader of 1.11 from going on after a failed write to its log.
+//!
+//! Raft before 0.16 sends an entry to the followers while it writes it. If the write fails, it gives the same index and term
+//! to the next entry (`appendLeaderCb` in its `replication.c`), which the followers confirm without storing it. So the log
+//! takes no entry after such a failure, and the node is told to stop. A node that has never called another one goes on.
+#![allow(unsafe_code)]
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::ffi::{c_char, c_int, c_uint, c_void};
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use crate::embedded::node::patches::system::imports::{Object, imported};
+use crate::lock::Mutex;
+use crate::process::PerProcess;
+
+// From `raft.h`.
+const LEADER: c_int = 3;
+const CANCELED: c_int = 13;
+const IO_ERROR: c_int = 18;
+
+type Pointer = *mut c_void;
+type Appended = unsafe extern "C" fn(Pointer, c_int);
+type Append = unsafe extern "C" fn(*mut Io, Pointer, Pointer, c_uint, Appended) -> c_int;
+
+/// The beginning of `struct raft_io`, which a program may implement, and so is part of raft's public interface.
+#[repr(C)]
+struct Io {
+    version: c_int,
+    /// The `struct raft`, once that is initialised.
+    data: Pointer,
+    implementation: Pointer,
+    message: [c_char; 256],
+    /// From `init` to `send`.
+    other_functions: [Pointer; 9],
+    append: Append,
+}
+
+struct Functions {
+    init: unsafe extern "C" fn(Pointer, *mut Io, Pointer, u64, *const c_char) -> c_int,
+    state: unsafe extern "C" fn(Pointer) -> c_int,
+}
+
+static RAFT: OnceLock<Functions> = OnceLock::new();
+/// All nodes have the same one.
+static APPEND: OnceLock<Append> = OnceLock::new();
+
+#[derive(Default)]
+struct Logs {
+    /// By the address of their `raft_io`.
+    nodes: HashMap<usize, Arc<FailedWrites>>,
+    /// The writes of leaders that are in progress, by the address of their request.
+    writes: HashMap<usize, (Appended, Arc<FailedWrites>)>,
+}
+
+static LOGS: PerProcess<Mutex<Logs>> = PerProcess::new();
+
+thread_local! {
+    /// The address of the `raft_io` that this thread has initialised last.
+    static CREATED: Cell<Option<usize>> = const { Cell::new(None) };
+}
+
+/// What is known of the writes of one node.
+#[derive(Default)]
+pub(crate) struct FailedWrites {
+    has_peer: AtomicBool,
+    has_failed: AtomicBool,
+    stop: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+}
+
+impl FailedWrites {
+    /// Notes that the node calls another one, which may get its entries.
+    pub(crate) fn note_peer(&self) {
+        self.has_peer.store(true, Ordering::SeqCst);
+    }
+
+    /// Calls `stop` once a write has failed, on the node's own thread or on this one.
+    pub(crate) fn on_failure(&self, stop: impl FnOnce() + Send + 'static) {
+        *self.stop.lock() = Some(Box::new(stop));
+        self.stop_if_failed();
+    }
+
+    fn stop_if_failed(&self) {
+        let has_failed = |_: &mut _| self.has_failed.load(Ordering::SeqCst);
+        let stop = self.stop.lock().take_if(has_failed);
+        if let Some(stop) = stop {
+            stop();
+        }
+    }
+}
+
+/// The writes of a node are watched while this lives.
+pub(super) struct Watch(usize, Arc<FailedWrites>);
+
+impl Watch {
+    pub(super) fn state(&self) -> Arc<FailedWrites> {
+        Arc::clone(&self.1)
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        // A node that was abandoned may still run.
+        if !self.1.has_failed.load(Ordering::SeqCst) {
+            let nodes = &mut LOGS.get().lock().nodes;
+            nodes.retain(|io, node| *io != self.0 || !Arc::ptr_eq(node, &self.1));
+        }
+    }
+}
+
+/// Makes `object`, which is `library`, call [`init`].
+pub(super) fn install(library: &'static libloading::Library, object: &Object) -> io::Result<()> {
+    // SAFETY: the types are those of `raft.h`, and libdqlite is never unloaded.
+    unsafe {
+        let functions = Functions {
+            init: imported(library, c"raft_init")?,
+            state: imported(library, c"raft_state")?,
+        };
+        RAFT.get_or_init(|| functions);
+        object.replace(c"raft_init", init as *const ())
+    }
+}
+
+/// Runs `create`, and watches the node that it creates, if this patch is installed.
+pub(super) fn watch<T>(create: impl FnOnce() -> T) -> (T, Option<Watch>) {
+    CREATED.set(None);
+    let created = create();
+    let watch = CREATED.take().map(|io| {
+        let state = Arc::<FailedWrites>::default();
+        LOGS.get().lock().nodes.insert(io, Arc::clone(&state));
+        Watch(io, state)
+    });
+    (created, watch)
+}
+
+/// `raft_init`, which also makes raft call [`append`].
+unsafe extern "C" fn init(
+    raft: Pointer,
+    io: *mut Io,
+    machine: Pointer,
+    id: u64,
+    address: *const c_char,
+) -> c_int {
+    // SAFETY: these are the arguments of the original. `io` is initialised, and no other thread knows it yet.
+    unsafe {
+        let code = (RAFT.get()).map_or(IO_ERROR, |one| (one.init)(raft, io, machine, id, address));
+        if code == 0 && (*io).data == raft {
+            APPEND.get_or_init(|| (*io).append);
+            (*io).append = append;
+            CREATED.set(Some(io.addr()));
+        }
+        code
+    }
+}
+
+/// Raft sends no entry that this function refuses.
+unsafe extern "C" fn append(
+    io: *mut Io,
+    request: Pointer,
+    entries: Pointer,
+    count: c_uint,
+    done: Appended,
+) -> c_int {
+    let (Some(raft), Some(original)) = (RAFT.get(), APPEND.get()) else {
+        return IO_ERROR;
+    };
+    // SAFETY: these are the arguments of the original, and `init` has checked what `data` is.
+    unsafe {
+        let node = LOGS.get().lock().nodes.get(&io.addr()).cloned();
+        let Some(node) = node.filter(|_| (raft.state)((*io).data) == LEADER) else {
+            return original(io, request, entries, count, done);
+        };
+        if node.has_failed.load(Ordering::SeqCst) {
+            return IO_ERROR;
+        }
+        (LOGS.get().lock().writes).insert(request.addr(), (done, node));
+        let code = original(io, request, entries, count, appended);
+        if code != 0 {
+            LOGS.get().lock().writes.remove(&request.addr());
+        }
+        code
+    }
+}
+
+unsafe extern "C" fn appended(request: Pointer, status: c_int) {
+    let Some((done, node)) = LOGS.get().lock().writes.remove(&request.addr()) else {
+        return;
+    };
+    // Writes are cancelled when the node stops.
+    if status != 0 && status != CANCELED && node.has_peer.load(Ordering::SeqCst) {
+        node.has_failed.store(true, Ordering::SeqCst);
+        node.stop_if_failed();
+    }
+    // SAFETY: this is the function that raft has given for this request.
+    unsafe { done(request, status) }
+}

@@ -1,0 +1,35 @@
+//! The version of libdqlite, which some releases give wrongly, and what an old one risks.
+#![allow(unsafe_code)]
+
+/// The major, minor and release number.
+pub(super) type Version = (u32, u32, u32);
+
+/// What a library reports, a function that it exports, and the version that it is then. The first row that fits holds.
+///
+/// 1.11.0 and 1.11.1 differ only in their tests.
+const CORRECTIONS: [(Version, &str, Version); 3] = [
+    ((1, 10, 0), "gateway__leader_close", (1, 11, 1)),
+    ((1, 14, 0), "dqlite_server_create", (1, 15, 1)),
+    ((1, 14, 0), "dqlite_node_handover", (1, 15, 0)),
+];
+
+/// Returns the true version of a library that has `reported` this one.
+pub(super) fn corrected(reported: Version, library: &libloading::Library) -> Version {
+    // SAFETY: the function is not called.
+    let has = |symbol: &str| unsafe { library.get::<*const ()>(symbol.as_bytes()) }.is_ok();
+    let mut rows = CORRECTIONS.iter();
+    rows.find(|(says, symbol, _)| *says == reported && has(symbol))
+        .map_or(reported, |(_, _, version)| *version)
+}
+
+/// Returns what the operator of a node with this version has to know.
+pub(super) fn risk(version: Version) -> Option<String> {
+    let (major, minor, release) = version;
+    (version < (1, 12, 0)).then(|| {
+        format!(
+            "this node runs dqlite {major}.{minor}.{release}: a slow statement holds up all clients and replication, and a \
+             leader whose disk is full has to stop, or its cluster loses acknowledged writes; use the dqlite that comes with \
+             the packages of quorate"
+        )
+    })
+}
