@@ -96,6 +96,7 @@ fuzz:
 install-deps:
 	@scripts/install-deps.sh all
 
+include scripts/make/engine.mk
 include scripts/make/test.mk
 include scripts/make/ffi.mk
 include scripts/make/bindings.mk

@@ -34,6 +34,13 @@ need_libdqlite() {
         need "libdqlite (libdqlite.so.0, or its file named by QUORATE_LIBDQLITE)" libdqlite0
 }
 
+need_engine() {
+    need_compiler
+    # Without apt there are no sources to build it from.
+    has apt-get || return 0
+    has dpkg-source || need "dpkg-source, which unpacks the sources of the engine" dpkg-dev
+}
+
 need_pkg_config() {
     has pkg-config || need pkg-config pkg-config
 }
@@ -242,8 +249,11 @@ if ! has cargo; then
 fi
 
 case $purpose in
+engine)
+    need_engine
+    ;;
 demo)
-    need_compiler
+    need_engine
     need_libdqlite
     ;;
 bench)
@@ -321,7 +331,7 @@ libraries)
     need_venv
     ;;
 test | all)
-    need_compiler
+    need_engine
     need_go
     need_networks
     need_libdqlite
@@ -334,7 +344,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|engines|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|engines|all" >&2
     exit 2
     ;;
 esac

@@ -1,26 +1,20 @@
-//! libdqlite, opened at run time: its path, the table of its functions, and its version.
+//! libdqlite, opened at run time: the table of its functions, and its version.
 #![allow(unsafe_code)]
 
+use std::env;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use crate::embedded::node::exit::Uv;
 use crate::embedded::node::imports::Object;
+use crate::embedded::node::search::{choose, version_of};
 use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
 use crate::embedded::node::{clock, columns, memory};
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 
-/// The name by which the dynamic linker knows libdqlite 1.x.
-const SONAME: &str = "libdqlite.so.0";
-
 /// The environment variable that names another file to open.
 pub(crate) const PATH_VARIABLE: &str = "QUORATE_LIBDQLITE";
-
-/// The folder, beside the file of this library or program, in which a package may bring a libdqlite. Its file `version`
-/// has the version, such as `1.11.1`.
-const BUNDLE: &str = "engine";
 
 /// A node object of libdqlite, which is used only through a pointer.
 pub(super) type RawHandle = c_void;
@@ -249,40 +243,6 @@ impl Library {
                 ),
             )
         })
-    }
-}
-
-fn version_of(number: c_int) -> (u32, u32, u32) {
-    let number = u32::try_from(number).unwrap_or(0);
-    (number / 10_000, number / 100 % 100, number % 100)
-}
-
-/// Returns the libdqlite that the package has brought, unless there is none or the system has a newer one.
-fn choose() -> PathBuf {
-    match bundled() {
-        Some((path, version)) if system_version().is_none_or(|system| system <= version) => path,
-        _ => SONAME.into(),
-    }
-}
-
-/// Returns the file and the version of the libdqlite in [`BUNDLE`].
-fn bundled() -> Option<(PathBuf, (u32, u32, u32))> {
-    let own = Object::at((bundled as *const ()).addr())?.path().ok()?;
-    let folder = own.parent()?.join(BUNDLE);
-    let version = fs::read_to_string(folder.join("version")).ok()?;
-    let mut numbers = version.trim().split('.').map(|number| number.parse().ok());
-    let version = (numbers.next()??, numbers.next()??, numbers.next()??);
-    let path = folder.join(SONAME);
-    path.is_file().then_some((path, version))
-}
-
-/// Returns the version that the system's libdqlite reports, and unloads it.
-fn system_version() -> Option<(u32, u32, u32)> {
-    // SAFETY: as in `Library::load`. The function takes no arguments and reads a constant.
-    unsafe {
-        let library = libloading::Library::new(SONAME).ok()?;
-        let number = library.get::<unsafe extern "C" fn() -> c_int>(b"dqlite_version_number\0");
-        Some(version_of(number.ok()?()))
     }
 }
 

@@ -66,6 +66,7 @@ mod files;
 mod finalize;
 mod history;
 mod identity;
+mod image;
 #[cfg_attr(not(target_os = "linux"), path = "no_imports.rs")]
 mod imports;
 mod library;
@@ -80,6 +81,7 @@ mod recovery;
 mod relay;
 mod running;
 mod salvage;
+mod search;
 mod sqlite;
 mod startup;
 mod storage;

@@ -1,0 +1,47 @@
+# shellcheck shell=sh
+# Sourced by the scripts that fetch from other suites of Debian than the system's. apt gets a state of its own, so nothing of the
+# system changes and no root is needed.
+#
+# The packages come from the mirror that this system's apt uses for Debian, or from DEBIAN_MIRROR, and apt checks their signatures.
+# The script ends with the status 3 on a system that has no apt, no such mirror, or no keys of Debian.
+
+unavailable() {
+    echo "cannot fetch from Debian: $1" >&2
+    exit 3
+}
+
+# apt_prepare FOLDER deb|deb-src ARCHITECTURE SUITE...
+apt_prepare() {
+    command -v apt-get >/dev/null || unavailable "this system has no apt-get"
+    keys=/usr/share/keyrings/debian-archive-keyring.gpg
+    [ -e $keys ] || unavailable "install the package debian-archive-keyring"
+    mirror=${DEBIAN_MIRROR:-}
+    if [ -z "$mirror" ] && grep -qx ID=debian /etc/os-release; then
+        own_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+        # Other archives have a suite of this name too. Debian's own also has its updates.
+        uris=$(apt-get --print-uris update)
+        mirror=$(for name in "$own_suite-updates" "$own_suite"; do
+            echo "$uris" | sed -n "s|^'\(.*\)/dists/$name/InRelease'.*|\1|p"
+        done | head -n 1)
+    fi
+    [ -n "$mirror" ] || unavailable "apt knows no mirror of Debian; name one in DEBIAN_MIRROR, such as http://deb.debian.org/debian"
+
+    apt_state=$1 apt_kind=$2 apt_architecture=$3
+    shift 3
+    mkdir -p "$apt_state/lists/partial" "$apt_state/cache/archives/partial" "$apt_state/empty"
+    : >"$apt_state/status"
+    for name in "$@"; do
+        echo "$apt_kind [arch=$apt_architecture signed-by=$keys] $mirror $name main"
+    done | sort -u >"$apt_state/suite.list"
+}
+
+# apt ARGUMENT...: apt-get with that state. Prints only if it fails.
+apt() {
+    apt-get -qq -o Dir::Etc::sourcelist="$apt_state/suite.list" -o Dir::Etc::sourceparts="$apt_state/empty" \
+        -o Dir::State::lists="$apt_state/lists" -o Dir::State::status="$apt_state/status" -o Dir::Cache="$apt_state/cache" \
+        -o APT::Architecture="$apt_architecture" -o APT::Architectures="$apt_architecture" -o Acquire::Languages=none \
+        -o Acquire::Retries=3 -o Debug::NoLocking=true "$@" >"$apt_state/log" 2>&1 || {
+        cat "$apt_state/log" >&2
+        return 1
+    }
+}
