@@ -9,7 +9,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_TARGETS ?=
 
 # What the tests of the other languages need of Rust, with the options of `cargo test --all-features`, so that nothing is built twice.
-DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
+DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
@@ -18,12 +18,14 @@ DEBUG_BUILD := cargo build --all-features --lib --bin quorate --example standin
 help:
 	@echo "make               the libraries and the program, as make install copies them"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"
+	@echo "make engine        dqlite and SQLite as the packages have them, from Debian's source, for the programs in target"
 	@echo "make quick         the lints and the tests of the core"
 	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
 	@echo "make rust-test     the tests of the crate and the program, with real servers"
+	@echo "make test-old-engine  all tests of tests/dqlite and tests/nodes with the system's libdqlite"
 	@echo "make test-debian-13  all tests of tests/dqlite with Debian 13's libdqlite, which it fetches"
 	@echo "make test-damage   damage to each file of a closed directory, at many places"
-	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on two engines"
+	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on three engines"
 	@echo "make test-portable  the tests of Rust and the conformance suite, with the calls that the library makes on macOS"
 	@echo "make test-picodata PICODATA=PATH  recordings, conformance, all languages and the fault campaign on real Picodata clusters"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
@@ -39,14 +41,14 @@ help:
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"
 	@echo "make fuzz          each fuzz target, or FUZZ_TARGETS, for FUZZ_SECONDS (60 unless set), with a nightly Rust"
 	@echo "make header        write include/quorate.h and include/symbols.txt anew"
-	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set: C, and the program"
+	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set: C, the program, and the engine"
 	@echo "make uninstall     remove what install has installed"
 	@echo "make c-test        the C programs: plainly, under the sanitizers, under valgrind; also named ffi-test"
 	@echo "make ffi-bench     what the C interface costs, beside the Rust one"
 	@echo "make python-test   the Python package: its tests, SQLAlchemy's suite, the wheel in a clean environment"
 	@echo "make python-test-on INTERPRETER=python3.9    its tests with another Python"
 	@echo "make python-bench  a million rows into pandas, beside sqlite3"
-	@echo "make wheel         the Python package with the library, the program and an engine inside, into target/wheels"
+	@echo "make wheel         the Python package with the library, the program and the engine inside, into target/wheels"
 	@echo "make deb           a Debian package of what make install installs, into target/packages"
 	@echo "make packages      wheels and Go packages for Linux, with each libc, and for macOS, which need no Rust"
 	@echo "make go-test       the Go packages, with the race detector, against real servers"
@@ -54,6 +56,7 @@ help:
 	@echo "make install-deps  what the targets above need"
 
 demo:
+	@$(ENGINE_BUILD)
 	@scripts/install-deps.sh demo
 	@cargo run --bin quorate -- demo
 
@@ -75,11 +78,11 @@ test-released:
 	@scripts/install-deps.sh test
 	tests/released/run.sh
 
-directory-load:
+directory-load: engine
 	@scripts/install-deps.sh rust
 	QUORATE_TEST_SECONDS=60 cargo test --all-features --test nodes host::eight_processes -- --nocapture
 
-bench:
+bench: engine
 	@scripts/install-deps.sh bench
 	cargo bench --bench dqlite
 	cargo bench --bench postgres

@@ -3,7 +3,8 @@
 #
 #     build.sh FOLDER
 #
-# FOLDER gets libdqlite.so.0, its `version`, the list `components`, and `licenses`. The status is 3 if the sources cannot be had.
+# FOLDER gets libdqlite.so.0, its `version`, the list `components`, and `licenses`. The status is 3 if the sources cannot be had,
+# or are of an untested version that does not compile.
 # ENGINE_CC is the compiler, cc unless set. With ENGINE_RELEASE=1, only the versions that the file `versions` lists are accepted.
 #
 # Sources, objects and libraries are kept in ~/.cache/quorate/engine, each under a hash of what it is made of, so a second run
@@ -12,7 +13,6 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/versions"
 [ $# = 1 ] || { echo "usage: $0 FOLDER" >&2; exit 2; }
-[ "$(uname)" = Linux ] || { echo "dqlite runs on Linux alone" >&2; exit 3; }
 folder=$1
 linked=$here/../src/embedded/node/patches/linked
 cc=${ENGINE_CC:-cc}
@@ -45,6 +45,8 @@ version_of() {
 doubt() {
     echo "the engine: $1" >&2
     [ -z "${ENGINE_RELEASE:-}" ] || exit 1
+    # A failure to compile is then no fault of ours, and counts as sources that cannot be had.
+    trap '[ $? = 0 ] || { echo "the engine: this version cannot be built" >&2; exit 3; }' EXIT
 }
 # check NAME TESTED
 check() {
@@ -60,7 +62,7 @@ check sqlite "$SQLITE_TESTED"
 
 objects=$cache/objects-$({
     cat "$sources/checksums" "$here/compile.mk"
-    echo "${cc#*/bin/}"
+    echo "${cc##*/}"
     $cc --version
     $cc -dumpmachine
 } | key)
@@ -106,6 +108,7 @@ if [ ! -e "$built" ]; then
     mv "$new" "$built"
 fi
 
+trap - EXIT
 cmp -s "$built/key" "$folder/key" && exit
 if [ -e "$folder" ] && [ ! -e "$folder/key" ] && [ -n "$(ls -A "$folder")" ]; then
     echo "$folder has other files: name an empty folder" >&2

@@ -3,6 +3,7 @@
 # Where the sources cannot be had, it says so and succeeds. Run by `make engine`.
 set -eu
 cd "$(dirname "$0")/.."
+[ "$(uname)" = Linux ] || exit 0
 target=${CARGO_TARGET_DIR:-target}
 status=0
 engine/build.sh "$target/engine" || status=$?

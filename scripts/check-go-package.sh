@@ -11,6 +11,7 @@ sh scripts/stage.sh
 architecture=$(go env GOARCH)
 mkdir "$work/libraries" "$work/program"
 cp target/release/stage/libquorate.a "$work/libraries/libquorate_${architecture}_gnu.a"
+[ ! -e target/engine ] || cp -R target/engine/licenses "$work/libraries"
 archive=$(sh scripts/go-package.sh "$work/libraries" "$work")
 
 tar -C "$work" -xf "$archive"
@@ -21,6 +22,17 @@ go mod edit -replace "github.com/quorate/quorate/bindings/go=$(ls -d ../quorate-
 go mod tidy 2>/dev/null
 PKG_CONFIG=/nonexistent CARGO=/nonexistent go build -o program .
 ./program "dqlite://$work/data/main"
+if [ -e "$root/target/engine" ]; then
+    # The program has the engine inside, and the archive its licence.
+    mkdir version
+    cp "$root/bindings/go/testdata/sqlite_version.go" version
+    PKG_CONFIG=/nonexistent go build -o sqlite-version ./version
+    found=$(env -u QUORATE_LIBDQLITE ./sqlite-version "dqlite://$work/version/main?node_process=caller")
+    grep -q "^sqlite $found " ../quorate-go-*/LICENSE-ENGINE/README || {
+        echo "a program of the archive runs SQLite $found, which is not that of the engine" >&2
+        exit 1
+    }
+fi
 
 # A program for go-dqlite needs one line. So does each further replacement, and all link together with our own packages.
 mkdir "$work/mover"

@@ -19,6 +19,8 @@ mkdir -p "$root/DEBIAN" "$documents" "$work/debian" target/packages
 DESTDIR=$root PREFIX=/usr LIBDIR=/usr/lib/$triplet sh scripts/install.sh
 strip --strip-unneeded "$root/usr/bin/quorate" "$root/usr/lib/$triplet/libquorate.so.$version"
 chmod 644 "$root/usr/lib/$triplet/libquorate.so.$version"
+engine=$root/usr/lib/$triplet/quorate/engine
+[ -e "$engine" ] || echo "the package has no engine, and recommends the system's libdqlite" >&2
 gzip -9n "$root/usr/share/man/man1/quorate.1"
 # Where Debian's zsh looks.
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
@@ -26,6 +28,12 @@ mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
 {
     echo 'Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/'
     printf '\nFiles: *\nCopyright: %s\nLicense: MIT or Apache-2.0\n' "$(sed -n 's/^Copyright (c) //p' LICENSE-MIT)"
+    if [ -e "$engine" ]; then
+        printf '\nFiles: usr/lib/*/quorate/engine/* usr/lib/*/libquorate.a\n'
+        printf 'Copyright: Canonical Ltd., the contributors of libuv, Yann Collet\n'
+        printf 'License: LGPL-3 with linking exception, and MIT, and BSD-2-clause\n'
+        printf ' The texts and the source of dqlite are in /usr/lib/quorate/engine/licenses.\n'
+    fi
     printf '\nLicense: Apache-2.0\n The text is in /usr/share/common-licenses/Apache-2.0.\n\nLicense: MIT\n'
     sed 's/^$/./; s/^/ /' LICENSE-MIT
 } >"$documents/copyright"
@@ -36,8 +44,7 @@ printf 'quorate (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s
 echo "libquorate ${version%%.*} quorate (>= $version)" >"$root/DEBIAN/shlibs"
 echo 'activate-noawait ldconfig' >"$root/DEBIAN/triggers"
 printf 'Source: quorate\n\nPackage: quorate\nArchitecture: any\n' >"$work/debian/control"
-depends=$(cd "$work" && dpkg-shlibdeps -O -Sroot root/usr/bin/quorate "root/usr/lib/$triplet/libquorate.so.$version")
-# libdqlite is opened by programs that run a node, as those with a database in a directory do. Clients do without it.
+depends=$(cd "$work" && find root/usr -type f \( -name quorate -path '*/bin/*' -o -name '*.so.*' \) -exec dpkg-shlibdeps -O -Sroot {} +)
 cat >"$root/DEBIAN/control" <<END
 Package: quorate
 Version: $version
@@ -45,7 +52,6 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}
-Recommends: libdqlite0
 Suggests: pkg-config
 Section: database
 Priority: optional
@@ -54,4 +60,6 @@ Description: blocking driver and shell for dqlite, Picodata and PostgreSQL
  what is needed to compile programs in C and Go with it, and the program
  quorate: a shell, checks of clusters, and nodes of dqlite.
 END
+# libdqlite is opened by programs that run a node, as those with a database in a directory do. Clients do without it.
+[ -e "$engine" ] || echo 'Recommends: libdqlite0' >>"$root/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$root" target/packages

@@ -24,7 +24,7 @@ apt_prepare() {
             echo "$uris" | sed -n "s|^'\(.*\)/dists/$name/InRelease'.*|\1|p"
         done | head -n 1)
     fi
-    [ -n "$mirror" ] || unavailable "apt knows no mirror of Debian; name one in DEBIAN_MIRROR, such as http://deb.debian.org/debian"
+    [ -n "$mirror" ] || unavailable "apt knows no mirror of Debian; name one in DEBIAN_MIRROR"
 
     apt_state=$1 apt_kind=$2 apt_architecture=$3
     shift 3

@@ -4,7 +4,7 @@
 #     go-package.sh LIBRARIES OUTPUT
 #
 # The directory LIBRARIES has a libquorate_ARCHITECTURE_LIBC.a for each platform, such as libquorate_amd64_gnu.a, and for
-# macOS a libquorate_darwin_ARCHITECTURE.a.
+# macOS a libquorate_darwin_ARCHITECTURE.a. If those for glibc have the engine inside, its licences are in LIBRARIES/licenses.
 #
 # On other platforms the packed module asks pkg-config, as the one in the repository does.
 #
@@ -21,6 +21,7 @@ mkdir -p "$work/$name" "$2"
 tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude=test.sh --exclude=check.sh --exclude=./compat --exclude=./libraries \
     --exclude=./internal/examples --exclude=./internal/readme --exclude=./internal/testcluster -c . | tar -x -C "$work/$name"
 cp LICENSE-* "$work/$name"
+[ ! -e "$1/licenses" ] || cp -R "$1/licenses" "$work/$name/LICENSE-ENGINE"
 
 capi=$work/$name/internal/capi
 platforms=

@@ -27,8 +27,8 @@ need_compiler() {
 }
 
 need_libdqlite() {
-    # Opened at run time, by nodes alone.
-    test -n "${QUORATE_LIBDQLITE:-}" && return
+    # Opened at run time, by the nodes of an old version in the tests, and by all where there is no engine.
+    case ${QUORATE_LIBDQLITE:-} in */*) return ;; esac
     # Not grep -q: it would end ldconfig's output early, with an error.
     ldconfig -p 2>/dev/null | grep -F libdqlite.so.0 >/dev/null ||
         need "libdqlite (libdqlite.so.0, or its file named by QUORATE_LIBDQLITE)" libdqlite0
@@ -204,7 +204,7 @@ make_cargo_deny() {
 }
 
 make_wheel_tools() {
-    # Debian 12 has too old a patchelf, which renames the libraries of the engine.
+    # auditwheel asks for a later patchelf than Debian 12 has.
     make_tools wheel-tools "auditwheel>=6.8.2 patchelf wheel"
 }
 
@@ -253,8 +253,8 @@ engine)
     need_engine
     ;;
 demo)
-    need_engine
-    need_libdqlite
+    need_compiler
+    [ -e "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/engine" ] || need_libdqlite
     ;;
 bench)
     need_compiler
@@ -295,6 +295,7 @@ python)
     need_packages
     ;;
 wheel | packages)
+    need_engine
     need_packages
     ;;
 deb)
@@ -338,7 +339,6 @@ test | all)
     need_c_programs
     need_test_servers
     need_libpq
-    need_other_engines
     need_packages
     need_component fmt rustfmt
     need_component clippy clippy

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the header, both libraries and their files for pkg-config and CMake under $DESTDIR$PREFIX, and, where it is built, the
-# program with its manual page and completions. $LIBDIR is where libraries go, PREFIX/lib unless set.
+# program with its manual page and completions, and the engine. $LIBDIR is where libraries go, PREFIX/lib unless set.
 # After `make` it only copies.
 set -eu
 
@@ -43,6 +43,19 @@ for place in pkgconfig/quorate.pc pkgconfig/quorate-static.pc cmake/quorate/quor
         "scripts/${place##*/}.in" >"$filled"
     put 644 "$filled" "$libraries/$place"
 done
+
+if [ -e "$stage/engine" ]; then
+    rm -rf "$libraries/quorate/engine"
+    (cd "$stage" && find engine -type f ! -name key) | while read -r part; do
+        put 644 "$stage/$part" "$libraries/quorate/$part"
+    done
+    # The library looks beside itself, and the program in PREFIX/lib.
+    mkdir -p "$root/lib/quorate"
+    if [ "$(cd "$root/lib/quorate" && pwd -P)" != "$(cd "$libraries/quorate" && pwd -P)" ]; then
+        rm -rf "$root/lib/quorate/engine"
+        ln -sr "$libraries/quorate/engine" "$root/lib/quorate/engine"
+    fi
+fi
 
 [ -e "$stage/quorate" ] || exit 0
 put 755 "$stage/quorate" "$root/bin/quorate"

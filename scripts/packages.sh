@@ -48,19 +48,27 @@ for target in "$@"; do
     fi
     rename=
     unwinder=
+    image=
     zig_target=$target.2.17
     if [ "$libc" = musl ]; then
         rename=--redefine-syms=$libraries/musl
         # Whatever compiler links the program: that of Debian's musl-tools has one for glibc alone.
         unwinder=$(rustc --print target-libdir --target "$target")/self-contained/libunwind.a
         zig_target=$target
+    else
+        engine=$PWD/target/engine-$machine
+        export ENGINE_CC="python-zig cc -target $machine-linux-gnu.2.17"
+        ENGINE_RELEASE=1 engine/build.sh "$engine"
+        image=$libraries/image.o
+        engine/image.sh "$engine" "$image"
+        [ -e "$libraries/licenses" ] || cp -R "$engine/licenses" "$libraries"
     fi
     cargo zigbuild --release --lib --no-default-features --features sqlite-store --target "$zig_target"
     built=target/$target/release
 
     # As scripts/stage.sh does it with the tools of the system, which know its own architecture alone.
     # shellcheck disable=SC2086 # a file, or none
-    "$llvm/rust-lld" -flavor gnu -r --whole-archive "$built/libquorate.a" $unwinder -o "$libraries/quorate.o"
+    "$llvm/rust-lld" -flavor gnu -r --whole-archive "$built/libquorate.a" $unwinder $image -o "$libraries/quorate.o"
     "$llvm/llvm-objcopy" -w --strip-debug --keep-global-symbol='quorate_*' "$libraries/quorate.o"
     # shellcheck disable=SC2086 # an option, or none
     "$llvm/llvm-objcopy" $rename "$libraries/quorate.o"
@@ -70,9 +78,9 @@ for target in "$@"; do
         "$llvm/llvm-objcopy" --strip-debug "$built/libquorate.so" "$libraries/libquorate.so"
         cargo zigbuild --release --bin quorate --target "$zig_target"
         "$llvm/llvm-objcopy" --strip-debug "$built/quorate" "$libraries/quorate"
-        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine"
+        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine" "$engine"
         rm "$libraries/quorate"
     fi
 done
-rm -f "$libraries/quorate.o"
+rm -f "$libraries"/*.o
 sh scripts/go-package.sh "$libraries" target/packages

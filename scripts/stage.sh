@@ -1,6 +1,7 @@
 #!/bin/sh
 # Makes what install.sh copies, of what cargo has built, in target/release/stage: both libraries without debug information,
 # and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
+# The engine, where it is built, is copied there and also put inside the static library.
 #
 # On Linux, the static library exports what the shared one does: its members are linked into one object in which all other
 # symbols are local, so that a program may bring an SQLite, or another Rust library, of its own. cargo-c has no step for this.
@@ -8,6 +9,7 @@ set -eu
 
 target=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/release
 stage=$target/stage
+engine=${CARGO_TARGET_DIR:-target}/engine
 shared=libquorate.so
 [ ! -e "$target/libquorate.dylib" ] || shared=libquorate.dylib
 if [ ! -e "$target/libquorate.a" ] || [ ! -e "$target/$shared" ]; then
@@ -15,7 +17,7 @@ if [ ! -e "$target/libquorate.a" ] || [ ! -e "$target/$shared" ]; then
     exit 1
 fi
 # A file that cargo puts back may be older than another that was there meanwhile, so times alone do not tell.
-set -- "$target/libquorate.a" "$target/$shared" "$target/quorate" scripts/stage.sh
+set -- "$target/libquorate.a" "$target/$shared" "$target/quorate" "$engine/key" scripts/stage.sh
 case $(uname) in
 Darwin) made_of=$(stat -f '%N %i %z %m' "$@" 2>/dev/null) || true ;;
 *) made_of=$(stat -c '%n %i %s %Y' "$@" 2>/dev/null) || true ;;
@@ -30,11 +32,17 @@ if [ $shared = libquorate.dylib ]; then
     cp "$target/libquorate.a" "$stage"
 else
     strip="${OBJCOPY:-objcopy} --strip-debug"
-    ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" -Wl,--whole-archive "$target/libquorate.a"
+    image=
+    if [ -e "$engine" ]; then
+        cp -R "$engine/." "$stage/engine"
+        image=$stage/image.o
+        ENGINE_CC=${CC:-cc} engine/image.sh "$engine" "$image"
+    fi
+    ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" ${image:+"$image"} -Wl,--whole-archive "$target/libquorate.a"
     # Bitcode beside the machine code makes binutils call an LLVM plugin, which may be older than the bitcode.
     $strip -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
     ${AR:-ar} rcs "$stage/libquorate.a" "$stage/quorate.o"
-    rm "$stage/quorate.o"
+    rm "$stage"/*.o
 fi
 $strip "$target/$shared" "$stage/$shared"
 if [ ! -e "$target/quorate" ]; then

@@ -32,7 +32,8 @@ copy() {
 }
 copy "$built/quorate" "$engine/programs/quorate"
 copy "$tests" "$engine/programs/deps/dqlite"
-unset QUORATE_LIBDQLITE QUORATE_PROGRAM CARGO_BIN_EXE_quorate
+unset QUORATE_PROGRAM CARGO_BIN_EXE_quorate
+export QUORATE_LIBDQLITE=$engine/lib/libdqlite.so.0
 # What 1.18.1 reports.
 export QUORATE_TEST_ENGINE=1.18.0
 exec "$engine/programs/deps/dqlite" "$@"

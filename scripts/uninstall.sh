@@ -16,3 +16,7 @@ rm -f "$root/include/quorate.h" "$libraries/libquorate.so" "$libraries/libquorat
     "$root/share/bash-completion/completions/quorate" "$root/share/zsh/site-functions/_quorate" \
     "$root/share/fish/vendor_completions.d/quorate.fish"
 [ ! -d "$libraries/cmake/quorate" ] || rmdir "$libraries/cmake/quorate"
+for folder in "$root/lib/quorate" "$libraries/quorate"; do
+    rm -rf "$folder/engine"
+    [ ! -d "$folder" ] || [ -n "$(ls -A "$folder")" ] || rmdir "$folder"
+done

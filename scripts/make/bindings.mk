@@ -39,13 +39,13 @@ python-suite:
 	$(DEBUG_BUILD)
 	$(PYTHON) bindings/python/tests/sqlalchemy_suite/run.py
 
-python-bench:
+python-bench: engine
 	@scripts/install-deps.sh python
 	cargo build --release --lib --bin quorate
 	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/arrow.py
 	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/calls.py
 
-wheel:
+wheel: engine
 	@scripts/install-deps.sh wheel
 	cargo build --release --lib --bin quorate
 	sh scripts/stage.sh
@@ -73,7 +73,7 @@ go-test: go-check
 	$(MAKE) --no-print-directory libraries-quick-go
 
 # Programs over the libraries that people use, on each database that they are for: docs/libraries.md. With QUORATE_LIBDQLITE
-# they run on another dqlite than the system's.
+# they run on another dqlite than the engine.
 .PHONY: libraries libraries-quick libraries-quick-go libraries-quick-python
 
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log

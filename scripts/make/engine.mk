@@ -1,7 +1,9 @@
-# The engine: dqlite and SQLite as every package has them (engine/). Included by the Makefile.
+# The engine: dqlite and SQLite as every package has them (docs/engine.md). Included by the Makefile.
+
+# Without its tools, place.sh says that there is no engine, and the build goes on.
+ENGINE_BUILD := { scripts/install-deps.sh engine; engine/place.sh; }
 
 .PHONY: engine
 
 engine:
-	@scripts/install-deps.sh engine
-	@engine/place.sh
+	@$(ENGINE_BUILD)

@@ -12,7 +12,7 @@ header:
 	python3 bindings/python/tools/options.py
 
 # What install copies.
-build:
+build: engine
 	@scripts/install-deps.sh install
 	cargo build --release --lib --bin quorate
 	sh scripts/stage.sh
@@ -27,11 +27,11 @@ install: $(if $(and $(FOREIGN),$(or $(BUILT),$(SUDO_UID))),,build)
 uninstall:
 	PREFIX='$(PREFIX)' LIBDIR='$(LIBDIR)' DESTDIR='$(DESTDIR)' sh scripts/uninstall.sh
 
-ffi-test:
+ffi-test: engine
 	@scripts/install-deps.sh ffi
 	sh ffi-tests/run.sh
 	sh scripts/check-install.sh
 
-ffi-bench:
+ffi-bench: engine
 	@scripts/install-deps.sh ffi
 	sh ffi-tests/bench.sh

@@ -3,17 +3,17 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - rust-test - debian-13-quick - picodata-recordings -
-#                   |     - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
-#                   |                                                    +- python-test -+
-#                   +- test-libraries - go-check - check - conformance-lint
+#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance -
+#                                                             |   - portable-quick - faults-quick -+- ffi-test ----+- go-test
+#     engine -------------------------------------------------+                                    +- python-test -+
+#     test-programs, engine - test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 3
 
-.PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines test-damage
+.PHONY: test quick rust-test c-test test-programs test-libraries old-engine-quick test-old-engine test-debian-13 test-engines test-damage
 .PHONY: test-portable portable-quick
 
 # The tests do without the optimisations that take most of a release build.
@@ -24,12 +24,14 @@ test: export CARGO_PROFILE_RELEASE_DEBUG = false
 test: install-deps
 	@rm -rf target/stages
 	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
-		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
+		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
+		echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/rust-test stage/test-libraries: stage/test-programs
-stage/debian-13-quick: stage/rust-test
-stage/picodata-recordings: stage/debian-13-quick
-stage/conformance: stage/picodata-recordings
+stage/old-engine-quick: stage/test-programs
+stage/picodata-recordings: stage/old-engine-quick
+stage/rust-test: stage/picodata-recordings stage/engine
+stage/test-libraries: stage/test-programs stage/engine
+stage/conformance: stage/rust-test
 stage/portable-quick: stage/conformance
 stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
@@ -38,16 +40,16 @@ stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
-stage/debian-13-quick stage/picodata-recordings stage/portable-quick: HOW = shown
+stage/old-engine-quick stage/picodata-recordings stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test: HOW = logged
-stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
+stage/engine stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
 # repeating an earlier one.
 stage/%:
 	@scripts/run-stage.sh $(HOW) $* $(if $(filter test-programs,$*),,DEBUG_BUILD=true) \
-		$(if $(filter go-test,$*),--assume-old=go-check)
+		$(if $(filter engine,$*),,ENGINE_BUILD=true) $(if $(filter go-test,$*),--assume-old=go-check)
 
 test-programs:
 	cargo test --all-features --no-run
@@ -60,7 +62,7 @@ test-libraries: build
 # A test of what only Linux does is in a module of this name.
 SKIP_LINUX_ONLY := --skip linux_calls::
 
-rust-test:
+rust-test: engine
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
 	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- \
@@ -71,9 +73,15 @@ rust-test:
 ENGINE_TESTS := batch:: directory:: dump:: generated:: guarded_values:: hazards:: large_writes:: \
 	partial_writes:: statements:: transactions:: values::
 
-debian-13-quick:
-	@scripts/install-deps.sh engines
-	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh --quiet $(ENGINE_TESTS) --skip ed_transactions::
+# With the system's libdqlite, which on Debian 12 is 1.11.1.
+old-engine-quick test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
+old-engine-quick:
+	@scripts/install-deps.sh rust
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --test dqlite -- $(ENGINE_TESTS) --skip ed_transactions::
+
+test-old-engine:
+	@scripts/install-deps.sh rust
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast --test dqlite --test nodes
 
 test-debian-13: test-programs
 	@scripts/install-deps.sh engines
@@ -89,22 +97,23 @@ portable-quick:
 	python3 tests/conformance/run.py --language c --database postgres
 
 test-damage: export QUORATE_DAMAGE_ROUNDS ?= 15
-test-damage:
+test-damage: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --test nodes -- --nocapture damage::each_file
 
-# The figures of docs/dqlite.md, with the system's libdqlite or QUORATE_LIBDQLITE, and with Debian 13's.
+# The figures of docs/dqlite.md, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
 test-engines: export GENERATED_SEEDS ?= 20
 test-engines: export REWRITES ?= 5000
-test-engines:
+test-engines: engine
 	@scripts/install-deps.sh engines
 	cargo test --all-features --test dqlite -- $(FIGURES)
+	QUORATE_LIBDQLITE=libdqlite.so.0 cargo test --all-features --test dqlite -- $(FIGURES)
 	scripts/test-on-debian-13.sh $(FIGURES)
 
 c-test: ffi-test
 
-quick: python-check
+quick: python-check engine
 	@scripts/install-deps.sh rust
 	cargo fmt --check
 	@scripts/install-deps.sh go

@@ -77,22 +77,24 @@ def test_the_wheel_has_the_program(clean: Path, tmp_path: Path) -> None:
 def test_the_wheel_has_an_engine_that_needs_only_libc(clean: Path, tmp_path: Path) -> None:
     (package,) = clean.parents[1].glob("lib/*/site-packages/quorate")
     engine = package / "engine"
-    if not list(ROOT.glob("target/wheel-engine-*")):
-        pytest.skip("this system cannot fetch Debian's packages")
-    assert "LGPL" in (engine / "licenses/libdqlite0").read_text("utf-8")
+    if not (ROOT / "target/engine").exists():
+        pytest.skip("the sources of the engine cannot be had on this system")
+    assert "LGPL" in (engine / "licenses/dqlite").read_text("utf-8")
     assert (engine / "licenses/GPL-3").exists()
+    assert list(engine.glob("licenses/source/dqlite_*.orig.tar.*"))
     program = """if True:
         import quorate, sys
         with quorate.connect(sys.argv[1], node_process="caller") as connection:
             connection.execute("CREATE TABLE t (a)")
+            assert connection.execute("INSERT INTO t VALUES (7) RETURNING a").fetchall() == [(7,)]
+            count = f"SELECT count(*) FROM t WHERE a IN ({','.join('?' * 10_000)})"
+            assert connection.execute(count, list(range(10_000))).fetchall() == [(1,)]
         print(open("/proc/self/maps").read())
     """
-    surroundings = {"QUORATE_LIBDQLITE": str(engine / "libdqlite.so.0")}
     command = [str(clean), "-I", "-c", program, f"dqlite://{tmp_path}/main"]
-    mapped = subprocess.run(command, env=surroundings, capture_output=True, text=True, check=True).stdout.split()
-    for name in ("libdqlite", "libraft", "libuv", "libsqlite3", "liblz4"):
-        folders = {Path(word).parent for word in mapped if Path(word).name.startswith((f"{name}.", f"{name}-"))}
-        assert folders == {engine.resolve()}, name
+    mapped = subprocess.run(command, env={}, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+    files = {Path(word) for word in mapped if Path(word).name.startswith(("libdqlite", "libraft", "libsqlite3"))}
+    assert files == {engine.resolve() / "libdqlite.so.0"}
 
 
 def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:
@@ -103,7 +105,8 @@ def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:
     assert platform.startswith("manylinux_2_")
     with zipfile.ZipFile(wheel) as content:
         names = content.namelist()
-        library = content.read("quorate/libquorate.so") + content.read("quorate/quorate")
+        binaries = {"quorate/libquorate.so", "quorate/quorate"} | {"quorate/engine/libdqlite.so.0"}.intersection(names)
+        library = b"".join(map(content.read, binaries))
     assert "quorate/py.typed" in names
     # The glibc version in the tag is the newest one that the library requires.
     needed = platform.split("_")[1:3]

@@ -1,12 +1,11 @@
 #!/bin/sh
-# Packs the wheel, with a built library, the program and an engine inside. Run by `make wheel` and scripts/packages.sh.
+# Packs the wheel, with a built library, the program and the engine inside. Run by `make wheel` and scripts/packages.sh.
 #
-#     wheel.sh LIBRARY PROGRAM             for this machine, into target/wheels
-#     wheel.sh LIBRARY PROGRAM PLATFORM    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
+#     wheel.sh LIBRARY PROGRAM                      for this machine, with the engine of `make engine`, into target/wheels
+#     wheel.sh LIBRARY PROGRAM PLATFORM [ENGINE]    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
 #
-# auditwheel names the oldest glibc that has what the library asks for in the wheel's tag (PEP 600). There is nothing
-# to patch, since the library needs no other than the system's. The engine is added afterwards: it may need a newer glibc,
-# and where it cannot be loaded, the rest still works.
+# auditwheel names the oldest glibc that has what these ask for in the wheel's tag (PEP 600). There is nothing
+# to patch, since they need no other library than the system's.
 set -eu
 
 root=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -21,6 +20,14 @@ cp -R "$package/src" "$package/pyproject.toml" "$package/setup.py" "$package/REA
 find "$work" \( -name __pycache__ -o -name '*.egg-info' \) -prune -exec rm -rf {} +
 cp "$1" "$work/package/src/quorate/libquorate.so"
 install -m 755 "$2" "$work/package/src/quorate/quorate"
+engine=${4:-}
+[ -n "${3:-}" ] || engine=${CARGO_TARGET_DIR:-$root/target}/engine
+if [ -e "$engine" ]; then
+    cp -R "$engine/." "$work/package/src/quorate/engine"
+    rm "$work/package/src/quorate/engine/key"
+elif [ -z "${3:-}" ]; then
+    echo "the wheel has no engine, and needs the system's libdqlite" >&2
+fi
 [ -z "${3:-}" ] || export _PYTHON_HOST_PLATFORM="$3"
 "$tools/pip" wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$work" "$work/package"
 packed=target/wheels
@@ -37,17 +44,6 @@ fi
 
 "$tools/wheel" unpack --dest "$work/unpacked" "$work"/tagged/*.whl >/dev/null
 content=$(echo "$work"/unpacked/*)
-case ${3:-$(uname -m)} in
-*x86_64) architecture=amd64 ;;
-*aarch64) architecture=arm64 ;;
-*) architecture=$(dpkg --print-architecture 2>/dev/null || uname -m) ;;
-esac
-# Nodes run on Linux alone.
-! $is_linux || sh "$package/tools/engine.sh" "$content/quorate/engine" "$architecture" || {
-    # A wheel for this machine can do with the system's libdqlite. One for others must have its own.
-    [ $? = 3 ] && [ -z "${3:-}" ] || exit 1
-    echo "the wheel has no engine, and needs the system's libdqlite" >&2
-}
 # The command `quorate`. pip writes the interpreter into the first line.
 mkdir -p "$content/${content##*/}.data/scripts"
 cat >"$content/${content##*/}.data/scripts/quorate" <<'END'
