@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use rustix::net::{Shutdown, shutdown};
+
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::frame::Header;
@@ -11,7 +13,8 @@ use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
 use crate::dqlite::wire::{
-    CLUSTER_FORMAT_ROLES, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_RESULT, RESPONSE_ROWS,
+    CLUSTER_FORMAT_ROLES, ERROR_NOT_FOUND, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_RESULT,
+    RESPONSE_ROWS, RESPONSE_WELCOME,
 };
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -30,6 +33,13 @@ const READ_AHEAD_LIMIT: usize = 64 * 1024 * 1024;
 
 /// The most bytes of a statement that an error shows.
 const SHOWN_SQL: usize = 200;
+
+/// The heartbeat timeout, which nobody uses, that a node with this project's libdqlite sends in WELCOME. Such a node releases
+/// the lock of a connection that ends at any moment (`embedded/node/patches/linked`).
+const ENDS_STATEMENTS: u64 = 15_001;
+
+/// The bytes of requests that a node's socket takes while the node does not read.
+const SURELY_DELIVERED: u64 = 16 * 1024;
 
 /// A copy of a response.
 pub(crate) struct Held {
@@ -58,6 +68,10 @@ pub(crate) struct Channel {
     body_len: usize,
     /// The end position of each request that is not completely answered. All parts of a result set are one answer.
     unanswered: VecDeque<u64>,
+    /// The end position of the last request for rows.
+    last_query: u64,
+    /// Whether the node has sent [`ENDS_STATEMENTS`].
+    ends_statements: bool,
     broken: bool,
     /// Only for the node of a directory.
     watch: Option<Box<dyn NodeWatch>>,
@@ -81,6 +95,8 @@ impl Channel {
             header: Header::default(),
             body_len: 0,
             unanswered: VecDeque::new(),
+            last_query: 0,
+            ends_statements: false,
             broken: false,
             watch,
             statement: Default::default(),
@@ -142,6 +158,9 @@ impl Channel {
             .map_err(|error| Error::new(ErrorKind::Misuse, error.to_string()))?;
         let end = self.stream.queued();
         self.unanswered.push_back(end);
+        if matches!(request, Request::Query { .. } | Request::QuerySql { .. }) {
+            self.last_query = end;
+        }
         Ok(end)
     }
 
@@ -220,6 +239,9 @@ impl Channel {
         self.stream.consume(Header::SIZE + body_len);
         self.header = header;
         self.body_len = body_len;
+        if header.kind == RESPONSE_WELCOME {
+            self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();
+        }
         if self.is_answered() {
             self.unanswered.pop_front();
         }
@@ -284,17 +306,26 @@ impl Channel {
         !self.unanswered.is_empty()
     }
 
-    /// Receives the answers that the server still owes on a thread of its own, then closes the connection and drops
-    /// `end`. Never blocks.
+    /// Closes the connection, which makes a node of this library end its statement. Never blocks. If there is an `end` to be
+    /// dropped after the answers that the server still owes, or if rows have to be received, a thread waits for them first.
     ///
-    /// In dqlite 1.18.6, a connection that is closed before the end of the rows of a query, in a transaction that has
-    /// written, keeps the lock of its database for good, and every later write is refused: sending the part of the rows
-    /// fails, the close waits for the statement, and nothing resumes the statement (`query_work_done` and
-    /// `gateway__close`). The answers are therefore received to their end first, and no caller waits for them.
-    pub(crate) fn close_after_answers(mut self, end: impl Send + 'static) {
+    /// In other builds of dqlite 1.18.6, a connection that is closed before the end of the rows of a query, in a transaction
+    /// that has written, keeps the lock of its database for good, and every later write is refused: sending the part of the
+    /// rows fails, the close waits for the statement, and nothing resumes the statement (`query_work_done` and
+    /// `gateway__close`).
+    pub(crate) fn close_after_answers(mut self, end: Option<impl Send + 'static>) {
         if !self.stream.is_ours() {
             // This is a forked child's copy of the connection, which belongs to the parent.
             return;
+        }
+        let owes_rows = (self.unanswered.front()).is_some_and(|first| *first <= self.last_query);
+        if end.is_none() && (self.ends_statements || !owes_rows) {
+            return;
+        }
+        // A proxy might take this for the end of the whole connection. The node of a directory has none.
+        if self.ends_statements || self.watch.is_some() {
+            // This fails if the connection has ended already.
+            let _ = shutdown(&*self.stream.socket(), Shutdown::Write);
         }
         let Some(permit) = DrainPermit::take() else {
             return;
@@ -392,6 +423,18 @@ impl Channel {
         Ok(nodes.into_iter().map(info).collect())
     }
 
+    /// Asks a node of any role whether it runs dqlite 1.11. No database may be open. Later versions refuse an unknown schema
+    /// before they look for the database (`handle_prepare` in `src/gateway.c`).
+    pub(crate) fn is_before_1_12(&mut self, call: &Call<'_>) -> Result<bool> {
+        let (db, sql, schema) = (0, "SELECT 1", u8::MAX);
+        self.request(&Request::Prepare { db, sql, schema }, call)
+            .map_err(as_not_sent)?;
+        match self.response().map_err(as_not_sent)? {
+            Response::Failure { code, .. } => Ok(code == ERROR_NOT_FOUND),
+            _ => Err(as_not_sent(self.unexpected("FAILURE"))),
+        }
+    }
+
     /// Returns the error of a response that does not fit the request: a failure, or a response of another type, which
     /// breaks the channel.
     pub(crate) fn unexpected(&mut self, wanted: &str) -> Error {
@@ -418,6 +461,16 @@ impl Channel {
             self.broken = true;
         }
         result
+    }
+}
+
+impl Drop for Channel {
+    /// Resets a connection whose ordinary end might wait behind requests that the node does not read yet.
+    fn drop(&mut self) {
+        let sent = self.stream.sent();
+        if (self.unanswered.front()).is_some_and(|first| sent > first + SURELY_DELIVERED) {
+            self.stream.socket().raw().abort();
+        }
     }
 }
 
@@ -488,16 +541,18 @@ mod tests {
         let (ours, mut node) = UnixStream::pair().unwrap();
         let mut channel = Channel::new(Socket::new(ours.into()).unwrap(), VERSION, 1 << 20);
         let soon = Call::until(Deadline::after(Duration::from_secs(10)));
-        channel.queue(&Request::Leader).unwrap();
+        let (db, stmt, params) = (0, 0, &[][..]);
+        let end = channel.queue(&Request::Query { db, stmt, params });
         channel.flush(&soon).unwrap();
         // The protocol version and the request.
-        node.read_exact(&mut [0; 8 + 16]).unwrap();
+        node.read_exact(&mut vec![0; end.unwrap() as usize])
+            .unwrap();
         assert!(channel.has_unanswered(), "before the first part");
         node.write_all(&part(0xee)).unwrap();
         channel.receive(&soon).unwrap();
         assert!(channel.has_unanswered(), "among the rows");
         channel.set_broken();
-        channel.close_after_answers(());
+        channel.close_after_answers(None::<()>);
         for _ in 0..1000 {
             node.write_all(&part(0xee)).unwrap();
         }
@@ -525,7 +580,7 @@ mod tests {
         channel.flush_some().unwrap();
         assert_eq!(channel.outcome(end), Outcome::NotSent);
         channel.set_broken();
-        channel.close_after_answers(());
+        channel.close_after_answers(Some(()));
         node.set_read_timeout(Some(Duration::from_secs(10)))
             .unwrap();
         node.write_all(&part(0xff)).unwrap();

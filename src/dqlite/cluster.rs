@@ -243,6 +243,16 @@ impl ClusterClient {
         })
     }
 
+    /// Reports whether the node at `address` runs dqlite 1.11, which can lose acknowledged writes after its disk was full. A
+    /// node of any role answers this.
+    ///
+    /// # Errors
+    ///
+    /// The error that kept the node from answering.
+    pub fn runs_dqlite_1_11(&self, address: &str) -> Result<bool> {
+        self.on_node(address, Channel::is_before_1_12)
+    }
+
     /// Returns the first list of nodes that one of the nodes in `asked` has.
     fn nodes_of_any(&self, asked: &[NodeCause]) -> Option<Vec<NodeInfo>> {
         let has_answered = |cause: &&NodeCause| {

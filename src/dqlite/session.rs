@@ -8,6 +8,7 @@
 mod batch;
 mod effects;
 mod failure;
+mod files;
 mod forms;
 mod guard;
 mod hazards;
@@ -85,7 +86,7 @@ pub(crate) struct DqliteSession {
     may_have_written: bool,
     /// Whether the server has accepted the [`settings`].
     has_settings: bool,
-    /// Whether an ATTACH was sent.
+    /// Whether a database with a name was attached.
     has_attached: bool,
     /// The pool's option, until `PRAGMA busy_timeout` changes it.
     busy_timeout: Duration,
@@ -404,8 +405,8 @@ impl Session for DqliteSession {
         if kind.hazard == Some(Hazard::LongScript) {
             return self.exec_in_parts(sql, call);
         }
-        if self.optimizes_alone(kind) {
-            return self.optimize(sql, params, call);
+        if self.runs_in_steps(kind) {
+            return self.run_in_steps(&statement, params, call);
         }
         self.check_values(&statement, params, call)?;
         if !kind.rows || kind.several || kind.pragma {
@@ -443,8 +444,8 @@ impl Session for DqliteSession {
         self.may_have_written = kind.may_write;
         one_statement(sql, kind)?;
         self.check_values(&statement, params, call)?;
-        if self.optimizes_alone(kind) {
-            self.written = self.optimize(sql, params, call)?;
+        if self.runs_in_steps(kind) {
+            self.written = self.run_in_steps(&statement, params, call)?;
             self.reading.clear();
             return Ok(());
         }

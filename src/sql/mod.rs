@@ -80,8 +80,8 @@ pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{Tables, begins_write};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
-    Pragma, attaches, calls_optimize, drops_table, has_conflict_clause, may_have_more_columns,
-    may_optimize, pragma,
+    Attached, Pragma, attached, calls_optimize, drops_table, has_conflict_clause,
+    may_have_more_columns, may_optimize, pragma, vacuums_into,
 };
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{

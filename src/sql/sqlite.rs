@@ -1,5 +1,7 @@
 //! Questions about what only SQLite has: conflict clauses, pragmas, and the width of a result.
 
+use std::ops::Range;
+
 use crate::sql::dialect::Dialect;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
@@ -60,10 +62,45 @@ pub(crate) fn calls_optimize(sql: &str) -> bool {
     })
 }
 
-/// Reports whether the first statement of a text is an ATTACH.
-pub(crate) fn attaches(sql: &str) -> bool {
+/// The database of an ATTACH.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Attached {
+    /// A new one, in memory or in a temporary file.
+    Temporary,
+    /// It is named by a literal or an identifier.
+    Named,
+    /// It is named by the parameter at these bytes of the text.
+    Parameter(Range<usize>),
+    Expression,
+}
+
+/// Returns the database that the first statement of a text attaches, if that is an ATTACH.
+pub(crate) fn attached(sql: &str) -> Option<Attached> {
     let mut tokens = Tokens::new(sql, Dialect::Sqlite);
-    first_token(&mut tokens).is_some_and(|first| first.is_word(sql, "attach"))
+    first_token(&mut tokens).filter(|first| first.is_word(sql, "attach"))?;
+    let mut tokens = tokens.peekable();
+    tokens.next_if(|one| one.is_word(sql, "database"));
+    // Without these, the server reports a syntax error.
+    let (name, next) = (tokens.next()?, tokens.next()?);
+    let inside = sql.get(name.start + 1..name.end - 1);
+    Some(match name.kind {
+        _ if !next.is_word(sql, "as") => Attached::Expression,
+        TokenKind::Parameter => Attached::Parameter(name.start..name.end),
+        TokenKind::Text | TokenKind::QuotedName if matches!(inside, Some("" | ":memory:")) => {
+            Attached::Temporary
+        }
+        _ => Attached::Named,
+    })
+}
+
+/// Reports whether the first statement of a text is a VACUUM INTO.
+pub(crate) fn vacuums_into(sql: &str) -> bool {
+    let mut tokens = Tokens::new(sql, Dialect::Sqlite);
+    first_token(&mut tokens).is_some_and(|first| first.is_word(sql, "vacuum"))
+        && (tokens
+            .take(2)
+            .take_while(|one| one.kind != TokenKind::Semicolon))
+        .any(|one| one.is_word(sql, "into"))
 }
 
 /// A PRAGMA statement. Its words are in lower case, and have no quotes.
@@ -138,6 +175,30 @@ fn unquoted(name: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_targets_of_attach_and_vacuum_are_found() {
+        for (text, expected) in [
+            ("attach ':memory:' as m", Some(Attached::Temporary)),
+            ("; ATTACH DATABASE \"\" AS m", Some(Attached::Temporary)),
+            ("ATTACH '\":memory:\"' AS m", Some(Attached::Named)),
+            ("ATTACH é AS m", Some(Attached::Named)),
+            ("ATTACH /**/ :é AS m", Some(Attached::Parameter(12..15))),
+            ("ATTACH '' || 'a' AS m", Some(Attached::Expression)),
+            ("ATTACH", None),
+            ("SELECT 'attach'", None),
+        ] {
+            assert_eq!(attached(text), expected, "{text}");
+        }
+        for (text, expected) in [
+            ("VACUUM INTO ?", true),
+            ("vacuum /**/ main into 'a'", true),
+            ("VACUUM \"into\"", false),
+            ("VACUUM; INSERT INTO t", false),
+        ] {
+            assert_eq!(vacuums_into(text), expected, "{text}");
+        }
+    }
 
     #[test]
     fn fail_clauses_are_found_between_any_spaces_and_comments() {

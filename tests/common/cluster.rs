@@ -125,20 +125,26 @@ impl Cluster {
         self.version = version(&line).unwrap_or_else(|| panic!("no version in {line:?}"));
     }
 
-    /// Returns the version of libdqlite that the nodes report: 1.10.0 for 1.11.1.
+    /// Returns the version of libdqlite that the nodes report.
     pub fn version(&self) -> (u32, u32, u32) {
         self.version
     }
 
     /// Reports whether the nodes run a libdqlite older than 1.15, which responds differently in many places.
     pub fn is_old(&self) -> bool {
-        // 1.15.0 reports itself as 1.14.0.
-        self.version < (1, 14, 0)
+        self.version < (1, 15, 0)
     }
 
     /// Reports whether the nodes run 1.18.2 or later, which returns the rows of a write, and runs statements in a new way.
     pub fn is_new(&self) -> bool {
         self.version >= (1, 18, 2)
+    }
+
+    /// Reports whether the nodes run the libdqlite that this project builds, with its patches. Node 0 must be running.
+    pub fn has_own_engine(&self) -> bool {
+        let mut raw = Raw::connect(self.address(0)).unwrap();
+        raw.set_timeout(DEADLINE);
+        raw.client(1).unwrap() == 15_001
     }
 
     /// Sends SIGKILL and waits for the process to end.

@@ -68,6 +68,11 @@ impl TestDatabase {
         self.cluster.is_new()
     }
 
+    /// See [`Cluster::has_own_engine`].
+    pub fn has_own_engine(&self) -> bool {
+        self.cluster.has_own_engine()
+    }
+
     /// Runs `body` and checks that the pool has not dialled: its connections stayed usable and in step.
     pub fn without_connects<T>(&self, body: impl FnOnce() -> T) -> T {
         let before = self.pool.stats().connects;

@@ -1,5 +1,6 @@
 //! dqlite: statements, transactions, batches and the pool, on real nodes and on servers that play a script.
 
+mod abandoned;
 mod batch;
 mod callbacks;
 mod deadlines;
@@ -7,6 +8,7 @@ mod directory;
 mod dump;
 mod ended_transactions;
 mod failover;
+mod files;
 mod generated;
 mod groups;
 mod guarded_values;

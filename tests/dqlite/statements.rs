@@ -989,18 +989,14 @@ fn a_trigger_is_one_statement_and_attach_is_refused_by_the_server() {
     assert_eq!(count(&db, "t"), 2);
     // On its own pool: an attached database stays with the connection.
     let pool = db.pool_with("");
-    match pool.exec("ATTACH DATABASE 'other' AS other", ()) {
-        Ok(_) => assert!(db.is_old()),
-        Err(error) => {
-            assert!(!db.is_old());
-            let (code, part) = match db.is_new() {
-                true => (23, "not authorized"),
-                false => (1, "too many attached databases"),
-            };
-            assert_error(&error, ErrorKind::Database, Outcome::Rejected, part);
-            assert_eq!(error.code(), Some(code));
-        }
-    }
+    let error = (pool.exec("ATTACH DATABASE 'other' AS other", ())).unwrap_err();
+    let (kind, code, part) = match (db.is_old(), db.is_new()) {
+        (true, _) => (ErrorKind::Unsupported, None, "no such database"),
+        (_, true) => (ErrorKind::Database, Some(23), "not authorized"),
+        _ => (ErrorKind::Database, Some(1), "too many attached databases"),
+    };
+    assert_error(&error, kind, Outcome::Rejected, part);
+    assert_eq!(error.code(), code);
 }
 
 #[test]

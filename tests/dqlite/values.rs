@@ -537,6 +537,12 @@ fn a_row_has_as_many_columns_as_their_names_leave_room_for() {
     assert_eq!(drain(rows), 1000);
     let long = "n".repeat(5000);
     for sql in [select(510, "c"), select(2000, "c"), select(1, &long)] {
+        if db.has_own_engine() {
+            // Each part of the rows has the names again.
+            let sql = format!("{} {sql} FROM s", count.replace("1000", "9"));
+            assert_eq!(drain(db.query(sql, ()).unwrap()), 9);
+            continue;
+        }
         let mut rows = db.query(&sql, ()).unwrap();
         let error = rows.next().unwrap_err();
         assert_error(

@@ -13,6 +13,8 @@ mod interop_go_dqlite;
 mod node;
 #[cfg(feature = "portable-switch")]
 mod other_systems;
+#[cfg(target_os = "linux")]
+mod patches;
 mod stores;
 mod tls;
 

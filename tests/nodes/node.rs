@@ -359,7 +359,7 @@ fn ids_and_version() {
         ErrorKind::Config
     );
     let version = node::library_version().unwrap();
-    assert!(version >= (1, 10, 0), "{version:?}");
+    assert!(version >= (1, 11, 1), "{version:?}");
     // Debian 12's library lacks the busy timeout, and newer ones have it. Both are accepted.
     let (directory, address) = (TempDir::new(), free_address());
     let started = Node::builder(1, &address, directory.path())

@@ -45,7 +45,8 @@ fn findings_within(limit: &str, url: &str, environment: &[(&str, &str)]) -> Vec<
     let findings = report["findings"].as_array().unwrap();
     findings
         .iter()
-        .filter(|finding| finding["level"] != "ok")
+        // The engine of these tests may be the system's.
+        .filter(|finding| finding["level"] != "ok" && finding["code"] != "old-dqlite")
         .cloned()
         .collect()
 }

@@ -279,7 +279,7 @@ fn values_that_do_not_match_their_declared_type_are_restored() {
 fn a_dump_is_private_and_creates_no_database() {
     let directory = TempDir::new();
     let path = directory.path().display().to_string();
-    let name = match library_version().unwrap() < (1, 14, 0) {
+    let name = match library_version().unwrap() < (1, 15, 0) {
         true => "x-wal",
         false => "main",
     };

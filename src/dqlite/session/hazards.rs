@@ -4,6 +4,7 @@ use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::{Hazard, Kind};
+use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, Session};
@@ -35,9 +36,14 @@ impl DqliteSession {
                  begun with BEGIN IMMEDIATE",
             ),
             Some(Hazard::Attach) => {
-                self.has_attached = true;
-                Ok(())
+                refused("only ':memory:' can be attached in a batch: run this ATTACH by itself")
             }
+            Some(Hazard::AutoVacuum) if self.is_empty(call)? => refused(
+                "PRAGMA auto_vacuum would have no effect on this new database in a batch or a transaction: run it by itself",
+            ),
+            Some(Hazard::VacuumInto) => refused(
+                "VACUUM INTO writes no file on a dqlite node: use `quorate dump`, or the method dump of a cluster's client",
+            ),
             Some(Hazard::WideRows | Hazard::WritingQuery) => {
                 // The buffer doubles for this row, and never shrinks.
                 self.run_internal("SELECT zeroblob(4096)", call)?;
@@ -48,7 +54,9 @@ impl DqliteSession {
                 "PRAGMA optimize may crash a dqlite node here: run it by itself, or in a transaction that was begun with \
                  BEGIN IMMEDIATE",
             ),
-            Some(Hazard::IncrementalVacuum) if self.vacuums_incrementally(call)? => {
+            Some(Hazard::IncrementalVacuum)
+                if self.integer("PRAGMA auto_vacuum", call)? == INCREMENTAL =>
+            {
                 refused("PRAGMA incremental_vacuum may crash a dqlite node: use VACUUM")
             }
             Some(Hazard::Checkpoint) if !self.needs_savepoints(call)? => refused(
@@ -101,23 +109,31 @@ impl DqliteSession {
             && (self.transaction.holds_lock || !self.needs_savepoints(call)?))
     }
 
-    fn vacuums_incrementally(&mut self, call: &Call<'_>) -> Result<bool> {
-        let mut is_incremental = false;
-        let asked = self.each_row("PRAGMA auto_vacuum", call, |row| {
-            is_incremental = row.get::<i64>(0)? == INCREMENTAL;
-            Ok(())
-        });
-        asked.map(|()| is_incremental).map_err(as_not_sent)
+    /// Reports whether a statement needs [`run_in_steps`](Self::run_in_steps).
+    pub(super) fn runs_in_steps(&self, kind: Kind) -> bool {
+        match kind.hazard {
+            Some(Hazard::Optimize | Hazard::AutoVacuum) => !self.transaction.is_open,
+            hazard => hazard == Some(Hazard::Attach),
+        }
     }
 
-    /// Reports whether a statement is run by [`optimize`](Self::optimize).
-    pub(super) fn optimizes_alone(&self, kind: Kind) -> bool {
-        kind.hazard == Some(Hazard::Optimize) && !self.transaction.is_open
+    /// Runs a statement together with those that make it harmless or effective.
+    #[cold]
+    pub(super) fn run_in_steps(
+        &mut self,
+        statement: &Statement<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        match statement.kind.hazard {
+            Some(Hazard::Attach) => self.attach(statement, params, call),
+            Some(Hazard::AutoVacuum) => self.set_auto_vacuum(statement.sql, params, call),
+            _ => self.optimize(statement.sql, params, call),
+        }
     }
 
     /// Runs `PRAGMA optimize` in a transaction of its own.
-    #[cold]
-    pub(super) fn optimize(
+    fn optimize(
         &mut self,
         sql: &str,
         params: ParamsRef<'_>,
@@ -140,11 +156,13 @@ impl DqliteSession {
         if let Some(known) = self.has_returning {
             return Ok(known);
         }
+        // From 1.18.2 on, the EXPLAIN would need the lock.
+        if self.needs_savepoints(call)? {
+            return Ok(*self.has_returning.insert(true));
+        }
         let has_returning = match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
             Ok(()) => true,
             Err(error) if error.code() == Some(SQLITE_ROW) => false,
-            // From 1.18.2 on, this needs the lock. The code that queues for it is the code that sends the rows of a write.
-            Err(error) if error.kind() == ErrorKind::Busy && self.needs_savepoints(call)? => true,
             Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
         };
         Ok(*self.has_returning.insert(has_returning))

@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::dqlite::session::pragmas::{self, Treatment};
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::{self, Dialect, Effect, Keyword, Statements};
+use crate::sql::{self, Attached, Dialect, Effect, Keyword, Statements};
 
 /// The most columns whose types fit into the space that the server's buffer has left at its first size.
 const SAFE_COLUMNS: usize = 32;
@@ -163,8 +163,13 @@ pub(super) enum Hazard {
     Checkpoint,
     /// A query that writes, by the function `optimize` of full-text search or by the table `pragma_optimize`.
     WritingQuery,
-    /// ATTACH, after which a write may go to a database that the server has not set up.
+    /// ATTACH of anything but a new database. It opens no file, and a write may go to a database that the server has not set
+    /// up.
     Attach,
+    /// `PRAGMA auto_vacuum` with a value, which comes too late for a database that the server has set up.
+    AutoVacuum,
+    /// VACUUM INTO, which writes no file.
+    VacuumInto,
     /// One of several statements has a hazard, or is a pragma that the driver answers.
     InScript,
     /// It has more than [`SAFE_STATEMENTS`] statements.
@@ -179,12 +184,17 @@ impl Hazard {
             Some("optimize") if !only_lists(text) => Some(Hazard::Optimize),
             Some("incremental_vacuum") => Some(Hazard::IncrementalVacuum),
             Some("wal_checkpoint") => Some(Hazard::Checkpoint),
+            Some("auto_vacuum") if pragma.as_ref().is_some_and(pragmas::sets_main) => {
+                Some(Hazard::AutoVacuum)
+            }
             Some(_) => None,
             None if is_writing_query(text) => Some(Hazard::WritingQuery),
             None if rows => {
                 sql::may_have_more_columns(text, SAFE_COLUMNS).then_some(Hazard::WideRows)
             }
-            None => sql::attaches(text).then_some(Hazard::Attach),
+            None if sql::vacuums_into(text) => Some(Hazard::VacuumInto),
+            None => (sql::attached(text).is_some_and(|one| one != Attached::Temporary))
+                .then_some(Hazard::Attach),
         }
     }
 
@@ -196,7 +206,7 @@ impl Hazard {
         }
         let needs_care =
             |one| Hazard::of(one, false).is_some() || pragmas::treatment(one) != Treatment::Send;
-        let words = [&b"pragma"[..], b"optimize", b"attach"];
+        let words = [&b"pragma"[..], b"optimize", b"attach", b"vacuum"];
         (words.iter().any(|word| names(text, word)) && statements().any(needs_care))
             .then_some(Hazard::InScript)
     }

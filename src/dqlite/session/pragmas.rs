@@ -60,6 +60,11 @@ impl Treatment {
     }
 }
 
+/// Reports whether a pragma gives the main database a value.
+pub(super) fn sets_main(pragma: &Pragma) -> bool {
+    pragma.argument.is_some() && pragma.schema.as_deref().is_none_or(|name| name == "main")
+}
+
 /// Reads a time as SQLite does: its leading digits, and 0 if there are none or too many.
 fn milliseconds(value: &str) -> Duration {
     let digits = value.split(|c: char| !c.is_ascii_digit()).next();

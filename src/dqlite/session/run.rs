@@ -69,7 +69,10 @@ impl DqliteSession {
         if !kind.several {
             return match kind.pragma {
                 true => error,
-                false => correct_tail_error(error, kind.writes_and_returns_rows),
+                // Of the other queries, only an EXPLAIN is not prepared. That of a write waits for the lock too.
+                false => {
+                    correct_tail_error(error, kind.writes_and_returns_rows || !kind.preparable)
+                }
             };
         }
         if kind.effect != Effect::None {

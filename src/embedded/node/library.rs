@@ -93,7 +93,7 @@ pub(super) struct Functions {
 /// The opened libdqlite. There is one for the whole process, and it is never closed: the threads of its nodes, and
 /// those of the libuv that it uses, run its code for as long as the process lives.
 pub(super) struct Library {
-    name: PathBuf,
+    pub(super) name: PathBuf,
     pub(super) functions: Functions,
     /// The SQLite that libdqlite uses, if its functions were found.
     pub(super) sqlite: Option<Sqlite>,

@@ -225,7 +225,7 @@ fn wait(shared: &Shared, entrances: &[Entrance], accepts: bool, links: &[Link]) 
     for link in links {
         let (remote, local) = link.interest();
         // A socket without any interest would be ready again and again once its peer is gone.
-        if !remote.is_empty() {
+        if !remote.is_empty() || !link.to_local.is_empty() {
             descriptors.push(PollFd::from_borrowed_fd(link.remote.as_fd(), remote));
         }
         if !local.is_empty() {
@@ -352,6 +352,10 @@ impl Link {
                 return Ok(false);
             }
             if !moved {
+                // A node that runs a statement does not read. It ends the statement when its connection ends.
+                if !self.to_local.is_empty() && has_hung_up(&self.remote) {
+                    return Ok(false);
+                }
                 break;
             }
             self.has_more = turn == MAX_ROUNDS;
@@ -364,6 +368,12 @@ impl Link {
         }
         Ok(true)
     }
+}
+
+/// Reports whether a connection has ended in both directions. poll(2) reports that without being asked.
+fn has_hung_up(socket: &Socket) -> bool {
+    let mut socket = [PollFd::new(socket, PollFlags::empty())];
+    poll(&mut socket, Some(&Timespec::default())) == Ok(1)
 }
 
 /// Relays bytes in one direction: the rest of the last ones, or new ones. Returns true if there was progress.

@@ -8,15 +8,13 @@ use std::path::{Path, PathBuf};
 
 use crate::embedded::node::image::Image;
 use crate::embedded::node::patches::system::imports::Object;
+use crate::embedded::node::version::Version;
 
 /// The name by which the dynamic linker knows libdqlite 1.x.
 const SONAME: &str = "libdqlite.so.0";
 
 /// Where `make install` and the Debian package put the engine, for programs that cargo has built.
 const INSTALLED: [&str; 2] = ["/usr/local/lib/quorate/engine", "/usr/lib/quorate/engine"];
-
-/// The major, minor and release number.
-pub(super) type Version = (u32, u32, u32);
 
 /// Splits the result of `dqlite_version_number`.
 pub(super) fn version_of(number: c_int) -> Version {

@@ -157,10 +157,10 @@ mod tests {
     /// SQLite looks up a file system for its first random number.
     #[test]
     fn a_fork_and_the_first_random_number_do_not_wait_for_each_other() {
-        Library::open(None).unwrap();
-        // SAFETY: this is the SQLite that libdqlite has loaded, and the type is that of `sqlite3.h`.
+        let name = &Library::open(None).unwrap().name;
+        // SAFETY: this is the library that is loaded already, and the type is that of `sqlite3.h`.
         let random = unsafe {
-            let sqlite = libloading::Library::new("libsqlite3.so.0").unwrap();
+            let sqlite = libloading::Library::new(name).unwrap();
             *Box::leak(Box::new(sqlite))
                 .get::<unsafe extern "C" fn(c_int, *mut c_void)>(b"sqlite3_randomness\0")
                 .unwrap()

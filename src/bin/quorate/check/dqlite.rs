@@ -102,12 +102,33 @@ pub(super) fn check(config: &Config, time_limit: Duration, writes: bool, report:
     }
     let answering = nodes.iter().filter(|node| node.view.is_ok());
     let answering: Vec<_> = answering.map(|node| &*node.address).collect();
+    report_old_versions(&client, &answering, time_limit, report);
     if !answering.is_empty() {
         certificate::check(config, &answering, time_limit, report);
     }
     let is_answering = |address: &str| answering.iter().any(|other| is_same(other, address));
     directory::check_running(is_answering, own_directory, report);
     report_open_ports(config, &answering, report);
+}
+
+/// Warns of each node that runs dqlite 1.11. One that does not answer any more has been reported as it was before.
+fn report_old_versions(
+    client: &ClusterClient,
+    answering: &[&str],
+    time_limit: Duration,
+    report: &mut Report,
+) {
+    for address in answering {
+        if let Ok(true) = client.within(time_limit).runs_dqlite_1_11(address) {
+            report.warning(
+                "old-dqlite",
+                address,
+                "it runs dqlite 1.11: a slow statement holds up all clients and replication, and a leader whose disk was \
+                 full loses acknowledged writes, unless quorate runs it and so stops it",
+                "restart the nodes one by one with the dqlite that comes with the packages of quorate",
+            );
+        }
+    }
 }
 
 /// Reports the nodes that have answered over TCP without TLS, and so without knowing who asks.
@@ -408,9 +429,14 @@ fn report_leader(
          (SELECT page_count FROM pragma_page_count) * (SELECT page_size FROM pragma_page_size), \
          (SELECT schema_version FROM pragma_schema_version)";
     let start = now();
-    let facts = Pool::with_config(config.with_host(&leader.address))
-        .and_then(|pool| pool.query_row::<(String, f64, i64, i64)>(FACTS, ()));
-    let (version, time, size, schema) = match facts {
+    let facts = Pool::with_config(config.with_host(&leader.address)).and_then(|pool| {
+        Ok((
+            pool.query_row::<(String, f64, i64, i64)>(FACTS, ())?,
+            now(),
+            pool,
+        ))
+    });
+    let ((version, time, size, schema), end, pool) = match facts {
         Ok(facts) => facts,
         Err(error) => {
             let advice = "see the node's log";
@@ -428,11 +454,15 @@ fn report_leader(
         true => "is new and has no tables".to_owned(),
         false => format!("has {size} bytes"),
     };
+    // Only the nodes of this library have the function.
+    let dqlite = pool.query_row::<String>("SELECT dqlite_version()", ());
+    let dqlite = dqlite.unwrap_or_else(|_| "of a version that it does not tell".into());
+    drop(pool);
     report.ok(
         &leader.address,
-        format!("SQLite {version}; the database {name} {state}"),
+        format!("dqlite {dqlite}, SQLite {version}; the database {name} {state}"),
     );
-    check_clock(&leader.address, time - (start + now()) / 2.0, report);
+    check_clock(&leader.address, time - (start + end) / 2.0, report);
     if is_new && config.directory().is_some() {
         let text = format!("the directory has no database {name}, or an empty one");
         report.warning("no-database", &leader.address, text, "check its name");
