@@ -36,6 +36,7 @@ help:
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-many-rows  many rows into a real Picodata (QUORATE_PICODATA), beside picodata-go and picopyn"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
+	@echo "make bench-wheel BESIDE=FILE  SELECTs and INSERTs with this wheel and its engine, beside another wheel"
 	@echo "make bench-proofs  what it costs on PostgreSQL to be certain of outcomes, values and sessions"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"

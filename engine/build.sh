@@ -64,7 +64,7 @@ objects=$cache/objects-$({
     cat "$sources/checksums" "$here/compile.mk"
     echo "${cc##*/}"
     $cc --version
-    $cc -dumpmachine
+    uname -m
 } | key)
 mkdir -p "$objects"
 ln -sfn "$sources" "$objects/sources"

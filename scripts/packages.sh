@@ -5,7 +5,8 @@
 #     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; the four of Linux and the two of macOS unless named
 #
 # zig compiles the C sources and links, for every target on any machine, and against glibc 2.17, so that the packages work on
-# every distribution of today. For macOS it brings the headers and the list of libSystem, which is all that the library links.
+# every distribution of today. The engine needs 2.28.
+# For macOS it brings the headers and the list of libSystem, which is all that the library links.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -57,7 +58,7 @@ for target in "$@"; do
         zig_target=$target
     else
         engine=$PWD/target/engine-$machine
-        export ENGINE_CC="python-zig cc -target $machine-linux-gnu.2.17"
+        export ENGINE_CC="python-zig cc -target $machine-linux-gnu.2.28"
         ENGINE_RELEASE=1 engine/build.sh "$engine"
         image=$libraries/image.o
         engine/image.sh "$engine" "$image"

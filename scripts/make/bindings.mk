@@ -6,7 +6,7 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-check python-test python-test-on python-suite python-bench wheel
+.PHONY: python-check python-test python-test-on python-suite python-bench wheel bench-wheel
 
 python-check:
 	@scripts/install-deps.sh python
@@ -50,6 +50,9 @@ wheel: engine
 	cargo build --release --lib --bin quorate
 	sh scripts/stage.sh
 	sh bindings/python/tools/wheel.sh target/release/stage/libquorate.so target/release/stage/quorate
+
+bench-wheel: wheel
+	python3 benches/wheels.py $(BESIDE) target/wheels/quorate-*.whl
 
 .PHONY: bindings-prefix go-check go-test
 

@@ -61,6 +61,11 @@ impl Cluster {
         cluster
     }
 
+    /// Replaces the further options, for the nodes that start from now on.
+    pub fn set_options(&mut self, options: &[&str]) {
+        self.options = options.iter().map(ToString::to_string).collect();
+    }
+
     /// Starts another process and returns its index. It is not a member of the
     /// cluster until [`join`](Cluster::join).
     pub fn add(&mut self) -> usize {

@@ -3,6 +3,7 @@
 mod apps;
 mod clients;
 mod damage;
+mod engine;
 mod foreign_files;
 mod history;
 mod home;

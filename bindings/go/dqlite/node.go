@@ -88,7 +88,7 @@ func WithAutoRecovery(recovery bool) Option {
 }
 
 // Node runs a dqlite node in this process, with libdqlite. The library libdqlite.so.0 is loaded when the node starts
-// (from Debian's package libdqlite0, or from the file that the environment variable QUORATE_LIBDQLITE names). A Node
+// (quorate's own, the system's, or the file that the environment variable QUORATE_LIBDQLITE names). A Node
 // is safe for concurrent use.
 type Node struct {
 	identity nodeIdentity

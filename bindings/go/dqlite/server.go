@@ -63,7 +63,7 @@ func WithServerWatchFunc(watch WatchFunc) ServerOption {
 }
 
 // Server runs a dqlite node in this process, with libdqlite. The library libdqlite.so.0 is loaded when the server
-// starts (from Debian's package libdqlite0, or from the file that the environment variable QUORATE_LIBDQLITE names).
+// starts (quorate's own, the system's, or the file that the environment variable QUORATE_LIBDQLITE names).
 type Server struct {
 	info    ServerInfo
 	dir     string

@@ -105,8 +105,7 @@ def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:
     assert platform.startswith("manylinux_2_")
     with zipfile.ZipFile(wheel) as content:
         names = content.namelist()
-        binaries = {"quorate/libquorate.so", "quorate/quorate"} | {"quorate/engine/libdqlite.so.0"}.intersection(names)
-        library = b"".join(map(content.read, binaries))
+        library = content.read("quorate/libquorate.so") + content.read("quorate/quorate")
     assert "quorate/py.typed" in names
     # The glibc version in the tag is the newest one that the library requires.
     needed = platform.split("_")[1:3]

@@ -4,8 +4,9 @@
 #     wheel.sh LIBRARY PROGRAM                      for this machine, with the engine of `make engine`, into target/wheels
 #     wheel.sh LIBRARY PROGRAM PLATFORM [ENGINE]    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
 #
-# auditwheel names the oldest glibc that has what these ask for in the wheel's tag (PEP 600). There is nothing
-# to patch, since they need no other library than the system's.
+# auditwheel names the oldest glibc that has what the library asks for in the wheel's tag (PEP 600). There is nothing
+# to patch, since the library needs no other than the system's. The engine is added afterwards: it may need a newer glibc,
+# and where it cannot be loaded, the rest still works.
 set -eu
 
 root=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -20,14 +21,6 @@ cp -R "$package/src" "$package/pyproject.toml" "$package/setup.py" "$package/REA
 find "$work" \( -name __pycache__ -o -name '*.egg-info' \) -prune -exec rm -rf {} +
 cp "$1" "$work/package/src/quorate/libquorate.so"
 install -m 755 "$2" "$work/package/src/quorate/quorate"
-engine=${4:-}
-[ -n "${3:-}" ] || engine=${CARGO_TARGET_DIR:-$root/target}/engine
-if [ -e "$engine" ]; then
-    cp -R "$engine/." "$work/package/src/quorate/engine"
-    rm "$work/package/src/quorate/engine/key"
-elif [ -z "${3:-}" ]; then
-    echo "the wheel has no engine, and needs the system's libdqlite" >&2
-fi
 [ -z "${3:-}" ] || export _PYTHON_HOST_PLATFORM="$3"
 "$tools/pip" wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$work" "$work/package"
 packed=target/wheels
@@ -44,6 +37,14 @@ fi
 
 "$tools/wheel" unpack --dest "$work/unpacked" "$work"/tagged/*.whl >/dev/null
 content=$(echo "$work"/unpacked/*)
+engine=${4:-}
+[ -n "${3:-}" ] || engine=${CARGO_TARGET_DIR:-$root/target}/engine
+if [ -e "$engine" ]; then
+    cp -R "$engine/." "$content/quorate/engine"
+    rm "$content/quorate/engine/key"
+elif [ -z "${3:-}" ]; then
+    echo "the wheel has no engine, and needs the system's libdqlite" >&2
+fi
 # The command `quorate`. pip writes the interpreter into the first line.
 mkdir -p "$content/${content##*/}.data/scripts"
 cat >"$content/${content##*/}.data/scripts/quorate" <<'END'

@@ -1,7 +1,8 @@
 //! A dqlite server inside this process: libdqlite's node, opened at run time.
 //!
 //! libdqlite (`libdqlite.so.0`) is not linked but opened at its first use, so a program that is only a client does
-//! not need it. The environment variable `QUORATE_LIBDQLITE` or [`NodeBuilder::library`] names another file.
+//! not need it. It is the engine that quorate's packages bring, or else the system's (`docs/engine.md`). The environment
+//! variable `QUORATE_LIBDQLITE` or [`NodeBuilder::library`] names another file.
 //!
 //! ```no_run
 //! use quorate::Pool;

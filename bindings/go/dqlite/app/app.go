@@ -9,7 +9,7 @@
 // and then node.Close().
 //
 // A directory of go-dqlite's app can be opened with this package and vice versa, and both may be in one cluster. The
-// library libdqlite.so.0 is loaded when the first node starts (from Debian's package libdqlite0, or from the file
+// library libdqlite.so.0 is loaded when the first node starts (quorate's own, the system's, or the file
 // that the environment variable QUORATE_LIBDQLITE names).
 package app
 

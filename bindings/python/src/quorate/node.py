@@ -45,7 +45,7 @@ class Node(Owner, Closing):
     (`quorate_node_config_set`), such as `bind_address`, `failure_domain`, `snapshot_params=(1024, 8192)`, `sslcert`,
     `sslkey` and `sslrootcert`; a float is a number of seconds.
 
-    It needs libdqlite: the package libdqlite0 of Debian and Ubuntu, or the file that QUORATE_LIBDQLITE names. Any
+    It needs libdqlite: that of the wheel, that of the system, or the file that QUORATE_LIBDQLITE names. Any
     thread may use a node. If the program does not stop it, it is stopped when the interpreter ends. After a fork it
     continues only in the parent.
     """

@@ -1,0 +1,151 @@
+//! The engine of the packages beside the system's libdqlite: which one runs, what its SQLite can do, and the move of a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use crate::common::build_directory;
+use crate::common::cluster::{Cluster, DEADLINE};
+use quorate::Pool;
+
+/// The options of a node that runs the system's libdqlite.
+const SYSTEM: [&str; 2] = ["--library", "libdqlite.so.0"];
+
+/// Returns the version of one part of the engine, or says why the test cannot run.
+fn built(part: &str) -> Option<String> {
+    if std::env::var_os("QUORATE_LIBDQLITE").is_some() {
+        eprintln!("NOT RUN: QUORATE_LIBDQLITE names another libdqlite than the engine");
+        return None;
+    }
+    let Ok(components) = fs::read_to_string(build_directory().join("engine/components")) else {
+        eprintln!("NOT RUN: there is no engine; `make engine` builds it");
+        return None;
+    };
+    let line = components.lines().find_map(|line| line.strip_prefix(part));
+    Some(line.unwrap().split_whitespace().next().unwrap().to_owned())
+}
+
+fn open(cluster: &Cluster) -> Pool {
+    let addresses = cluster.addresses().join(",");
+    Pool::open(&format!("dqlite://{addresses}/test?exactly_once=on")).unwrap()
+}
+
+fn texts(pool: &Pool, sql: &str) -> BTreeSet<String> {
+    let rows = pool.query(sql, ()).unwrap().typed::<String>();
+    rows.collect::<quorate::Result<_>>().unwrap()
+}
+
+/// Returns the options with which SQLite was compiled, and the value of each that has a number.
+fn options(pool: &Pool) -> BTreeMap<String, Option<i64>> {
+    let number = |text: &str| match text.strip_prefix("0x") {
+        Some(digits) => i64::from_str_radix(digits, 16).ok(),
+        None => text.parse().ok(),
+    };
+    let all = texts(pool, "SELECT * FROM pragma_compile_options");
+    all.iter()
+        .map(|option| option.split_once('=').unwrap_or((option, "")))
+        .map(|(name, value)| (name.to_owned(), number(value)))
+        .collect()
+}
+
+#[test]
+fn a_node_prefers_the_engine_to_an_older_libdqlite_of_the_system() {
+    let Some(sqlite) = built("sqlite") else {
+        return;
+    };
+    let (chosen, system) = (Cluster::start(1), Cluster::start_with(1, &SYSTEM));
+    assert!(chosen.version() >= system.version());
+    let (major, minor, release) = chosen.version();
+    let is_engine = built("dqlite") == Some(format!("{major}.{minor}.{release}"));
+    assert!(is_engine || system.is_new());
+    let found = texts(&open(&chosen), "SELECT sqlite_version()");
+    assert_eq!(found.contains(&sqlite), is_engine);
+}
+
+#[test]
+fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
+    if built("sqlite").is_none() {
+        return;
+    }
+    let clusters = [Cluster::start(1), Cluster::start_with(1, &SYSTEM)];
+    let [engine, system] = clusters.each_ref().map(open);
+    let components = fs::read_to_string(build_directory().join("engine/components")).unwrap();
+    let has_limit = !components.contains("without LIMIT");
+
+    let ours = options(&engine);
+    for (name, value) in options(&system) {
+        match name.as_str() {
+            "COMPILER" | "OMIT_LOOKASIDE" | "STRICT_SUBTYPE" => {}
+            // Debian 12 has none. It would let a statement write pages behind dqlite's back.
+            "ENABLE_DBPAGE_VTAB" => {}
+            "ENABLE_UPDATE_DELETE_LIMIT" if !has_limit => {}
+            _ if name.starts_with("MAX_") => assert!(ours[&name] >= value, "{name}"),
+            _ => assert_eq!(ours.get(&name), Some(&value), "{name}"),
+        }
+    }
+    for list in ["function_list", "pragma_list", "collation_list"] {
+        let sql = format!("SELECT name FROM pragma_{list}");
+        let (ours, theirs) = (texts(&engine, &sql), texts(&system, &sql));
+        assert_eq!(theirs.difference(&ours).next(), None, "{list}");
+    }
+
+    // What an option alone does not bring, and what Debian 12 has without one.
+    let mut statements = vec![
+        "CREATE TABLE t AS SELECT value AS n FROM json_each('[1, 2, 3, 4]')",
+        "CREATE VIEW v AS SELECT n FROM t",
+        "CREATE TABLE ids AS SELECT rowid FROM v",
+        "INSERT INTO t SELECT 5 WHERE \"text\" = 'text'",
+    ];
+    if has_limit {
+        statements.push("DELETE FROM t ORDER BY n DESC LIMIT 1");
+        statements.push("UPDATE t SET n = -n ORDER BY n LIMIT 2 OFFSET 1");
+    } else {
+        eprintln!("NOT RUN: LIMIT in UPDATE and DELETE, without which the engine was built");
+    }
+    let [ours, theirs] = [engine, system].map(|pool| {
+        for sql in &statements {
+            pool.exec(*sql, ()).unwrap();
+        }
+        texts(&pool, "SELECT group_concat(n) FROM t")
+    });
+    assert_eq!(ours, theirs);
+}
+
+#[test]
+fn a_cluster_moves_to_the_engine_node_by_node_and_back() {
+    if built("dqlite").is_none() {
+        return;
+    }
+    // Each libdqlite starts from a snapshot and a log that the other one has written.
+    let common = ["--snapshot-threshold", "8", "--snapshot-trailing", "1024"];
+    let old = [&common[..], &SYSTEM].concat();
+    let mut cluster = Cluster::start_with(3, &old);
+    let pool = open(&cluster);
+    let pool = pool.within(6 * DEADLINE);
+    pool.exec("CREATE TABLE t (n INTEGER PRIMARY KEY, data)", ())
+        .unwrap();
+    let mut rows = 0_i64;
+    let mut write = || {
+        for _ in 0..10 {
+            rows += 1;
+            let sql = "INSERT INTO t VALUES (?, randomblob(5000))";
+            pool.exec(sql, [rows]).unwrap();
+        }
+        let found = pool.query_row::<(i64, String)>(
+            "SELECT (SELECT count(*) FROM t), * FROM pragma_integrity_check",
+            (),
+        );
+        assert_eq!(found.unwrap(), (rows, "ok".into()));
+    };
+    write();
+    for options in [&common[..], &old] {
+        cluster.set_options(options);
+        let leader = cluster.leader();
+        for index in [leader + 1, leader + 2, leader].map(|index| index % 3) {
+            cluster.kill(index);
+            // These need both other nodes, so the one that has moved last is up to date.
+            write();
+            cluster.restart(index);
+        }
+        write();
+    }
+}
