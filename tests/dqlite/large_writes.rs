@@ -1,7 +1,8 @@
 //! Writes that SQLite does with temporary files, or with a part of the database written before the commit, unless it is
 //! told to keep them in memory. dqlite 1.11 crashed on the former and refused the latter.
 
-use quorate::Pool;
+use quorate::dqlite::ClusterClient;
+use quorate::{Pool, TransactionMode};
 
 use crate::common::cluster::Cluster;
 use crate::common::database::TestDatabase;
@@ -78,4 +79,30 @@ fn a_database_grows_while_a_snapshot_of_several_is_written() {
         let checked: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
         assert_eq!(checked, "ok");
     }
+}
+
+#[test]
+fn a_database_that_has_just_shrunk_has_a_snapshot_and_a_dump() {
+    let options = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
+    let cluster = Cluster::start_with(1, &options);
+    if !cluster.is_new() {
+        return;
+    }
+    let url = format!("dqlite://{}/test", cluster.address(0));
+    let pool = Pool::open(&url).unwrap();
+    pool.exec("CREATE TABLE t AS SELECT zeroblob(8000000) AS b", ())
+        .unwrap();
+    // A reader keeps what follows in the WAL.
+    let mut reader = pool.begin(TransactionMode::Deferred).unwrap();
+    reader.query_row::<i64>("SELECT 1 FROM t", ()).unwrap();
+    pool.exec("DELETE FROM t", ()).unwrap();
+    pool.exec("VACUUM", ()).unwrap();
+    for _ in 0..12 {
+        pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
+    }
+    let files = ClusterClient::open(&url).unwrap().dump("test").unwrap();
+    assert!(!files.is_empty());
+    reader.rollback().unwrap();
+    let checked: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
+    assert_eq!(checked, "ok");
 }
