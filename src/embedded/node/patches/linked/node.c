@@ -15,6 +15,14 @@ EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
 EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
 WRAPPED(leader__init);
+WRAPPED(uv_loop_init);
+
+/* libuv leaves the user's field of a loop as it finds it, and dqlite does not clear a new node. */
+int __wrap_uv_loop_init(uv_loop_t *loop)
+{
+	loop->data = NULL;
+	return __real_uv_loop_init(loop);
+}
 
 struct patches *quorate_patches_of(struct raft_io *io)
 {
