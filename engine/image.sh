@@ -11,7 +11,7 @@ cat >"$source" <<END
     .globl engine_image_of_quorate
     .hidden engine_image_of_quorate
 engine_image_of_quorate:
-    .long $(tr . , <"$1/version"), 2f - 1f
+    .long 2f - 1f
 1:  .incbin "$(cd "$1" && pwd)/libdqlite.so.0"
 2:
     # A compiler with a cache sees that the file is another: $(cat "$1/key")

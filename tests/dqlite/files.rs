@@ -104,10 +104,7 @@ fn the_first_statement_of_a_connection_that_meets_a_lock_is_busy() {
         "INSERT INTO t VALUES (1) RETURNING a",
         "EXPLAIN DELETE FROM t",
     ] {
-        for options in [
-            "busy_timeout=1ms",
-            "busy_timeout=1ms&statement_cache=0",
-        ] {
+        for options in ["busy_timeout=1ms", "busy_timeout=1ms&statement_cache=0"] {
             let other = db.pool_with(options);
             let mut connection = other.acquire().unwrap();
             connection.exec("BEGIN", ()).unwrap();

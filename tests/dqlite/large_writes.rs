@@ -85,7 +85,7 @@ fn a_database_grows_while_a_snapshot_of_several_is_written() {
 fn a_database_that_has_just_shrunk_has_a_snapshot_and_a_dump() {
     let options = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
     let cluster = Cluster::start_with(1, &options);
-    if !cluster.is_new() {
+    if !cluster.has_own_engine() {
         return;
     }
     let url = format!("dqlite://{}/test", cluster.address(0));

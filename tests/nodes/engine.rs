@@ -48,17 +48,14 @@ fn options(pool: &Pool) -> BTreeMap<String, Option<i64>> {
 }
 
 #[test]
-fn a_node_prefers_the_engine_to_an_older_libdqlite_of_the_system() {
+fn a_node_prefers_the_engine_to_the_libdqlite_of_the_system() {
     let Some(sqlite) = built("sqlite") else {
         return;
     };
-    let (chosen, system) = (Cluster::start(1), Cluster::start_with(1, &SYSTEM));
-    assert!(chosen.version() >= system.version());
-    let (major, minor, release) = chosen.version();
-    let is_engine = built("dqlite") == Some(format!("{major}.{minor}.{release}"));
-    assert!(is_engine || system.is_new());
-    let found = texts(&open(&chosen), "SELECT sqlite_version()");
-    assert_eq!(found.contains(&sqlite), is_engine);
+    let cluster = Cluster::start(1);
+    assert!(cluster.has_own_engine());
+    assert!(texts(&open(&cluster), "SELECT sqlite_version()").contains(&sqlite));
+    assert!(!Cluster::start_with(1, &SYSTEM).has_own_engine());
 }
 
 #[test]

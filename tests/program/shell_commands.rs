@@ -531,16 +531,24 @@ fn the_terminal_completes_remembers_pages_and_cancels() {
     shell.expect("the previous statement is incomplete");
     shell.say("\u{3}");
     shell.expect("dqlite> ");
+    let ticks = || {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", cluster.pid(0))).unwrap();
+        let user_time = stat.rsplit(") ").next().unwrap().split(' ').nth(11);
+        user_time.unwrap().parse::<u64>().unwrap()
+    };
+    let idle = ticks();
     shell.say(
         "with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n;\n",
     );
-    // The node is busy while it does not respond.
     crate::common::wait_for("the statement runs", crate::common::shell::DEADLINE, || {
-        cluster.leader_known_to(0).is_none().then_some(())
+        (ticks() > idle + 20).then_some(())
     });
+    // Like a node of another library on 1.11, which would go on with the statement.
+    cluster.stop(0);
     shell.say("\u{3}");
     shell.expect("error: cancelled\r\n");
     shell.expect("is still running the cancelled statement");
+    cluster.cont(0);
     shell.expect("dqlite> ");
     shell.say("exit\n");
     assert_eq!(shell.wait().status.code(), Some(0));

@@ -9,7 +9,6 @@ use std::{io, slice};
 
 /// The content of the engine's file.
 pub(super) struct Image {
-    pub(super) version: (u32, u32, u32),
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     bytes: &'static [u8],
 }
@@ -18,11 +17,10 @@ impl Image {
     /// Returns the image, if one was linked in.
     pub(super) fn linked() -> Option<Image> {
         let header = header();
-        // SAFETY: the object has the three numbers of the version and the size, and then that many constant bytes.
+        // SAFETY: the object has the size, and then that many constant bytes.
         unsafe {
-            let &[major, minor, release, size] = header.as_ref()?;
+            let size = *header.as_ref()?;
             Some(Image {
-                version: (major, minor, release),
                 bytes: slice::from_raw_parts(header.add(1).cast(), size as usize),
             })
         }
@@ -53,7 +51,7 @@ impl Image {
 }
 
 /// Returns the address of the weak symbol `engine_image_of_quorate`, or null. Stable Rust cannot declare a weak symbol.
-fn header() -> *const [u32; 4] {
+fn header() -> *const u32 {
     #[allow(unused_mut, unused_assignments)]
     let mut address = std::ptr::null();
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

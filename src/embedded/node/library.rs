@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::embedded::node::exit::Uv;
 use crate::embedded::node::patches::Patches;
-use crate::embedded::node::search::{choose, version_of};
+use crate::embedded::node::search::choose;
 use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
 use crate::embedded::node::version::{self, Version};
 use crate::error::{Error, ErrorKind, Result};
@@ -227,6 +227,12 @@ impl Library {
             )
         })
     }
+}
+
+/// Splits the result of `dqlite_version_number`.
+fn version_of(number: c_int) -> Version {
+    let number = u32::try_from(number).unwrap_or(0);
+    (number / 10_000, number / 100 % 100, number % 100)
 }
 
 impl Functions {
