@@ -1,4 +1,4 @@
-"""Compare wheels, each with its own engine: point SELECTs, and INSERTs from 1 and 64 threads, in a directory and on three nodes.
+"""Compare wheels, each with its engine: point SELECTs, and INSERTs from 1 and 64 threads, in a directory and on 3 nodes.
 
     python3 benches/wheels.py [--rounds 5] [--seconds 2] OLD.whl NEW.whl
 
