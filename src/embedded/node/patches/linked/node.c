@@ -17,6 +17,8 @@ EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t mil
 WRAPPED(leader__init);
 WRAPPED(uv_loop_init);
 
+atomic_bool quorate_is_used;
+
 /* libuv leaves the user's field of a loop as it finds it, and dqlite does not clear a new node. */
 int __wrap_uv_loop_init(uv_loop_t *loop)
 {
@@ -47,6 +49,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	if (patches == NULL) {
 		return NULL;
 	}
+	quorate_is_used = true;
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;

@@ -79,7 +79,9 @@ struct client {
 	struct client *next;
 };
 
-/* node.c. Both return NULL for a node that is not attached. */
+/* node.c. Whether any node has been attached. */
+extern atomic_bool quorate_is_used;
+/* Both return NULL for a node that is not attached. */
 struct patches *quorate_patches_of(struct raft_io *io);
 /* No statement of the connection may be running. */
 struct client *quorate_client_of(struct gateway *gateway);

@@ -98,7 +98,8 @@ int __wrap_gateway__handle(struct gateway *gateway, struct handle *request, int 
  * for its end. must_stop sees the reason for the call. */
 void __wrap_sqlite3_progress_handler(sqlite3 *db, int instructions, int (*handler)(void *), void *argument)
 {
-	sqlite3_mutex *mutex = sqlite3_db_mutex(db);
+	/* Nothing tells the node of a connection without that mutex, but a process patches all its nodes or none. */
+	sqlite3_mutex *mutex = atomic_load_explicit(&quorate_is_used, memory_order_relaxed) ? sqlite3_db_mutex(db) : NULL;
 	if (sqlite3_mutex_try(mutex) == SQLITE_OK) {
 		__real_sqlite3_progress_handler(db, instructions, handler, argument);
 		sqlite3_mutex_leave(mutex);

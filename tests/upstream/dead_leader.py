@@ -1,0 +1,20 @@
+"""Followers wait for 3 to 6 seconds although their leader has died and refuses connections.
+
+Cause: only the election timeout starts an election, and a short one costs a busy leader its role.
+Cure: start an election when the connection to the leader is refused, or offer a call that does.
+"""
+
+import time
+
+from node import ADD, ASSIGN, LEADER, Client, node, report, text, word
+
+with node() as server, node(2) as second, node(3) as third:
+    client = Client(server.address)
+    client.socket.settimeout(30)
+    for number, other in [(2, second), (3, third)]:
+        client.ask(ADD, word(number) + text(other.address))
+        client.ask(ASSIGN, word(number) + word(0))
+    time.sleep(1)
+    server.process.kill()
+    time.sleep(2)
+    report(Client(second.address).ask(LEADER, word(0))[:8] in (word(0), word(1)))
