@@ -81,7 +81,7 @@ pub(crate) use crate::sql::sharing::{Tables, begins_write};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, drops_table, has_conflict_clause,
-    may_have_more_columns, may_optimize, pragma, vacuums_into,
+    may_have_more_columns, may_optimize, pragma, vacuums_into, with_texts,
 };
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{

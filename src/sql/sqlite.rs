@@ -1,7 +1,5 @@
 //! Questions about what only SQLite has: conflict clauses, pragmas, and the width of a result.
 
-use std::ops::Range;
-
 use crate::sql::dialect::Dialect;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
@@ -69,8 +67,7 @@ pub(crate) enum Attached {
     Temporary,
     /// It is named by a literal or an identifier.
     Named,
-    /// It is named by the parameter at these bytes of the text.
-    Parameter(Range<usize>),
+    /// It is named by a parameter, or by something longer.
     Expression,
 }
 
@@ -85,12 +82,30 @@ pub(crate) fn attached(sql: &str) -> Option<Attached> {
     let inside = sql.get(name.start + 1..name.end - 1);
     Some(match name.kind {
         _ if !next.is_word(sql, "as") => Attached::Expression,
-        TokenKind::Parameter => Attached::Parameter(name.start..name.end),
-        TokenKind::Text | TokenKind::QuotedName if matches!(inside, Some("" | ":memory:")) => {
+        TokenKind::Parameter => Attached::Expression,
+        TokenKind::Text | TokenKind::QuotedName if matches!(inside, Some("" | ":memory:" | "file::memory:")) => {
             Attached::Temporary
         }
         _ => Attached::Named,
     })
+}
+
+/// Returns a text with the literals of `texts` in place of its parameters. Returns `None` unless each text belongs to one
+/// parameter, in their order.
+pub(crate) fn with_texts(sql: &str, texts: &[&str]) -> Option<String> {
+    let parameters = Tokens::new(sql, Dialect::Sqlite).filter(|one| one.kind == TokenKind::Parameter);
+    let (mut result, mut copied, mut texts) = (String::new(), 0, texts.iter());
+    for (parameter, number) in parameters.zip(1..) {
+        let written = parameter.text(sql).strip_prefix('?').unwrap_or_default();
+        if !written.is_empty() && written.parse() != Ok(number) {
+            return None;
+        }
+        let literal = texts.next()?.replace('\'', "\'\'");
+        result.extend([sql.get(copied..parameter.start)?, " '", &literal, "'"]);
+        copied = parameter.end;
+    }
+    result.push_str(sql.get(copied..)?);
+    texts.next().is_none().then_some(result)
 }
 
 /// Reports whether the first statement of a text is a VACUUM INTO.
@@ -183,13 +198,17 @@ mod tests {
             ("; ATTACH DATABASE \"\" AS m", Some(Attached::Temporary)),
             ("ATTACH '\":memory:\"' AS m", Some(Attached::Named)),
             ("ATTACH é AS m", Some(Attached::Named)),
-            ("ATTACH /**/ :é AS m", Some(Attached::Parameter(12..15))),
+            ("ATTACH /**/ :é AS m", Some(Attached::Expression)),
             ("ATTACH '' || 'a' AS m", Some(Attached::Expression)),
             ("ATTACH", None),
             ("SELECT 'attach'", None),
         ] {
             assert_eq!(attached(text), expected, "{text}");
         }
+        let filled = with_texts("ATTACH?AS :é", &["it's", "m"]);
+        assert_eq!(filled.as_deref(), Some("ATTACH 'it''s'AS  'm'"));
+        assert_eq!(with_texts("ATTACH ?2 AS ?1", &["a", "b"]), None);
+        assert_eq!(with_texts("ATTACH :a AS :a", &["a"]), None);
         for (text, expected) in [
             ("VACUUM INTO ?", true),
             ("vacuum /**/ main into 'a'", true),

@@ -71,7 +71,7 @@ fn only_a_database_in_memory_is_attached() {
     }
     connection.exec("ATTACH ':memory:' AS m", ()).unwrap();
     connection
-        .exec("ATTACH DATABASE? AS n", (":memory:",))
+        .exec("ATTACH DATABASE? AS ?", (":memory:", "n"))
         .unwrap();
     let script = "CREATE TABLE m.t AS SELECT 7 AS a; BEGIN; CREATE TABLE n.t AS SELECT * FROM m.t; \
                   CREATE TABLE main.t AS SELECT * FROM n.t; COMMIT; DETACH m";
@@ -116,4 +116,12 @@ fn the_first_statement_of_a_connection_that_meets_a_lock_is_busy() {
             connection.exec("ROLLBACK", ()).unwrap();
         }
     }
+}
+
+#[test]
+fn settings_do_not_wait_for_the_lock() {
+    let db = TestDatabase::new("");
+    let mut holder = db.acquire().unwrap();
+    holder.exec("BEGIN IMMEDIATE", ()).unwrap();
+    db.exec("PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON", ()).unwrap();
 }

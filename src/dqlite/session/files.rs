@@ -111,15 +111,12 @@ impl DqliteSession {
 
 /// Returns an ATTACH without parameters.
 fn with_literal_name(sql: &str, values: &[ValueRef<'_>]) -> Result<String> {
-    match (sql::attached(sql), values) {
-        (Some(Attached::Parameter(place)), [ValueRef::Text(name)]) => {
-            let mut sql = sql.to_owned();
-            sql.replace_range(place, &format!(" '{}'", name.replace('\'', "''")));
-            Ok(sql)
-        }
-        (Some(Attached::Named), []) => Ok(sql.to_owned()),
-        _ => Err(cannot_attach(
-            "the database of an ATTACH has to be a literal, or a text in its only parameter",
-        )),
-    }
+    let text = |value| match value {
+        &ValueRef::Text(text) => Some(text),
+        _ => None,
+    };
+    let texts: Option<Vec<_>> = values.iter().map(text).collect();
+    (texts.and_then(|texts| sql::with_texts(sql, &texts)))
+        .filter(|sql| sql::attached(sql) != Some(Attached::Expression))
+        .ok_or_else(|| cannot_attach("the database of an ATTACH has to be a literal, or a parameter with a text"))
 }

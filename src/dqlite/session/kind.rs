@@ -170,7 +170,7 @@ pub(super) enum Hazard {
     AutoVacuum,
     /// VACUUM INTO, which writes no file.
     VacuumInto,
-    /// One of several statements has a hazard, or is a pragma that the driver answers.
+    /// One of several statements has a hazard, or is a pragma that the driver answers, or all are settings.
     InScript,
     /// It has more than [`SAFE_STATEMENTS`] statements.
     LongScript,
@@ -207,7 +207,9 @@ impl Hazard {
         let needs_care =
             |one| Hazard::of(one, false).is_some() || pragmas::treatment(one) != Treatment::Send;
         let words = [&b"pragma"[..], b"optimize", b"attach", b"vacuum"];
-        (words.iter().any(|word| names(text, word)) && statements().any(needs_care))
+        // In one text, all but the first would wait for the write lock, which they do not need (1.18.2 and later).
+        let is_setting = |one| sql::pragma(one).is_some() || sql::attached(one).is_some();
+        (words.iter().any(|word| names(text, word)) && (statements().any(needs_care) || statements().all(is_setting)))
             .then_some(Hazard::InScript)
     }
 }

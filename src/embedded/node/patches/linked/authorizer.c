@@ -35,7 +35,8 @@ static int authorize(void *argument, int action, const char *first, const char *
 {
 	if (action == SQLITE_ATTACH) {
 		/* A name that is not a literal is NULL. dqlite allows that, and so any database of the node and any file. */
-		return first != NULL && (first[0] == '\0' || strcmp(first, ":memory:") == 0) ? SQLITE_OK : SQLITE_DENY;
+		bool is_new = first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:"));
+		return is_new ? SQLITE_OK : SQLITE_DENY;
 	}
 	if (action == SQLITE_PRAGMA && is_harmless(first, second, schema)) {
 		return SQLITE_OK;
