@@ -144,7 +144,7 @@ struct ArrowArrayStream {
 /**
  * The minor version of this header.
  */
-#define QUORATE_VERSION_MINOR 2
+#define QUORATE_VERSION_MINOR 3
 
 /**
  * The patch version of this header.

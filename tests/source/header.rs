@@ -180,8 +180,10 @@ fn released() -> Vec<(String, String)> {
             (version, fs::read_to_string(path).unwrap())
         })
         .collect();
-    // No release loses a function.
-    releases.sort_by_key(|(_, names)| names.lines().count());
+    releases.sort_by_key(|(version, _)| {
+        let numbers = version.split('.').map(|number| number.parse().unwrap());
+        numbers.collect::<Vec<u32>>()
+    });
     releases
 }
 
