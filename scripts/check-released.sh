@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/.."
 root=$PWD
 # The last release first.
-releases="c965487 b44d805"
+releases="4169360e c965487 b44d805"
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-released-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 for released in $releases; do

@@ -198,12 +198,12 @@ fn a_node_directory_of_the_first_release_opens_whole() {
     node.stop().unwrap();
 }
 
-/// Unpacks the directories of format version 2.
-fn directories() -> TempDir {
+/// Unpacks the directories that the commit `release` has written.
+fn directories(release: &str) -> TempDir {
     let directory = TempDir::new();
     let status = Command::new("tar")
         .args(["--extract", "--no-same-owner", "--file"])
-        .arg(stored().join("directories.tar.xz"))
+        .arg(stored().join(format!("directories-{release}.tar.xz")))
         .current_dir(directory.path())
         .status();
     assert!(status.unwrap().success(), "tar and xz unpack the archive");
@@ -237,7 +237,7 @@ fn assert_has_fruit(pool: &Pool) {
 
 #[test]
 fn a_released_directory_with_a_snapshot_opens_whole() {
-    let directory = directories();
+    let directory = directories("c965487");
     let url = format!("dqlite://{}/alone/main", directory.path().display());
     let pool = Pool::open(&url).unwrap();
     assert_has_fruit(&pool);
@@ -250,21 +250,66 @@ fn a_released_directory_with_a_snapshot_opens_whole() {
 
 #[test]
 fn a_released_cluster_that_was_not_closed_opens_whole() {
-    let directory = directories();
+    assert_cluster_opens(&directories("c965487"), "127.9.8.1", assert_has_fruit);
+}
+
+/// Starts the three members, whose hosts are `hosts` and their number, and has `check` read from each.
+fn assert_cluster_opens(directory: &TempDir, hosts: &str, check: fn(&Pool)) {
     let apps = [1, 2, 3].map(|member| {
         App::builder(directory.path().join(format!("cluster/{member}")))
-            .address(&format!("127.9.8.1{member}:9001"))
+            .address(&format!("{hosts}{member}:9001"))
             .start()
             .unwrap()
     });
     for app in &apps {
         app.ready(Duration::from_secs(60)).unwrap();
         let pool = app.open("main").unwrap();
-        assert_has_fruit(&pool);
+        check(&pool);
         pool.close().unwrap();
     }
     assert_eq!(apps[0].cluster().unwrap().nodes().unwrap().len(), 3);
     for app in apps {
         app.close().unwrap();
     }
+}
+
+/// Checks the rows of `fruit` as 0.2.0 has written them.
+fn assert_has_later_fruit(pool: &Pool) {
+    let count: i64 = pool.query_row("SELECT count(*) FROM fruit", ()).unwrap();
+    assert_eq!(count, 2);
+    let sql = "SELECT id, at, ok + 0 FROM fruit WHERE name = ? AND at = ? AND day = ? AND data = ?";
+    for (id, at, ok) in [
+        (1, "2026-12-26T10:00:00+02:00", Some(1)),
+        (2, "2026-12-26T10:00:00.25Z", None),
+    ] {
+        let at = DateTime::parse_from_rfc3339(at).unwrap();
+        let values = params![
+            "Äpfel 🍎",
+            at,
+            at.date_naive(),
+            ValueRef::Blob(&[0x00, 0xff])
+        ];
+        let found: (i64, Value, Option<i64>) = pool.query_row(sql, values).unwrap();
+        assert_eq!(found, (id, Value::Timestamp(at), ok));
+    }
+}
+
+#[test]
+fn a_released_directory_with_a_virtual_table_opens_whole() {
+    let directory = directories("4169360e");
+    let url = format!("dqlite://{}/alone/main", directory.path().display());
+    let pool = Pool::open(&url).unwrap();
+    assert_has_later_fruit(&pool);
+    let sql = "SELECT count(DISTINCT n), (SELECT count(*) FROM words('apple')) FROM counted";
+    assert_eq!(pool.query_row::<(i64, i64)>(sql, ()).unwrap(), (1100, 1));
+    pool.close().unwrap();
+}
+
+#[test]
+fn a_released_cluster_with_receipts_opens_whole() {
+    assert_cluster_opens(&directories("4169360e"), "127.9.8.2", |pool| {
+        assert_has_later_fruit(pool);
+        let receipts = pool.query_row::<i64>("SELECT count(*) FROM quorate_receipts", ());
+        assert!(receipts.unwrap() > 0);
+    });
 }

@@ -8,7 +8,7 @@ set -eu
 
 cd "$(dirname "$0")/../.."
 root=$PWD
-released=c965487
+released=4169360e
 git cat-file -e "$released^{commit}" 2>/dev/null || {
     echo "the released commit $released is not in this clone; fetch the whole history" >&2
     exit 1
@@ -18,9 +18,9 @@ git cat-file -e "$released^{commit}" 2>/dev/null || {
 work=$root/target/released
 mkdir -p "$work"
 find "$work" -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
-of_tests='^(tests|examples|benches|ffi-tests|bindings/testing|bindings/python/tests)/|_test\.go$|/testcluster/|README\.md$'
+of_tests='^(tests|examples|benches|ffi-tests|bindings/testing|bindings/python/tests)/|_test\.go$|/(testcluster|testdata)/|README\.md$'
 # These test private parts: the sources, how the header and the wheel are made, and internal packages of Go.
-private='^benches/|^tests/(header|rooms)\.rs$|/test_package\.py$|/internal/(scan|sqldriver)/.*_test\.go$'
+private='^benches/|^tests/(source|released)/|/test_(package|declarations)\.py$|/internal/(scan|sqldriver)/.*_test\.go$'
 git ls-files | grep -Ev "$of_tests" | xargs cp --preserve=timestamps --parents --target-directory "$work"
 git ls-tree -r --name-only "$released" | grep -E "$of_tests" | grep -Ev "$private" |
     xargs git archive "$released" | tar -x --touch -C "$work"
@@ -30,8 +30,7 @@ cd "$work"
 patch --quiet --strip 1 <"$root/tests/released/changes.patch"
 # The manifest has today's library, and what the tests of then need.
 sed -i -E '/^\[(\[(bench|example|test)\]|workspace|dev-dependencies)\]/,/^$/d' Cargo.toml
-git -C "$root" show "$released:Cargo.toml" | sed -n '/^\[dev-dependencies\]/,/^$/p' >>Cargo.toml
-printf '[workspace]\n' >>Cargo.toml
+git -C "$root" show "$released:Cargo.toml" | sed -n -E '/^\[(\[(example|test)\]|workspace|dev-dependencies)\]/,/^$/p' >>Cargo.toml
 export CARGO_TARGET_DIR="$work/target"
 cargo build --all-features --lib --bins --examples
 
@@ -59,8 +58,10 @@ test_c() {
 test_go() {
     install_with include/quorate.h
     # Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
-    (cd bindings/go && CGO_CFLAGS="-I$work/prefix/include" PKG_CONFIG_PATH=$work/prefix/lib/pkgconfig \
-        LD_LIBRARY_PATH=$work/prefix/lib go test -count=1 -timeout 300s ./...)
+    for module in bindings/go bindings/go/replace/* bindings/go/otelquorate; do
+        (cd "$module" && CGO_CFLAGS="-I$work/prefix/include" PKG_CONFIG_PATH=$work/prefix/lib/pkgconfig \
+            LD_LIBRARY_PATH=$work/prefix/lib GOTOOLCHAIN=go1.27.5+auto go test -count=1 -timeout 300s ./...)
+    done
 }
 
 test_python() {
