@@ -79,6 +79,11 @@ func TestTheRowsOfAFileAreWritten(t *testing.T) {
 }
 
 // A bufio.Scanner, for one, returns its own buffer.
+// ownText returns its own memory as its text.
+type ownText struct{ text []byte }
+
+func (o ownText) MarshalText() ([]byte, error) { return o.text, nil }
+
 func TestTheArgumentsOfARowMayBeReusedForTheNext(t *testing.T) {
 	ctx := context.Background()
 	line, day := make([]byte, 1), make([]time.Time, 1)
@@ -102,12 +107,12 @@ func TestTheArgumentsOfARowMayBeReusedForTheNext(t *testing.T) {
 		t.Error(got)
 	}
 	db = openPostgres(t, testcluster.Picodata(t))
-	_, err = db.Exec("CREATE TABLE many (line BYTEA, raw JSONB, days DATE[])")
+	_, err = db.Exec("CREATE TABLE many (line BYTEA, raw JSONB, days DATE[], own TEXT)")
 	must(t, err)
-	_, err = quorate.ExecMany(ctx, db, "INSERT INTO many VALUES ($1, $2, $3)", rows(line, json.RawMessage(line), day))
+	_, err = quorate.ExecMany(ctx, db, "INSERT INTO many VALUES ($1, $2, $3, $4)", rows(line, json.RawMessage(line), day, ownText{line}))
 	must(t, err)
-	got := ask[string](t, db, "SELECT string_agg(encode(line, 'escape') || raw || days::text, ' ') FROM many")
-	if got != "11{2024-07-01} 22{2024-07-02} 33{2024-07-03}" {
+	got := ask[string](t, db, "SELECT string_agg(encode(line, 'escape') || raw || days::text || own, ' ') FROM many")
+	if got != "11{2024-07-01}1 22{2024-07-02}2 33{2024-07-03}3" {
 		t.Error(got)
 	}
 }

@@ -158,7 +158,8 @@ func encoded(arg any) (v value.Value, ok bool, err error) {
 		if err != nil {
 			return value.Value{}, true, fmt.Errorf("%T.MarshalText: %w", arg, err)
 		}
-		v := value.Value{Kind: value.Text, Bytes: text}
+		// The argument may use the same memory for its next text.
+		v := value.Value{Kind: value.Text, Bytes: append([]byte{}, text...)}
 		switch arg.(type) {
 		case net.IP, netip.Addr, *netip.Addr, netip.AddrPort, *netip.AddrPort, netip.Prefix, *netip.Prefix:
 			v = fromAddress(arg, v)

@@ -17,7 +17,7 @@ from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._row_outcomes import first_written
 from quorate._statements import read
-from quorate._values import Parameters
+from quorate._values import Parameters, as_given
 
 if TYPE_CHECKING:
     from quorate.connection import Connection
@@ -58,7 +58,10 @@ class Many:
 
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, several hundred in one round trip."""
-        connection, parts = self.connection, self._parts(as_given(seq_of_parameters))
+        connection, sets = self.connection, seq_of_parameters
+        # No code of the program runs between the rows of a list.
+        is_list = type(sets) in (list, tuple)
+        parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite))
         current = next(parts, None)
         if current is None:
             return
@@ -173,13 +176,6 @@ class Many:
         self._is_sending = True
         invoke_interruptible(send, connection._handle, *statements, byref(self._all), *bounds)
         self._is_sending = False
-
-
-def as_given(sets: Iterable[Parameters]) -> Iterator[Parameters]:
-    """Return each set of parameters as it is when the program gives it. An iterator may go on to change it for the next."""
-    if type(sets) in (list, tuple):
-        return iter(sets)
-    return (one if type(one) is tuple or not isinstance(one, (list, dict)) else one.copy() for one in sets)
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

@@ -7,7 +7,7 @@ import decimal
 import enum
 import json
 import uuid
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -235,6 +235,26 @@ def _put_json_as_text(slot: c.Value, value: Json) -> None:
     _put_bytes(slot, c.TYPE_TEXT, _json_text(value.value))
 
 
+class _Converted:
+    """A value that the program may go on to change, as it was. It takes the place of a slot, and fills one later."""
+
+    error: Error | None = None
+
+    def __init__(self) -> None:
+        self.uuid = bytearray(16)
+
+
+def _put_converted(slot: c.Value, value: _Converted) -> None:
+    if value.error is not None:
+        # Its message gets the number of the parameter, each time.
+        raise type(value.error)(*value.error.args) from value.error.__cause__
+    for field, content in vars(value).items():
+        if field != "uuid":
+            setattr(slot, field, content)
+    if slot.kind == c.TYPE_UUID:
+        slot.uuid[:] = value.uuid
+
+
 _Put = Callable[[c.Value, Any], None]
 # The functions for parameters of dqlite.
 _PUT: dict[type, _Put] = {
@@ -256,6 +276,7 @@ _PUT: dict[type, _Put] = {
     dict: _put_json,
     list: _put_json,
     Json: _put_json_as_text,
+    _Converted: _put_converted,
 }
 # Those for PostgreSQL and Picodata, which also have larger numbers, and arrays.
 _PUT_ELSEWHERE: dict[type, _Put] = {
@@ -348,6 +369,51 @@ def adapted(
     if parameters is None or isinstance(parameters, (str, bytes)) or not hasattr(parameters, "__len__"):
         return parameters
     return tuple(map(adapt, islice(parameters, len(parameters))))
+
+
+# Values of exactly these types never change.
+_are_constant = frozenset(_PUT.keys() - {bytearray, memoryview, dict, list, Json}).issuperset
+
+
+def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Iterator[Parameters]:
+    """Yield each set of parameters with the values that it has when the program gives it. An iterator may go on to change
+    the set, or an object in it, for the next one. What is wrong is left to `encode`."""
+    constant = partial(_constant, _PUT if is_dqlite else _PUT_ELSEWHERE)
+    for one in sets:
+        if type(one) is tuple:
+            yield one if _are_constant(map(type, one)) else tuple(map(constant, one))
+        elif type(one) is list:
+            yield tuple(one if _are_constant(map(type, one)) else map(constant, one))
+        elif type(one) is dict and _are_constant(map(type, one.values())):
+            yield one.copy()
+        elif isinstance(one, Mapping):
+            try:
+                used = _used(one, operation, is_dqlite)
+            except (Error, TypeError):
+                used = one
+            yield {name: constant(value) for name, value in used.items()}
+        elif one is None or isinstance(one, (str, bytes)) or not hasattr(one, "__len__"):
+            yield one
+        else:
+            yield tuple(map(constant, islice(one, len(one))))
+
+
+def _constant(put: dict[type, _Put], value: Any) -> Any:
+    if _are_constant((type(value),)):
+        return value
+    converted: Any = _Converted()
+    try:
+        (put.get(type(value)) or _find(value, put))(converted, value)
+    except _UNFIT as error:
+        converted.error = _unfit(value, error)
+        converted.error.__cause__ = error
+    except Error as error:
+        converted.error = error
+    else:
+        # Bytes can go into a pickle.
+        if converted.kind == c.TYPE_BLOB:
+            return converted.pointer
+    return converted
 
 
 def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) -> Any:

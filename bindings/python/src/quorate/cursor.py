@@ -239,7 +239,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
-        if adapters or self.connection._converters:
+        if (adapters or self.connection._converters) and not self._is_plain:
             seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
         many = Many(self.connection, operation)
         many.run(seq_of_parameters)

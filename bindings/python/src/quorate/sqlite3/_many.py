@@ -10,8 +10,7 @@ from collections.abc import Iterable
 from itertools import islice
 
 from quorate._errors import Error, Outcome, mark_unknown
-from quorate._many import as_given
-from quorate._values import Parameters
+from quorate._values import Parameters, as_given
 from quorate.cursor import Cursor
 
 _PART = 1024
@@ -28,13 +27,14 @@ class Many:
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
-        sets = as_given(seq_of_parameters)
+        given = (self._cursor._adapted(tuple(one) if isinstance(one, str) else one, sql) for one in seq_of_parameters)
+        sets = as_given(given, sql, is_dqlite=True)
         self._cursor._forget()
         try:
             while True:
                 part: list[Parameters] = []
                 try:
-                    part.extend(tuple(one) if isinstance(one, str) else one for one in islice(sets, _PART))
+                    part.extend(islice(sets, _PART))
                 except Exception:
                     self._run_part(sql, part)
                     raise
@@ -49,11 +49,16 @@ class Many:
         self._cursor._rowcount = self._rows
 
     def _run_part(self, sql: str, part: list[Parameters]) -> None:
-        # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
-        if len(part) > 1 and "rollback" not in sql.lower() and self._run_together(sql, part):
-            return
-        for parameters in part:
-            self._count(self._cursor.execute(sql, parameters))
+        # The adapters have had the rows.
+        self._cursor._is_plain = True
+        try:
+            # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
+            if len(part) > 1 and "rollback" not in sql.lower() and self._run_together(sql, part):
+                return
+            for parameters in part:
+                self._count(self._cursor.execute(sql, parameters))
+        finally:
+            self._cursor._is_plain = False
 
     def _run_together(self, sql: str, part: list[Parameters]) -> bool:
         """Return false if a row has failed, and all were undone."""
