@@ -24,8 +24,8 @@ use crate::pool::running::RunningPool;
 use crate::pool::stats::{EndpointStats, Stats};
 use crate::process::Own;
 use crate::receipts::ReceiptBackend;
-use crate::receipts::settle::settle;
-use crate::receipts::token::Receipt;
+use crate::receipts::settle::is_applied;
+use crate::receipts::token::Token;
 use crate::sql::TransactionMode;
 use crate::topology::Instance;
 use crate::value::convert::FromRow;
@@ -330,10 +330,10 @@ impl Pool {
     /// [`ErrorKind::NoRows`](crate::ErrorKind::NoRows) if its receipt has expired, after a week, or is in another
     /// database. [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) if no leader answers. The outcome is still unknown then.
     pub fn settle(&self, token: &str) -> Result<bool> {
-        let receipt = Receipt::of_token(token)?;
+        let token = Token::parse(token)?;
         self.on_all(|pool, call| {
             let backend = pool.backend.without_receipts().unwrap_or(&*pool.backend);
-            Ok(settle(backend, &pool.config, receipt, call)?.is_some())
+            is_applied(backend, &pool.config, token, call)
         })
     }
 

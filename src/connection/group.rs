@@ -7,7 +7,7 @@ use crate::config::GroupCommit;
 use crate::connection::Connection;
 use crate::connection::reporter::{self, Reporter};
 use crate::connection::transaction_state::TransactionState;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
@@ -224,7 +224,7 @@ struct Ran {
 /// None of them was applied, and they wait again.
 fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Result<Ran> {
     let call = Call::until(Deadline::after(QUERY_TIMEOUT));
-    let token = single_writer(session)?.next_token(&call)?;
+    let tokens = single_writer(session)?.next_tokens(&call)?;
     // The callers of the last group come back during this round trip. It is repeated while they do, since it takes much
     // less than the commit that they would wait for.
     let mut trips = 1..=MAX_TRIPS;
@@ -236,7 +236,7 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
             break tables;
         }
     };
-    let group = pool.groups.take(token, |sql| tables.let_share(sql));
+    let group = pool.groups.take(tokens, |sql| tables.let_share(sql));
     let writes = group.writes();
     let size = writes.len();
     if size == 0 {
@@ -246,10 +246,18 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
     if pool.config.hook.is_on() {
         group.note_sent(&writer.address().into());
     }
-    let (results, ended) = match writer.exec_together(&writes, &group.call()) {
-        Ok(results) => (results, Ok(())),
+    let (mut results, ended) = match writer.exec_together(&writes, None, &group.call()) {
+        Ok(together) => (together.results, Ok(())),
         Err(error) => ((0..size).map(|_| Shared::Again).collect(), Err(error)),
     };
+    for (result, write) in results.iter_mut().zip(&writes) {
+        // The group has undone all of it, and FAIL keeps a part.
+        if matches!(result, Shared::Done(Err(error)) if error.kind() == ErrorKind::Constraint && error.outcome() == Outcome::Rejected)
+            && tables.may_keep_rows(&write.sql)
+        {
+            *result = Shared::Alone;
+        }
+    }
     if session.take_recoveries().is_settled {
         group.note_settled();
     }

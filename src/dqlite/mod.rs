@@ -6,6 +6,7 @@ mod cluster;
 mod leader;
 mod outcome;
 pub(crate) mod probe;
+mod program;
 pub(crate) mod session;
 pub(crate) mod wire;
 

@@ -8,9 +8,9 @@
 //! | code 7 with another text than SQLite's | `Rejected` | raft has refused to append the entry, and the write is undone (`leader.c` of 1.11.1) |
 //! | "nonempty statement tail" for one statement | `Rejected` | sent before its first step ([`correct_tail_error`]) |
 //! | a code in [`UNDONE`] | `Rejected` | SQLite has not run the statement, or has undone it (`sqlite3VdbeHalt` in `vdbeaux.c`) |
-//! | a constraint, if the statement's program has no FAIL for that code | `Rejected` | only FAIL keeps earlier changes ([`Program`]) |
-//! | a value of the wrong type or size, outside of a transaction | `Rejected` | SQLite rolls back the statement's own transaction |
-//! | the same in a transaction, if the program has a statement journal or writes one row | `Rejected` | [`Program`] |
+//! | a constraint, if the statement's program has no FAIL for that code | `Rejected` | only FAIL keeps earlier changes (`program`) |
+//! | an error of an expression, or a value of the wrong type or size, outside of a transaction | `Rejected` | SQLite rolls back the statement's own transaction |
+//! | the same in a transaction, if the program has a statement journal, cannot fail once it has written, or cannot be compiled | `Rejected` | `program` |
 //! | the driver's savepoint around the statement was not released | `Rejected` | a rollback or the end of the connection undoes it (`session/savepoint`) |
 //!
 //! No proof holds for a text of several statements, or after rows of a write have arrived. "Leadership lost", other
@@ -158,7 +158,8 @@ pub(super) enum Doubt {
     /// The conflict with this extended code may have been resolved by FAIL (<https://sqlite.org/lang_conflict.html>).
     Fail(i32),
     /// In a transaction, SQLite undoes a statement by its journal. It keeps none for a statement that it does not expect
-    /// to fail, and does not expect a value of the wrong type or size (`sqlite3MayAbort` in `build.c`).
+    /// to fail (`sqlite3MayAbort` in `build.c`), and does not expect a value of the wrong type or size, or an error of a
+    /// table-valued function, an aggregate, a window or a LIMIT.
     NoJournal,
 }
 
@@ -169,6 +170,10 @@ impl Doubt {
             // A foreign key always aborts (`sqlite3VdbeCheckFk` in `vdbeaux.c`).
             SQLITE_CONSTRAINT_FOREIGNKEY => None,
             SQLITE_CONSTRAINT_DATATYPE | SQLITE_MISMATCH | SQLITE_TOOBIG => {
+                in_transaction.then_some(Doubt::NoJournal)
+            }
+            // The other kinds are those of `correct_tail_error`.
+            SQLITE_ERROR if error.kind() == ErrorKind::Database => {
                 in_transaction.then_some(Doubt::NoJournal)
             }
             code => (code & 0xff == SQLITE_CONSTRAINT).then_some(Doubt::Fail(code)),
@@ -183,74 +188,10 @@ impl Doubt {
                  RAISE(FAIL) do; ABORT undoes them"
             }
             Doubt::NoJournal => {
-                "SQLite may keep the rows that the statement wrote before such an error in a transaction; a rollback \
-                 undoes them"
+                "in a transaction, SQLite may keep what the statement wrote before such an error, to tables or to indexes \
+                 alone; roll back, to undo it"
             }
         })
-    }
-}
-
-// How an instruction resolves a conflict (`OE_Rollback`, `OE_Abort` and `OE_Fail` in `sqliteInt.h`).
-const ROLLBACK: i64 = 1;
-const ABORT: i64 = 2;
-const FAIL: i64 = 3;
-
-/// What the program of a write does after an error, read from the instructions that EXPLAIN lists for it and for its
-/// triggers (<https://sqlite.org/opcode.html>).
-///
-/// The text of a statement does not show its triggers and constraints, and another connection may change them at any
-/// time. But SQLite notices a new schema only when it runs a statement, so an EXPLAIN that follows the write compiles
-/// the program that has just run.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Program {
-    /// The extended codes of the conflicts that it resolves by FAIL.
-    fails_with: Vec<i64>,
-    /// Whether it may resolve any conflict by FAIL.
-    may_always_fail: bool,
-    /// Whether it has an instruction for which SQLite keeps a statement journal.
-    has_journal: bool,
-    /// Whether it has a loop or a trigger, so that it may write a row before it checks another.
-    may_write_several: bool,
-    /// Whether it may resolve a conflict by ROLLBACK.
-    pub(super) may_roll_back: bool,
-}
-
-impl Program {
-    /// Returns what is known without the instructions: whether the statement or the schema has FAIL anywhere.
-    pub(super) fn unlisted(has_fail: bool) -> Self {
-        Program {
-            may_always_fail: has_fail,
-            may_write_several: true,
-            may_roll_back: true,
-            ..Program::default()
-        }
-    }
-
-    /// Adds an instruction, with its operands P1, P2 and P5.
-    pub(super) fn add(&mut self, opcode: &str, [p1, p2, p5]: [i64; 3]) {
-        match opcode {
-            "Halt" | "HaltIfNull" if p2 == FAIL => self.fails_with.push(p1),
-            "Halt" | "HaltIfNull" if p2 == ROLLBACK => self.may_roll_back = true,
-            "Halt" | "HaltIfNull" => self.has_journal |= p1 != 0 && p2 == ABORT,
-            "Function" | "PureFunc" => self.has_journal = true,
-            "VUpdate" => {
-                self.has_journal = true;
-                self.may_always_fail |= p5 == FAIL;
-            }
-            "Next" | "Prev" | "VNext" | "SorterNext" | "RowSetRead" | "Yield" | "Rewind"
-            | "Program" => {
-                self.may_write_several = true;
-            }
-            _ => {}
-        }
-    }
-
-    /// Reports whether the write has kept nothing, despite the doubt.
-    pub(super) fn has_undone(&self, doubt: Doubt) -> bool {
-        match doubt {
-            Doubt::Fail(code) => !self.may_always_fail && !self.fails_with.contains(&code.into()),
-            Doubt::NoJournal => self.has_journal || !self.may_write_several,
-        }
     }
 }
 

@@ -3,7 +3,7 @@
 //! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
 //! request and receives the response (`run`, and here), and processes what the statement has changed (`effects`). A write
 //! may need a `savepoint` around it, and its `failure` a question to the server. `rollback` finds the writes that may end
-//! their transaction.
+//! their transaction. The driver has transactions of its `own`, also for writes that are sent `together`.
 
 mod batch;
 mod effects;
@@ -14,6 +14,7 @@ mod hazards;
 mod kind;
 mod name;
 mod operands;
+mod own;
 mod pragmas;
 mod rollback;
 mod rows;
@@ -29,7 +30,8 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
-use crate::dqlite::outcome::{Doubt, Program, SQLITE_ERROR, SQLITE_ROW};
+use crate::dqlite::outcome::{Doubt, SQLITE_ERROR, SQLITE_ROW};
+use crate::dqlite::program::Program;
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::kind::Hazard;
@@ -37,7 +39,7 @@ use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::{adapted, adapted_items};
 use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
-use crate::dqlite::session::savepoint::Savepoint;
+use crate::dqlite::session::savepoint::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Prepared, Statement, one_statement};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
@@ -48,7 +50,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
-use crate::pool::capabilities::{Recorded, Recording, Shared, SingleWriter};
+use crate::pool::capabilities::{GroupRecording, Recorded, Recording, SingleWriter, Together};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session, UNUSED};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Dialect, Effect, is_blank};
@@ -77,6 +79,8 @@ pub(crate) struct DqliteSession {
     has_large_buffer: bool,
     /// The savepoint around the write whose answer is being received.
     savepoint: Option<Savepoint>,
+    /// What the form of that savepoint depends on, once it was asked.
+    schema_traits: Option<SchemaTraits>,
     /// Whether a savepoint may still hold the write lock, although its write is answered.
     is_ending_savepoint: bool,
     /// The last statement of this batch that has failed, and its program.
@@ -175,6 +179,7 @@ impl DqliteSession {
             has_returning: None,
             has_large_buffer: false,
             savepoint: None,
+            schema_traits: None,
             is_ending_savepoint: false,
             explained: None,
             may_have_written: false,
@@ -216,7 +221,7 @@ impl DqliteSession {
         self.converse_within(None, "", request, call)
     }
 
-    /// Like [`converse`](Self::converse), for the request that runs `sql`, within a savepoint if there is one.
+    /// Like [`converse`](Self::converse), for the request that runs `sql`, which has no `;` at its end, within a savepoint if there is one.
     fn converse_within(
         &mut self,
         savepoint: Option<Savepoint>,
@@ -377,9 +382,9 @@ impl Session for DqliteSession {
                 self.prepare_text(sql, kind, call)?
             }
         };
-        if prepared.kind.may_fail_partly {
+        if prepared.kind.may_fail_partly && self.needs_savepoints(call)? {
             // The first run then takes one round trip, like the others.
-            self.needs_savepoints(call)?;
+            self.schema_traits(call)?;
         }
         Ok(Description {
             parameters: prepared.parameters,
@@ -474,8 +479,10 @@ impl Session for DqliteSession {
         let statement = Statement::prepared(sql, prepared);
         let kind = prepared.kind;
         let is_alone = kind.may_fail_partly && self.may_autocommit();
-        let savepoint =
-            (is_alone && self.known_to_need_savepoints()?).then(|| Savepoint::new(kind, false));
+        let savepoint = match is_alone && self.known_to_need_savepoints()? {
+            true => Some(Savepoint::alone(kind, self.schema_traits?)),
+            false => None,
+        };
         let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
             || kind.writes_and_returns_rows && self.has_returning != Some(true)
             || !self.is_harmless(kind)
@@ -491,7 +498,8 @@ impl Session for DqliteSession {
         }
         self.used = now;
         let queued = statement.bind(params, |params| {
-            self.queue_within(savepoint, sql, &statement.request(kind.rows, params))
+            let request = statement.request(kind.rows, params);
+            self.queue_within(savepoint, statement.without_end(), &request)
         });
         // The call itself reports an error in the parameters.
         let Ok(end) = queued else {
@@ -646,14 +654,20 @@ impl SingleWriter for DqliteSession {
 
     fn exec_recorded(
         &mut self,
-        writes: &[(&str, ParamsRef<'_>)],
+        sql: &str,
+        params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded> {
-        self.record(writes, recording, call)
+        self.record(sql, params, recording, call)
     }
 
-    fn exec_together(&mut self, writes: &[&BatchItem], call: &Call<'_>) -> Result<Vec<Shared>> {
-        self.share_commit(writes, call)
+    fn exec_together(
+        &mut self,
+        writes: &[&BatchItem],
+        recording: Option<&GroupRecording>,
+        call: &Call<'_>,
+    ) -> Result<Together> {
+        self.share_commit(writes, recording, call)
     }
 }

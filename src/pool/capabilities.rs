@@ -145,27 +145,33 @@ pub(crate) trait SingleWriter {
     /// Runs a write without parameters and, if it succeeds, commits the transaction, in one round trip.
     fn commit_after(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult>;
 
-    /// Runs writes without rows, and statements that record them, in one transaction. All of it is committed, or nothing.
+    /// Runs a write without rows, and the statement that records it, in one transaction.
     ///
     /// # Errors
     ///
-    /// Nothing was applied. [`Error::item`] is the write that has failed, if one has.
+    /// Nothing was applied.
     fn exec_recorded(
         &mut self,
-        writes: &[(&str, ParamsRef<'_>)],
+        sql: &str,
+        params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded>;
 
-    /// Runs writes that can share a transaction in one, and returns what has become of each.
+    /// Runs writes that can share a transaction in one. Nothing of a write that fails is committed.
     ///
     /// # Errors
     ///
     /// Nothing was applied, for a reason that is not that of one write.
-    fn exec_together(&mut self, writes: &[&BatchItem], call: &Call<'_>) -> Result<Vec<Shared>>;
+    fn exec_together(
+        &mut self,
+        writes: &[&BatchItem],
+        recording: Option<&GroupRecording>,
+        call: &Call<'_>,
+    ) -> Result<Together>;
 
-    /// Returns the token of the next [`exec_together`](SingleWriter::exec_together), if that leaves a receipt.
-    fn next_token(&mut self, _call: &Call<'_>) -> Result<Option<String>> {
+    /// Returns the tokens of the next [`exec_together`](SingleWriter::exec_together), if that leaves a receipt.
+    fn next_tokens(&mut self, _call: &Call<'_>) -> Result<Option<Tokens>> {
         Ok(None)
     }
 
@@ -173,24 +179,43 @@ pub(crate) trait SingleWriter {
     fn retire_receipt(&mut self) {}
 }
 
-/// The statements that record writes in a receipt.
+/// Returns the token of the write with this index in its group.
+pub(crate) type Tokens = Box<dyn Fn(usize) -> String + Send + Sync>;
+
+/// The statements that record a write in a receipt.
 pub(crate) struct Recording {
-    /// For several writes: the statement before them, and the text after them, which commits.
-    pub(crate) around: Option<(String, String)>,
-    /// What runs after each write that succeeds. For a single write, it commits.
-    pub(crate) after_each: String,
+    /// What runs after the write, if that succeeds.
+    pub(crate) write: String,
+    /// The query for the recorded result, which is one text.
+    pub(crate) query: String,
+}
+
+/// The statements that record the writes of a group in a receipt.
+pub(crate) struct GroupRecording {
+    /// What runs before the writes. If it fails, none is committed.
+    pub(crate) first: String,
+    /// What runs after each write that succeeds: the text before the index of that write, and the text after it.
+    pub(crate) around_index: (String, String),
     /// The query for the recorded results, which are one text.
     pub(crate) query: String,
 }
 
-/// What has become of writes that were sent with their receipt.
+/// What has become of a write that was sent with its receipt.
 pub(crate) enum Recorded {
-    /// With the recorded results.
+    /// With the recorded result.
     Applied(String),
     /// Only the receipt can tell.
     InDoubt(Error),
-    /// The only write has failed and was undone. By itself it might have kept some rows.
+    /// It has failed and was undone. By itself it might have kept some rows.
     KeepsRows,
+}
+
+/// What has become of a group.
+pub(crate) struct Together {
+    /// With a receipt, the numbers in these results are not those of the writes.
+    pub(crate) results: Vec<Shared>,
+    /// The recorded results, or the error after which only the receipt can tell them.
+    pub(crate) recorded: Result<String>,
 }
 
 /// What has become of one write of a group.
@@ -200,18 +225,6 @@ pub(crate) enum Shared {
     Again,
     /// It was not applied, and must run by itself.
     Alone,
-}
-
-impl Shared {
-    /// Returns the results of a group that was not applied because of one of its writes, or `None` if there is no such.
-    pub(crate) fn without(culprit: Option<usize>, writes: usize) -> Option<Vec<Shared>> {
-        let culprit = culprit.filter(|index| *index < writes)?;
-        let result = |index| match index == culprit {
-            true => Shared::Alone,
-            false => Shared::Again,
-        };
-        Some((0..writes).map(result).collect())
-    }
 }
 
 /// A session that can send BEGIN with the first statement of the transaction, as PostgreSQL's can.

@@ -15,7 +15,7 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
-use crate::pool::capabilities::Shared;
+use crate::pool::capabilities::{Shared, Tokens};
 use crate::pool::driver::ExecResult;
 use crate::sql::Tables;
 use crate::value::params::BatchItem;
@@ -74,7 +74,8 @@ pub(crate) struct Sendings {
 
 enum Progress {
     Waiting,
-    Sent(Arc<Sending>),
+    /// With its index in the group.
+    Sent(Arc<Sending>, usize),
     /// With `None`, it was not applied and runs alone.
     Ended(Option<Result<ExecResult>>),
     /// Its call has returned.
@@ -83,7 +84,7 @@ enum Progress {
 
 /// What the members of a group share while it is sent.
 struct Sending {
-    token: Option<String>,
+    tokens: Option<Tokens>,
     /// The number of members whose calls have not returned. The last one cancels the group.
     present: AtomicUsize,
     cancel: CancelHandle,
@@ -186,9 +187,9 @@ impl Groups {
             match std::mem::replace(&mut *progress, Progress::Left) {
                 Progress::Ended(result) => return result,
                 Progress::Waiting if is_over => break,
-                Progress::Sent(sending) if is_over => match call.check() {
-                    Err(end) => return Some(Err(sending.leave(end))),
-                    Ok(()) => (*progress, limited) = (Progress::Sent(sending), *call),
+                Progress::Sent(sending, index) if is_over => match call.check() {
+                    Err(end) => return Some(Err(sending.leave(index, end))),
+                    Ok(()) => (*progress, limited) = (Progress::Sent(sending, index), *call),
                 },
                 unchanged => *progress = unchanged,
             }
@@ -201,19 +202,20 @@ impl Groups {
         ended.err().map(Err)
     }
 
-    /// Takes the waiting writes for a group. Those that `can_share` refuses run alone. `token` is that of its receipt.
-    pub(crate) fn take(&self, token: Option<String>, can_share: impl Fn(&str) -> bool) -> Group {
+    /// Takes the waiting writes for a group. Those that `can_share` refuses run alone. `tokens` are those of its receipt.
+    pub(crate) fn take(&self, tokens: Option<Tokens>, can_share: impl Fn(&str) -> bool) -> Group {
         let mut members: Vec<_> = {
             let waiting = &mut self.state.lock().waiting;
             waiting.drain(..waiting.len().min(MAX_WRITES)).collect()
         };
         let sending = Arc::new(Sending {
-            token,
+            tokens,
             // One more, until all are counted.
             present: AtomicUsize::new(1),
             cancel: CancelHandle::new(),
         });
         let mut last: Option<(Arc<str>, bool)> = None;
+        let mut index = 0;
         members.retain(|member| {
             let sql = &member.write.sql;
             last.take_if(|(known, _)| known != sql);
@@ -226,7 +228,8 @@ impl Groups {
             let waits = matches!(*progress, Progress::Waiting);
             if waits {
                 sending.present.fetch_add(1, Ordering::AcqRel);
-                *progress = Progress::Sent(Arc::clone(&sending));
+                *progress = Progress::Sent(Arc::clone(&sending), index);
+                index += 1;
             }
             waits
         });
@@ -305,7 +308,7 @@ impl Member {
     fn wait_again(&self) -> bool {
         let mut progress = self.progress.lock();
         // Under the lock, so that a member whose limit passes later finds itself waiting.
-        if matches!(*progress, Progress::Sent(_)) && !self.wait_limit.has_passed() {
+        if matches!(*progress, Progress::Sent(..)) && !self.wait_limit.has_passed() {
             *progress = Progress::Waiting;
             return true;
         }
@@ -316,11 +319,11 @@ impl Member {
 
 impl Sending {
     /// Returns the error of a member whose call ends before its group.
-    fn leave(&self, end: Error) -> Error {
+    fn leave(&self, index: usize, end: Error) -> Error {
         self.count_out();
         let error = end.with_outcome(Outcome::Unknown);
-        match &self.token {
-            Some(token) => error.with_token(token),
+        match &self.tokens {
+            Some(token_of) => error.with_token(&token_of(index)),
             None => error,
         }
     }

@@ -6,11 +6,13 @@
 //! | `commit` | the commit of a transaction, and what follows a lost answer |
 //! | `write` | a write outside of a transaction, which gets one of the driver's |
 //! | `copy` | COPY, which is such a write |
-//! | `capabilities` | the calls that only one database has, and groups of writes |
+//! | `group` | writes that share a commit, and one receipt |
+//! | `capabilities` | the calls that only one database has |
 
 mod capabilities;
 mod commit;
 mod copy;
+mod group;
 mod write;
 
 use std::collections::{HashMap, VecDeque};

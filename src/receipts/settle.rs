@@ -12,8 +12,8 @@ use crate::net::deadline::Deadline;
 use crate::pool::driver::{Attempt, Backend, RoutingHint, Session, Target, read_rows};
 use crate::pool::inner::retry_backoff;
 use crate::pool::opening::run_on_connect;
-use crate::receipts::table::{KEPT, NAME, Table};
-use crate::receipts::token::Receipt;
+use crate::receipts::table::{KEPT, NAME, Table, results};
+use crate::receipts::token::{Receipt, Token};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
@@ -24,12 +24,29 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 /// PostgreSQL's code for a write in a read-only transaction, as on a standby.
 pub(super) const READ_ONLY: &str = "25006";
 
+/// Reports whether the write or the commit of a token was applied. The errors are those of [`settle`].
+pub(crate) fn is_applied(
+    backend: &dyn Backend,
+    config: &Config,
+    token: Token,
+    call: &Call<'_>,
+) -> Result<bool> {
+    Ok(
+        match (settle(backend, config, token.receipt, call)?, token.write) {
+            (Some(recorded), Some(write)) => {
+                results(&recorded)?.iter().any(|(index, _)| *index == write)
+            }
+            (recorded, _) => recorded.is_some(),
+        },
+    )
+}
+
 /// Returns the recorded results if the commit was applied, and `None` if it was not and never will be.
 ///
 /// # Errors
 ///
 /// No leader has answered before the end of the call, or the receipt has expired. The outcome is `Unknown`.
-pub(crate) fn settle(
+pub(super) fn settle(
     backend: &dyn Backend,
     config: &Config,
     receipt: Receipt,

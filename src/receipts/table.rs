@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::pool::capabilities::Recording;
+use crate::pool::capabilities::{GroupRecording, Recording};
 use crate::pool::driver::{ExecResult, Session, read_rows};
 use crate::receipts::token::Receipt;
 use crate::sql::Dialect;
@@ -99,27 +99,29 @@ impl Table {
         )
     }
 
-    /// Returns the statements around this number of writes on dqlite, which also record their results.
-    pub(super) fn recording(&self, receipt: Receipt, writes: usize) -> Recording {
-        let (name, Receipt { id, number }) = (&self.name, receipt);
-        let query = format!("SELECT results FROM {name} WHERE id = {id}");
-        if writes == 1 {
-            return Recording {
-                around: None,
-                after_each: format!("{};COMMIT", self.upsert(receipt, RESULT)),
-                query,
-            };
-        }
-        // A row of NULLs is refused, so the group is committed only if the receipt has a result for each write.
-        let last = format!(
-            "INSERT INTO {name} (id) SELECT NULL WHERE NOT EXISTS (SELECT 1 FROM {name} WHERE id = {id} AND number = {number} \
-             AND length(results) - length(replace(results, ';', '')) = {writes});COMMIT"
-        );
+    /// Returns the statements that record a write of dqlite, with its result.
+    pub(super) fn recording(&self, receipt: Receipt) -> Recording {
         Recording {
-            around: Some((self.write(receipt), last)),
-            after_each: format!("UPDATE {name} SET results = results || {RESULT} WHERE id = {id}"),
-            query,
+            write: self.upsert(receipt, RESULT),
+            query: self.read_results(receipt.id),
         }
+    }
+
+    /// Returns those for a group. Each write that succeeds adds its index and its result.
+    pub(super) fn group_recording(&self, receipt: Receipt) -> GroupRecording {
+        let (name, id) = (&self.name, receipt.id);
+        GroupRecording {
+            first: self.write(receipt),
+            around_index: (
+                format!("UPDATE {name} SET results = results || '"),
+                format!(":' || {RESULT} WHERE id = {id}"),
+            ),
+            query: self.read_results(id),
+        }
+    }
+
+    fn read_results(&self, id: i64) -> String {
+        format!("SELECT results FROM {} WHERE id = {id}", self.name)
     }
 
     /// Returns the statement after which no commit with this receipt succeeds. It waits for one that is under way.
@@ -135,18 +137,23 @@ impl Table {
     }
 }
 
-/// Reads the results that were recorded for this number of writes, which are applied.
-pub(super) fn results(recorded: &str, writes: usize) -> Result<Vec<ExecResult>> {
-    let one = |result: &str| {
+/// Reads what was recorded for a commit that is applied: the index of each write in its group, and its result. A write that
+/// was alone has the index 0.
+pub(super) fn results(recorded: &str) -> Result<Vec<(usize, ExecResult)>> {
+    let one = |entry: &str| {
+        let (index, result) = entry.split_once(':').unwrap_or(("0", entry));
         let (rows, last) = result.split_once(',')?;
-        Some(ExecResult {
+        let result = ExecResult {
             last_insert_id: last.parse().ok()?,
             rows_affected: rows.parse().ok()?,
-        })
+        };
+        Some((index.parse().ok()?, result))
     };
     let all: Option<Vec<_>> = recorded.split_terminator(';').map(one).collect();
-    all.filter(|all| all.len() == writes).ok_or_else(|| {
-        let text = format!("the write was applied, but its result is not in the table {NAME}");
-        Error::new(ErrorKind::Database, text).with_outcome(Outcome::Unknown)
-    })
+    all.ok_or_else(without_result)
+}
+
+pub(super) fn without_result() -> Error {
+    let text = format!("the write was applied, but its result is not in the table {NAME}");
+    Error::new(ErrorKind::Database, text).with_outcome(Outcome::Unknown)
 }

@@ -4,13 +4,14 @@ use std::fmt;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// The beginning of a token, with the version of its form.
-const PREFIX: &str = "q1-";
+/// The beginning of a token, with the version of its form: for a commit, and for one write of a group.
+const OF_COMMIT: &str = "q1-";
+const OF_WRITE: &str = "q2-";
 
 /// A row of the table, and the number of the last commit that was sent with it. One session at a time has it.
 ///
 /// If the outcome of a commit is not known, the receipt is never used again. So its row has the number of that commit if
-/// it was applied, and a lower one if not. `Display` writes the token.
+/// it was applied, and a lower one if not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Receipt {
     pub(crate) id: i64,
@@ -26,19 +27,40 @@ impl Receipt {
         }
     }
 
+    /// Returns the token of its last commit, or of the write with this index in it.
+    pub(super) fn token(self, write: Option<usize>) -> String {
+        let receipt = self;
+        Token { receipt, write }.to_string()
+    }
+}
+
+/// What an error is about. `Display` writes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Token {
+    pub(super) receipt: Receipt,
+    /// The index of a write in its group, which is committed without the writes that have failed.
+    pub(super) write: Option<usize>,
+}
+
+impl Token {
     /// Reads a token, also with blanks or quotes around it and in capitals.
-    pub(crate) fn of_token(token: &str) -> Result<Self> {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
         let read = || {
             let is_around = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\u{feff}');
-            let token = token.trim_matches(is_around).to_ascii_lowercase();
-            let mut parts = token.strip_prefix(PREFIX)?.split('-');
-            let mut next = || i64::from_str_radix(parts.next()?, 16).ok();
+            let text = text.trim_matches(is_around).to_ascii_lowercase();
+            let mut parts = text.split('-').skip(1);
+            let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
             let receipt = Receipt {
-                id: next()?,
-                number: next()?,
+                id: next()?.cast_signed(),
+                number: next()?.cast_signed(),
             };
+            let write = match text.starts_with(OF_WRITE) {
+                true => Some(usize::from(u16::try_from(next()?).ok()?)),
+                false => None,
+            };
+            let token = Token { receipt, write };
             // A token that was cut or mistyped could name another commit.
-            (receipt.number > 0 && receipt.to_string() == token).then_some(receipt)
+            (receipt.number > 0 && token.to_string() == text).then_some(token)
         };
         read().ok_or_else(|| {
             let text =
@@ -48,12 +70,19 @@ impl Receipt {
     }
 }
 
-impl fmt::Display for Receipt {
+impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Receipt { id, number } = *self;
+        const PRIME: i128 = 65_521;
+        let Receipt { id, number } = self.receipt;
         // The remainder by a prime changes with any one digit.
-        let check = (i128::from(id) << 64 | i128::from(number)).rem_euclid(65_521);
-        write!(f, "{PREFIX}{id:016x}-{number:x}-{check:04x}")
+        let check = (i128::from(id) << 64 | i128::from(number)).rem_euclid(PRIME);
+        match self.write {
+            None => write!(f, "{OF_COMMIT}{id:016x}-{number:x}-{check:04x}"),
+            Some(index) => {
+                let check = (check << 16 | index as i128) % PRIME;
+                write!(f, "{OF_WRITE}{id:016x}-{number:x}-{index:x}-{check:04x}")
+            }
+        }
     }
 }
 
@@ -64,19 +93,27 @@ mod tests {
     #[test]
     fn a_token_is_read_as_it_was_written_or_not_at_all() {
         let mut random = fastrand::Rng::with_seed(30);
-        for _ in 0..2000 {
+        for _ in 0..4000 {
             let receipt = Receipt {
-                id: random.i64(0..),
+                id: random.i64(..),
                 number: random.i64(1..=1 << random.clone().u32(1..63)),
             };
-            let token = receipt.to_string();
+            let write = random.bool().then(|| random.usize(..128));
+            let token = receipt.token(write);
             let typed = format!("\u{feff} \"{}\"\r\n", token.to_ascii_uppercase());
-            assert_eq!(Receipt::of_token(&typed).unwrap(), receipt);
-            assert!(Receipt::of_token(&token[..random.usize(..token.len())]).is_err());
+            assert_eq!(Token::parse(&typed).unwrap(), Token { receipt, write });
+            assert!(Token::parse(&token[..random.usize(..token.len())]).is_err());
             let mut changed = token.clone().into_bytes();
             changed[random.usize(..token.len())] = random.choice(*b"0123456789abcdef-").unwrap();
             let changed = String::from_utf8(changed).unwrap();
-            assert_eq!(Receipt::of_token(&changed).is_ok(), changed == token);
+            assert_eq!(Token::parse(&changed).is_ok(), changed == token);
         }
+    }
+
+    #[test]
+    fn a_token_of_0_2_0_is_read() {
+        let receipt = Receipt { id: 0, number: 1 };
+        let token = Token::parse("q1-0000000000000000-1-0001").unwrap();
+        assert_eq!((token.receipt, token.write), (receipt, None));
     }
 }

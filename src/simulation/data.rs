@@ -21,6 +21,9 @@ pub(super) const LIST: &str = "SELECT n FROM written WHERE client = ?";
 /// The value of a row that a program rolls back before it commits its transaction.
 pub(super) const UNDONE: i64 = -1;
 
+/// The number of the savepoint that begins the transaction of a group, unless that has a receipt.
+pub(super) const GROUP: u32 = u32::MAX - 2;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Statement {
     Begin {
@@ -65,13 +68,16 @@ impl Statement {
             "SELECT 1 WHERE pg_catalog.to_regclass('_pico_instance') IS NOT NULL" | DEFINITIONS => {
                 Statement::Nothing
             }
+            _ if sql.contains("CREATE VIRTUAL") => Statement::Nothing,
             _ => {
                 if let Some(own) = receipts::Statement::parse(sql) {
                     return Some(Statement::Receipts(own));
                 }
                 let (verb, number) = sql.split_once(" quorate_")?;
                 let number = match number {
+                    "group" => GROUP,
                     "prepare" => u32::MAX,
+                    "next" | "receipt" => u32::MAX - 1,
                     _ => number.parse().ok()?,
                 };
                 match verb {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::receipts::token::Receipt;
+use crate::receipts::token::Token;
 use crate::simulation::data::{ACCOUNTS, COUNT, GIVE, INSERT, LIST, READ, SUM, TAKE, UNDONE};
 use crate::simulation::timeline::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::World;
@@ -100,7 +100,7 @@ pub(super) enum CallResult {
     Refused,
     Unknown,
     /// Unknown, until it is settled after the faults.
-    Token(Receipt),
+    Token(Token),
 }
 
 /// A call, as its program saw it.
@@ -236,7 +236,7 @@ impl Watch<'_> {
                 self.strange = Some(format!("{error:?}"));
             }
             match (error.outcome(), error.token()) {
-                (_, Some(token)) => CallResult::Token(Receipt::of_token(token).expect("a token")),
+                (_, Some(token)) => CallResult::Token(Token::parse(token).expect("a token")),
                 (Outcome::Unknown, None) => CallResult::Unknown,
                 _ => CallResult::Refused,
             }

@@ -14,8 +14,8 @@ thread_local! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Row {
     number: i64,
-    /// The number of results. Each simulated write has the same.
-    results: i64,
+    /// A bit for the index of each write that has a result. Each simulated write has the same.
+    results: u128,
     is_open: bool,
 }
 
@@ -30,11 +30,10 @@ pub(super) enum Statement {
     Insert(Ids),
     /// Also for the expired rows, of which there are none.
     Delete(Ids),
-    /// With the id, the number, and the number of results.
-    Write(i64, i64, i64),
-    AddResult(i64),
-    /// Fails unless the row is as `Write` has it.
-    Check(i64, i64, i64),
+    /// With the id, the number, and whether it has a result.
+    Write(i64, i64, bool),
+    /// With the id, and the index of the write.
+    AddResult(i64, i64),
     Close(i64),
     Read(i64),
     ReadResults(i64),
@@ -59,11 +58,8 @@ impl Statement {
             "SELECT" => Statement::Find,
             "DELETE" => Statement::Delete(ids),
             "UPDATE" if has("is_open = 0") => Statement::Close(ids[0]),
-            "UPDATE" => Statement::AddResult(ids[0]),
-            _ if has("NOT EXISTS") => Statement::Check(ids[0], numbers[2], numbers[3]),
-            _ if has("ON CONFLICT") => {
-                Statement::Write(ids[0], numbers[1], has("changes()").into())
-            }
+            "UPDATE" => Statement::AddResult(ids[0], numbers[0]),
+            _ if has("ON CONFLICT") => Statement::Write(ids[0], numbers[1], has("changes()")),
             _ => Statement::Insert(ids),
         })
     }
@@ -80,23 +76,21 @@ impl Statement {
                 .filter(|id| *id > 0)
                 .map(move |id| (id, row))
         };
-        let changed = |id, change: fn(Row) -> Row| vec![(id, rows.get(&id).copied().map(change))];
+        let changed =
+            |id, change: &dyn Fn(Row) -> Row| vec![(id, rows.get(&id).copied().map(change))];
         Some(match self {
             Statement::Insert(ids) => each(ids, Some(open(0, 0))).collect(),
             Statement::Delete(ids) => each(ids, None).chain([(0, None)]).collect(),
             Statement::Write(id, number, results) => {
                 let is_open = rows.get(&id).is_none_or(|row| row.is_open);
                 (is_open || !HAS_BARRIER.get())
-                    .then_some(vec![(id, Some(open(number, results)))])?
+                    .then_some(vec![(id, Some(open(number, results.into())))])?
             }
-            Statement::AddResult(id) => changed(id, |row| Row {
-                results: row.results + 1,
+            Statement::AddResult(id, index) => changed(id, &|row| Row {
+                results: row.results | 1 << index,
                 ..row
             }),
-            Statement::Check(id, number, results) => {
-                (rows.get(&id) == Some(&open(number, results))).then_some(vec![(0, None)])?
-            }
-            Statement::Close(id) => changed(id, |row| Row {
+            Statement::Close(id) => changed(id, &|row| Row {
                 is_open: false,
                 ..row
             }),
@@ -114,7 +108,10 @@ impl Statement {
     }
 
     pub(super) fn rows(self, rows: &Rows) -> Vec<Vec<Value>> {
-        let results = |row: &Row| Value::Text("1,1;".repeat(row.results as usize));
+        let results = |row: &Row| {
+            let indexes = (0..u128::BITS).filter(|index| row.results >> index & 1 == 1);
+            Value::Text(indexes.map(|index| format!("{index}:1,1;")).collect())
+        };
         let row = match self {
             Statement::Find => Some(vec![Value::Text(NAME.into())]),
             Statement::ReadResults(id) => rows.get(&id).map(|row| vec![results(row)]),

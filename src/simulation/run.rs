@@ -331,12 +331,12 @@ fn settle(pool: &Pool, calls: &mut [Call], faults: &mut Vec<String>) {
             faults.push(format!("unsettled: no token for {call:?}"));
         }
         for told in &mut call.told {
-            let CallResult::Token(receipt) = *told else {
+            let CallResult::Token(token) = *told else {
                 continue;
             };
             SETTLED.set(SETTLED.get() + 1);
             call.was_settled = true;
-            match pool.within(3 * ENOUGH).settle(&receipt.to_string()) {
+            match pool.within(3 * ENOUGH).settle(&token.to_string()) {
                 Ok(true) => *told = CallResult::Done,
                 Ok(false) => *told = CallResult::Refused,
                 Err(error) => faults.push(format!("unsettled: {error}")),

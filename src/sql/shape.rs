@@ -133,6 +133,8 @@ pub(crate) struct Shape {
     pub(crate) first_start: usize,
     /// The offset after its `;`, or the end of the text if it has none.
     pub(crate) first_end: usize,
+    /// The offset after its last token, before that `;` and any comment.
+    pub(crate) first_last_token_end: usize,
     /// Its first word.
     pub(crate) keyword: Keyword,
     /// The word that says what it does: the word after the tables of a WITH, otherwise the same as `keyword`.
@@ -186,6 +188,7 @@ pub(crate) fn shape(sql: &str, dialect: Dialect) -> Shape {
         statements: Statements::Empty,
         first_start: sql.len(),
         first_end: sql.len(),
+        first_last_token_end: sql.len(),
         keyword: Keyword::Other,
         verb: Keyword::Other,
         returning: false,
@@ -202,6 +205,7 @@ pub(crate) fn shape(sql: &str, dialect: Dialect) -> Shape {
     let take = |token| reader.take(token, sql, &mut found);
     if let Some(first) = next_statement(&mut tokens, take) {
         found.first_start = first.start;
+        found.first_last_token_end = first.end;
         found.first_end = first.after.unwrap_or(sql.len());
         found.statements = match first_token(&mut tokens) {
             Some(_) => Statements::Many,

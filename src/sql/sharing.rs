@@ -3,9 +3,11 @@
 //! | what does not | because |
 //! | --- | --- |
 //! | a deferred foreign key | it is checked at the commit, when another write may have satisfied it |
-//! | a ROLLBACK clause | it undoes the other writes |
-//! | several rows with IGNORE, REPLACE or ON CONFLICT, or into a STRICT table | within a transaction, SQLite may keep no journal for such a statement, and then cannot undo it after a value of the wrong type (`sqlite3MayAbort` in `build.c`) |
+//! | a virtual table | full-text search writes at the savepoint behind the write, and SQLite then counts those changes |
 //! | `changes()` and the like | they would tell of the write before it |
+//! | RECURSIVE | it may never end |
+//!
+//! What a write leaves when it fails is not decided here: its group rolls that back (`dqlite/session/together`).
 //!
 //! A write reaches other tables by triggers, views and foreign keys, in both directions. So whatever holds for a table
 //! holds for all that are connected with it, by a name in a definition.
@@ -15,21 +17,18 @@ use std::collections::HashMap;
 use crate::sql::dialect::Dialect;
 use crate::sql::shape::{Keyword, Statements, shape};
 use crate::sql::token::{TokenKind, Tokens};
-use crate::sql::written::inserts_one_row;
 
 /// What the words of a definition or of a statement show.
 #[derive(Debug, Clone, Copy, Default)]
 struct Traits {
     never_shares: bool,
-    may_lack_journal: bool,
-    has_trigger: bool,
+    has_fail: bool,
 }
 
 impl Traits {
     fn add(&mut self, other: Traits) {
         self.never_shares |= other.never_shares;
-        self.may_lack_journal |= other.may_lack_journal;
-        self.has_trigger |= other.has_trigger;
+        self.has_fail |= other.has_fail;
     }
 }
 
@@ -79,16 +78,22 @@ impl Tables {
     /// Reports whether a text is one write without rows, which can share a transaction.
     pub(crate) fn let_share(&self, sql: &str) -> bool {
         let shape = shape(sql, Dialect::Sqlite);
-        if shape.statements != Statements::One || !shape.keyword.is_dml() || shape.returning {
-            return false;
-        }
+        let is_write = shape.statements == Statements::One && shape.keyword.is_dml();
+        is_write && !shape.returning && !self.traits(sql).never_shares
+    }
+
+    /// Reports whether a write may resolve a conflict by FAIL, which keeps its earlier rows.
+    pub(crate) fn may_keep_rows(&self, sql: &str) -> bool {
+        self.traits(sql).has_fail
+    }
+
+    fn traits(&self, sql: &str) -> Traits {
         let mut traits = Traits::default();
         let own = scan(sql, |name| {
             traits.add(self.0.get(name).copied().unwrap_or_default());
         });
         traits.add(own);
-        let is_one_row = || !traits.has_trigger && inserts_one_row(sql, Dialect::Sqlite);
-        !traits.never_shares && (!traits.may_lack_journal || is_one_row())
+        traits
     }
 }
 
@@ -119,11 +124,9 @@ fn scan(sql: &str, mut take: impl FnMut(&str)) -> Traits {
         name.make_ascii_lowercase();
         take(&name);
         match (token.kind, name.as_str()) {
-            (TokenKind::Word, "rollback" | "deferred" | "recursive") => traits.never_shares = true,
-            (TokenKind::Word, "ignore" | "replace" | "conflict" | "strict") => {
-                traits.may_lack_journal = true;
-            }
-            (TokenKind::Word, "trigger") => traits.has_trigger = true,
+            (TokenKind::Word, "deferred" | "recursive") => traits.never_shares = true,
+            (TokenKind::Word, "table") => traits.never_shares |= before == "virtual",
+            (TokenKind::Word, "fail") => traits.has_fail = true,
             (TokenKind::Open, _) => {
                 let counts = ["changes", "total_changes", "last_insert_rowid"];
                 traits.never_shares |= counts.contains(&before.as_str());
@@ -150,13 +153,13 @@ mod tests {
                 "child",
                 "CREATE TABLE child (p REFERENCES [pa\"rent] DEFERRABLE INITIALLY DEFERRED)",
             ),
-            ("log", "CREATE TABLE log (a NOT NULL ON CONFLICT ROLLBACK)"),
+            ("log", "CREATE TABLE log (a NOT NULL ON CONFLICT FAIL)"),
             ("logged", "CREATE TABLE logged (a)"),
             (
                 "logged",
                 "CREATE TRIGGER t AFTER INSERT ON logged BEGIN INSERT INTO log VALUES (new.a); END",
             ),
-            ("typed", "CREATE TABLE typed (a INT) STRICT"),
+            ("words", "CREATE VIRTUAL TABLE words USING fts5(a)"),
         ];
         Tables::new(&definitions.map(|(table, sql)| (table.to_owned(), sql.to_owned())))
     }
@@ -170,7 +173,7 @@ mod tests {
             "INSERT OR FAIL INTO plain SELECT * FROM plain",
             "INSERT OR IGNORE INTO plain VALUES (1, 2)",
             "INSERT INTO plain VALUES (1, 2) ON CONFLICT DO NOTHING",
-            "INSERT INTO typed VALUES (?)",
+            "INSERT OR ROLLBACK INTO logged VALUES (1), (2)",
         ] {
             assert!(tables.let_share(text), "{text}");
         }
@@ -178,16 +181,16 @@ mod tests {
             "SELECT 1",
             "INSERT INTO plain VALUES (1, 2); DELETE FROM plain",
             "DELETE FROM plain RETURNING a",
-            "INSERT OR ROLLBACK INTO plain VALUES (1, 2)",
             "INSERT INTO plain VALUES (last_insert_rowid(), 2)",
-            "INSERT OR IGNORE INTO plain VALUES (1, 2), (3, 4)",
-            "UPDATE typed SET a = ?",
+            "UPDATE words SET a = ?",
             "INSERT INTO 'Child' VALUES (1)",
             "DELETE FROM main.`TOP`",
-            "INSERT INTO logged VALUES (NULL)",
         ] {
             assert!(!tables.let_share(text), "{text}");
         }
+        assert!(tables.may_keep_rows("INSERT INTO logged VALUES (NULL)"));
+        assert!(tables.may_keep_rows("UPDATE OR FAIL plain SET a = 1"));
+        assert!(!tables.may_keep_rows("UPDATE plain SET a = 'fail'"));
     }
 
     #[test]

@@ -21,6 +21,7 @@ pub const INTERRUPT: u8 = 10;
 #[derive(Clone, Default)]
 pub struct Tap {
     kinds: Arc<Mutex<Vec<u8>>>,
+    bytes: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Tap {
@@ -28,6 +29,11 @@ impl Tap {
     /// gets it, so every request with a response is included.
     pub fn take(&self) -> Vec<u8> {
         std::mem::take(&mut self.kinds.lock().unwrap())
+    }
+
+    /// Returns the bytes of all requests since the last call.
+    pub fn take_bytes(&self) -> Vec<u8> {
+        std::mem::take(&mut self.bytes.lock().unwrap())
     }
 
     /// Connects to `address` through a relay, for [`quorate::Config::set_dial`].
@@ -59,12 +65,14 @@ impl Tap {
             message.resize(8 + words as usize * 8, 0);
             client.read_exact(&mut message[8..])?;
             let kind = message[4];
-            // Only some versions get the savepoint around a write.
-            let is_savepoint =
-                String::from_utf8_lossy(&message).contains("SAVEPOINT quorate_write");
+            // Only some versions get the savepoint around a write, and the question that decides its form.
+            let text = String::from_utf8_lossy(&message);
+            let is_savepoint = text.contains("SAVEPOINT quorate_write")
+                || text.contains("LIKE 'CREATE VIRTUAL %'");
             if (PREPARE..=INTERRUPT).contains(&kind) && !is_savepoint {
                 self.kinds.lock().unwrap().push(kind);
             }
+            self.bytes.lock().unwrap().extend(&message);
             server.write_all(&message)?;
         }
     }

@@ -27,11 +27,15 @@ const SCHEMA: &str = "
     END;
     CREATE TABLE ring (id INTEGER PRIMARY KEY, next REFERENCES ring DEFERRABLE INITIALLY DEFERRED);
     CREATE TABLE harsh (a UNIQUE ON CONFLICT ROLLBACK);
-    CREATE TABLE typed (a INTEGER) STRICT";
-const TABLES: [&str; 7] = ["item", "part", "counted", "total", "ring", "harsh", "typed"];
+    CREATE TABLE typed (a INTEGER) STRICT;
+    CREATE TABLE keyed (id INTEGER PRIMARY KEY, n INTEGER, a TEXT UNIQUE) STRICT;
+    CREATE TABLE loose (a);
+    CREATE VIRTUAL TABLE words USING fts5(a)";
+#[rustfmt::skip]
+const TABLES: [&str; 10] = ["item", "part", "counted", "total", "ring", "harsh", "typed", "keyed", "loose", "words"];
 
 /// Each takes two numbers.
-const WRITES: [&str; 19] = [
+const WRITES: [&str; 23] = [
     "INSERT INTO item VALUES (?1, 'a' || ?2, 0)",
     "INSERT INTO item (name, n) VALUES ('b' || ?1, ?2)",
     "INSERT INTO item (name) VALUES ('c' || ?1), ('c' || ?2)",
@@ -50,6 +54,10 @@ const WRITES: [&str; 19] = [
     "INSERT INTO harsh VALUES (?1), (?2)",
     "DELETE FROM harsh WHERE a > ?1 + ?2",
     "INSERT INTO typed VALUES (?1), (CASE WHEN ?2 < 3 THEN 'text' END)",
+    "INSERT OR REPLACE INTO keyed VALUES (?1 % 2, CASE WHEN ?2 < 4 THEN 'text' END, 'k' || (?1 % 2))",
+    "INSERT INTO loose SELECT ?1 UNION ALL SELECT value FROM json_each(CASE WHEN ?2 < 4 THEN '[' ELSE '[1]' END)",
+    "INSERT INTO loose SELECT ?1 UNION ALL SELECT * FROM (SELECT 1 LIMIT CASE WHEN ?2 < 4 THEN 'a' ELSE 1 END); -- end",
+    "INSERT INTO words VALUES (?1), (?2)",
     "INSERT INTO missing VALUES (?1, ?2)",
 ];
 
@@ -159,6 +167,8 @@ fn random_groups_have_the_results_of_some_order_in_sqlite() {
                 "seed {seed}: {left:#?} {content:?}"
             );
         }
+        let integrity: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
+        assert_eq!(integrity, "ok", "seed {seed}");
         grouped += pool.stats().grouped_writes;
     }
     println!("{writes} writes, {failed} of them with an error, {grouped} committed by a group");
@@ -212,6 +222,66 @@ fn held_connections_share_on_request_even_if_they_are_all_that_the_pool_has() {
     });
 }
 
+/// Has 16 threads write 20 times each, a quarter of them by `failing`, and returns how often the others' text was sent.
+fn times_sent_beside(options: &str, failing: &str, code: i32) -> usize {
+    let db = TestDatabase::new("");
+    db.exec(
+        "CREATE TABLE t (n UNIQUE, v); INSERT INTO t VALUES (-1, '')",
+        (),
+    )
+    .unwrap();
+    let (pool, tap) = db.tapped(&format!(
+        "{PATIENT}&on_connect=PRAGMA max_page_count=20&{options}"
+    ));
+    at_once(&Vec::from_iter(0..16), |writer| {
+        for n in (0..20).map(|round| writer * 21 + round) {
+            if n % 4 != 0 {
+                pool.exec("INSERT INTO t VALUES (?, ?)", (n, "a marker"))
+                    .unwrap();
+                continue;
+            }
+            let error = pool.exec(failing, ()).unwrap_err();
+            assert_eq!(
+                (error.code(), error.outcome()),
+                (Some(code), Outcome::Rejected),
+                "{error}"
+            );
+        }
+    });
+    assert_eq!(
+        db.query_row::<i64>("SELECT count(*) FROM t", ()).unwrap(),
+        241
+    );
+    assert!(pool.stats().grouped_writes > 0);
+    tap.take_bytes()
+        .windows(8)
+        .filter(|bytes| bytes == b"a marker")
+        .count()
+}
+
+#[test]
+fn the_errors_of_some_writes_neither_reach_the_others_nor_multiply_their_work() {
+    for options in ["exactly_once=off", "exactly_once=on"] {
+        for (failing, code) in [
+            ("INSERT INTO t VALUES (-1, '')", 2067),
+            // These two end the transaction.
+            ("INSERT OR ROLLBACK INTO t VALUES (-1, '')", 2067),
+            (
+                &*format!(
+                    "INSERT INTO t VALUES (NULL, (SELECT group_concat(a.n || b.n || '{}') FROM {DIGITS} a, {DIGITS} b))",
+                    "x".repeat(9000)
+                ),
+                13,
+            ),
+        ] {
+            let times = times_sent_beside(options, failing, code);
+            assert!(times < 5 * 240, "{options}, code {code}: {times}");
+        }
+    }
+}
+
+const DIGITS: &str = "(SELECT 1 AS n UNION SELECT 2 UNION SELECT 3 UNION SELECT 4)";
+
 #[test]
 fn nothing_else_shares() {
     for (options, held) in [
@@ -257,7 +327,8 @@ fn a_caller_that_leaves_does_no_harm_to_the_others() {
             cluster.address(0)
         );
         let pool = Pool::open(&url).unwrap();
-        pool.exec("CREATE TABLE t (n)", ()).unwrap();
+        pool.exec("CREATE TABLE t (n CHECK (n % 5 > 0))", ())
+            .unwrap();
         let told = Mutex::new(Vec::new());
         at_once(&[0, 1, 2, 3, 4, 5], |writer| {
             for n in (0..15).map(|round| writer * 100 + round) {
@@ -269,6 +340,7 @@ fn a_caller_that_leaves_does_no_harm_to_the_others() {
                             cancel.cancel();
                         });
                     }
+                    // One in five fails, and its token must not tell of the others in its group.
                     pool.cancel_with(&cancel).exec(INSERT, [n])
                 });
                 told.lock().unwrap().push((n, result));
@@ -277,6 +349,7 @@ fn a_caller_that_leaves_does_no_harm_to_the_others() {
         for (n, result) in told.into_inner().unwrap() {
             let is_applied = match result {
                 Ok(_) => Some(true),
+                Err(error) if n % 5 == 0 && error.kind() == ErrorKind::Constraint => Some(false),
                 Err(error) => {
                     assert!(
                         n < 200 && matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::Busy),

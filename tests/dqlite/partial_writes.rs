@@ -99,12 +99,15 @@ fn a_write_is_rejected_only_if_it_has_kept_nothing() {
 }
 
 #[test]
-fn a_value_of_the_wrong_type_may_keep_rows_in_a_transaction() {
+fn a_write_without_a_journal_may_keep_rows_in_a_transaction() {
     let db = database();
     let mut connection = db.acquire().unwrap();
     for sql in [
         "INSERT INTO typed VALUES (1), ('x')",
         "INSERT OR IGNORE INTO parent VALUES (1), ('x')",
+        "INSERT INTO log SELECT 1 UNION ALL SELECT value FROM json_each('[')",
+        "INSERT INTO log SELECT 1 UNION ALL SELECT * FROM (SELECT 1 LIMIT 'a')",
+        "INSERT INTO log SELECT ntile(column1) OVER (PARTITION BY -column1) FROM (VALUES (1), (0))",
     ] {
         let error = connection.exec(sql, ()).unwrap_err();
         assert_eq!(error.outcome(), Outcome::Rejected, "{sql}: {error}");
@@ -118,6 +121,44 @@ fn a_value_of_the_wrong_type_may_keep_rows_in_a_transaction() {
             !has_kept || error.outcome() == Outcome::Unknown,
             "{sql}: {error}"
         );
+    }
+}
+
+#[test]
+fn a_failed_write_of_a_batch_leaves_tables_and_indexes_as_they_were() {
+    let db = TestDatabase::new("");
+    let schema = "CREATE TABLE u (id INTEGER PRIMARY KEY, n INT, e TEXT UNIQUE) STRICT; INSERT INTO u VALUES (1, 1, 'a')";
+    db.exec(schema, ()).unwrap();
+    let mut connection = db.acquire().unwrap();
+    let replace = "INSERT OR REPLACE INTO u VALUES (1, 'x', 'a')";
+    assert_eq!(
+        in_batch(&mut connection, replace).outcome(),
+        Outcome::Rejected
+    );
+    let integrity: String = db.query_row("PRAGMA integrity_check", ()).unwrap();
+    assert_eq!(integrity, "ok");
+    connection.exec("BEGIN", ()).unwrap();
+    assert_eq!(
+        connection.exec(replace, ()).unwrap_err().outcome(),
+        Outcome::Unknown
+    );
+}
+
+#[test]
+fn full_text_search_does_not_change_the_number_of_changed_rows() {
+    let db = TestDatabase::new("");
+    db.exec(
+        "CREATE TABLE t (a); INSERT INTO t VALUES ('a'), ('b'), ('c')",
+        (),
+    )
+    .unwrap();
+    let mut connection = db.acquire().unwrap();
+    assert_eq!(connection.execute("UPDATE t SET a = a", ()).unwrap(), 3);
+    let search = "CREATE VIRTUAL TABLE f USING fts5(a);
+                  CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO f VALUES (new.a); END";
+    db.exec(search, ()).unwrap();
+    for sql in ["UPDATE t SET a = a", "INSERT INTO f SELECT a FROM t"] {
+        assert_eq!(connection.execute(sql, ()).unwrap(), 3, "{sql}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::savepoint::Savepoint;
+use crate::dqlite::session::savepoint::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Statement, one_statement};
 use crate::dqlite::session::{DB, DqliteSession, Step};
 use crate::dqlite::wire::PREPARE_SCHEMA_SINGLE;
@@ -82,9 +82,15 @@ impl DqliteSession {
     ) -> Result<Vec<Option<Savepoint>>> {
         let mut autocommits = self.may_autocommit();
         let mut savepoints = Vec::with_capacity(items.len());
-        for (_, kind) in items {
+        let mut has_other_schema = false;
+        for (item, kind) in items {
             let is_needed = autocommits && kind.may_fail_partly && self.needs_savepoints(call)?;
-            savepoints.push(is_needed.then(|| Savepoint::new(*kind, true)));
+            let traits = match is_needed && !has_other_schema {
+                true => self.schema_traits(call)?,
+                false => SchemaTraits::UNKNOWN,
+            };
+            savepoints.push(is_needed.then(|| Savepoint::in_batch(&item.sql, *kind, traits)));
+            has_other_schema |= kind.changes_schema;
             match kind.effect {
                 // A BEGIN that takes the lock may be refused, and the next statements run nevertheless.
                 Effect::Begin => autocommits &= kind.locks,
@@ -209,7 +215,8 @@ impl DqliteSession {
             has_other_columns |= kind.changes_columns || may_undo && changes_schema;
             let queued = item.params.with_values(|params| {
                 statement.bind(params, |params| {
-                    self.queue_within(savepoint, &item.sql, &statement.request(kind.rows, params))
+                    let request = statement.request(kind.rows, params);
+                    self.queue_within(savepoint, statement.without_end(), &request)
                 })
             });
             let end = queued.map_err(|error| error.with_item(index))?;

@@ -180,6 +180,7 @@ impl DqliteSession {
 
     fn forget_schema(&mut self) {
         self.statements.clear();
+        self.schema_traits = None;
         self.guards.clear();
     }
 
@@ -191,6 +192,7 @@ impl DqliteSession {
             _ => Change::None,
         };
         let all = change.max(self.schema.uncommitted);
+        self.schema_traits = None;
         let may_undo = !self.transaction.is_open || kind.effect == Effect::RollbackTo;
         match change {
             Change::OfColumns => self.forget_schema(),

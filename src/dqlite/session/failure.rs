@@ -4,7 +4,8 @@
 
 use std::mem;
 
-use crate::dqlite::outcome::{Doubt, Program};
+use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
+use crate::dqlite::program::Program;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
@@ -26,26 +27,39 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Error {
         match Doubt::of(&error, in_transaction) {
-            Some(doubt) if !self.has_undone(sql, doubt, call) => doubt.unsettled(error),
+            Some(doubt) if !self.has_undone(sql, &error, doubt, call) => doubt.unsettled(error),
             _ => error,
         }
     }
 
-    /// Reports whether the server proves that the write `sql`, which has just failed, has kept nothing.
-    pub(super) fn has_undone(&mut self, sql: &str, doubt: Doubt, call: &Call<'_>) -> bool {
+    /// Reports whether the server proves that the write `sql`, which has just failed with `error`, has kept nothing.
+    pub(super) fn has_undone(
+        &mut self,
+        sql: &str,
+        error: &Error,
+        doubt: Doubt,
+        call: &Call<'_>,
+    ) -> bool {
         let program = match self.steps.is_empty() && self.explained.is_none() {
-            true => self.program(sql, call),
-            false => self.program_in_batch(sql, call),
+            true => self.program(sql, Some(error), call),
+            false => self.program_in_batch(sql, error, doubt, call),
         };
         program.is_some_and(|program| program.has_undone(doubt))
     }
 
     /// Returns the program of a statement of a batch. The server lists it after the rest of the batch has run.
-    fn program_in_batch(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
-        // A clause that a later statement has removed would be missing.
+    fn program_in_batch(
+        &mut self,
+        sql: &str,
+        error: &Error,
+        doubt: Doubt,
+        call: &Call<'_>,
+    ) -> Option<Program> {
+        // A clause that a later statement has removed would be missing, and one that it has added would bring a journal.
         let is_uncommitted = self.schema.has_uncommitted();
         let may_remove = |kind: Kind| {
             kind.changes_columns
+                || kind.changes_schema && doubt == Doubt::NoJournal
                 || is_uncommitted && matches!(kind.effect, Effect::End | Effect::RollbackTo)
         };
         if self.steps.iter().any(|step| may_remove(step.kind)) {
@@ -58,7 +72,7 @@ impl DqliteSession {
         let steps = mem::take(&mut self.steps);
         let program = match self.channel.has_unanswered() {
             true => None,
-            false => self.program(sql, call),
+            false => self.program(sql, Some(error), call),
         };
         self.steps = steps;
         self.channel.put_back(ahead);
@@ -68,18 +82,32 @@ impl DqliteSession {
         Some(program)
     }
 
-    /// Returns the program of the statement that has just run, or `None` if the server does not tell it.
-    pub(super) fn program(&mut self, sql: &str, call: &Call<'_>) -> Option<Program> {
+    /// Returns the program of the statement that has just run, or `None` if the server does not tell it. One that
+    /// has `failed` because it cannot be compiled has an empty program.
+    pub(super) fn program(
+        &mut self,
+        sql: &str,
+        failed: Option<&Error>,
+        call: &Call<'_>,
+    ) -> Option<Program> {
         let statement = sql::statements(sql, Dialect::Sqlite).next()?;
         let mut program = Program::default();
         let listed = self.each_row(&format!("EXPLAIN {statement}"), call, |row| {
-            program.add(row.get(1)?, [row.get(2)?, row.get(3)?, row.get(6)?]);
+            program.add(
+                row.get(1)?,
+                [row.get(0)?, row.get(2)?, row.get(3)?, row.get(6)?],
+            );
             Ok(())
         });
         // 1.15 to 1.18.1 return no rows for the EXPLAIN of a write, and later versions need the write lock for it.
         let found = listed.map(|()| program).or_else(|error| {
             if self.channel.is_broken() {
                 return Err(error);
+            }
+            // EXPLAIN runs nothing, so its error is the compiler's.
+            let is_same = |failed: &Error| failed.message() == error.message();
+            if error.code() == Some(SQLITE_ERROR) && failed.is_some_and(is_same) {
+                return Ok(Program::default());
             }
             let has_fail =
                 sql::has_conflict_clause(sql, "fail") || self.schema_has_clause("fail", call)?;

@@ -46,7 +46,7 @@ pub(super) struct Kind {
     pub(super) effect: Effect,
     /// The hash of the savepoint's name, if it is a single statement about a savepoint; otherwise 0.
     pub(super) savepoint: u64,
-    /// The offset in bytes at which the last statement ends. 1.11 treats the rest, even a comment, as one more
+    /// The offset in bytes at which the last statement ends, before its `;`. 1.11 treats the rest, even a comment, as one more
     /// statement, and returns the counts of that one, which are 0.
     pub(super) end: usize,
     /// It may leave state behind in the session.
@@ -54,6 +54,37 @@ pub(super) struct Kind {
 }
 
 impl Kind {
+    /// The kinds of the driver's own statements, which are never scanned. Their `end` is not set.
+    pub(super) const QUERY: Kind = Kind {
+        is_empty: false,
+        several: false,
+        rows: true,
+        pragma: false,
+        counts: false,
+        writes_and_returns_rows: false,
+        may_write: false,
+        may_fail_partly: false,
+        hazard: None,
+        preparable: true,
+        changes_schema: false,
+        changes_columns: false,
+        locks: false,
+        effect: Effect::None,
+        savepoint: 0,
+        end: 0,
+        marks: false,
+    };
+    pub(super) const BEGIN: Kind = Kind {
+        rows: false,
+        may_write: true,
+        effect: Effect::Begin,
+        ..Kind::QUERY
+    };
+    pub(super) const COMMIT: Kind = Kind {
+        effect: Effect::End,
+        ..Kind::BEGIN
+    };
+
     /// Returns the properties of a text.
     ///
     /// # Errors
@@ -110,7 +141,9 @@ impl Kind {
                     Keyword::Ddl | Keyword::Pragma | Keyword::Explain | Keyword::Other
                 ),
             changes_schema,
-            changes_columns: changes_schema && sql::redefines(text, Dialect::Sqlite),
+            // The sessions that have prepared a write must learn of a new virtual table too (`savepoint`).
+            changes_columns: changes_schema
+                && (sql::redefines(text, Dialect::Sqlite) || names(text, b"virtual")),
             locks: verb == Keyword::Begin
                 && (names(text, b"immediate") || names(text, b"exclusive")),
             effect,
@@ -124,7 +157,7 @@ impl Kind {
             },
             end: match statements {
                 Statements::Many => sql::statements_end(text, Dialect::Sqlite),
-                _ => shape.first_end,
+                _ => shape.first_last_token_end,
             },
             marks: sql::changes_session(text, Dialect::Sqlite),
         })

@@ -35,7 +35,7 @@ impl DqliteSession {
         match self.schema_has_clause("rollback", call) {
             Ok(false) => Ok(false),
             Ok(true) => Ok(self
-                .program(sql, call)
+                .program(sql, None, call)
                 .is_none_or(|program| program.may_roll_back)),
             Err(error) if self.channel.is_broken() || error.kind() != ErrorKind::Database => {
                 Err(as_not_sent(error))

@@ -29,11 +29,14 @@ impl DqliteSession {
         let kind = statement.kind;
         let savepoint =
             kind.may_fail_partly && self.may_autocommit() && self.needs_savepoints(call)?;
-        let savepoint = savepoint.then(|| Savepoint::new(kind, false));
+        let savepoint = match savepoint {
+            true => Some(Savepoint::alone(kind, self.schema_traits(call)?)),
+            false => None,
+        };
         statement.bind(params, |params| {
             self.converse_within(
                 savepoint,
-                statement.sql,
+                statement.without_end(),
                 &statement.request(is_query, params),
                 call,
             )

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_AUTH, SQLITE_ERROR, correct_tail_error};
-use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::kind::{Kind, names};
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -31,6 +31,10 @@ const UNDO: &str = "ROLLBACK TO quorate_write; RELEASE quorate_write";
 /// The fault itself cannot be tried without harm.
 const REFUSED_SINCE_1_18_2: &str = "ATTACH 'quorate' AS quorate";
 
+/// The definitions that [`SchemaTraits`] depend on.
+const TRAITS: &str = "SELECT sql FROM (SELECT sql FROM sqlite_master UNION ALL SELECT sql FROM sqlite_temp_master) \
+                                 WHERE sql LIKE 'CREATE VIRTUAL %' OR sql LIKE '%fail%'";
+
 /// The requests that surround a write, while their answers are outstanding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Savepoint {
@@ -47,17 +51,50 @@ enum Release {
     Joined,
     /// After the answer. A text with rows has only one statement, and DROP TABLE IF EXISTS may take no lock.
     Later,
-    /// As the next request, because the next statement of a batch does not wait for a decision of the driver.
+    /// Like `Joined`, in a batch, whose next statement does not wait for a decision of the driver. A rollback to the
+    /// savepoint and another RELEASE follow as requests, and fail if the write has succeeded.
+    JoinedOrUndone,
+    /// In a batch, as the next request: that commits what a failed write has kept.
     Pipelined,
 }
 
+/// What the schema has that a joined RELEASE does not go with.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SchemaTraits {
+    /// Full-text search writes at a RELEASE, after which SQLite counts those changes instead of the statement's.
+    has_virtual_table: bool,
+    /// The rows before a FAIL are to be kept.
+    has_fail: bool,
+}
+
+impl SchemaTraits {
+    pub(super) const UNKNOWN: Self = SchemaTraits {
+        has_virtual_table: true,
+        has_fail: true,
+    };
+}
+
 impl Savepoint {
-    pub(super) fn new(kind: Kind, in_batch: bool) -> Self {
-        let release = match kind.counts && !kind.rows {
-            _ if in_batch => Release::Pipelined,
-            true => Release::Joined,
-            false => Release::Later,
-        };
+    /// Returns the savepoint of a write that is sent by itself.
+    pub(super) fn alone(kind: Kind, schema: SchemaTraits) -> Self {
+        match kind.counts && !kind.rows && !schema.has_virtual_table {
+            true => Savepoint::new(kind, Release::Joined),
+            false => Savepoint::new(kind, Release::Later),
+        }
+    }
+
+    /// Returns the savepoint of the write `sql` in a batch.
+    pub(super) fn in_batch(sql: &str, kind: Kind, schema: SchemaTraits) -> Self {
+        let has_fail = || names(sql, b"fail") && sql::has_conflict_clause(sql, "fail");
+        match Savepoint::alone(kind, schema).release {
+            Release::Joined if !schema.has_fail && !has_fail() => {
+                Savepoint::new(kind, Release::JoinedOrUndone)
+            }
+            _ => Savepoint::new(kind, Release::Pipelined),
+        }
+    }
+
+    fn new(kind: Kind, release: Release) -> Self {
         Savepoint {
             has_rows: kind.rows,
             release,
@@ -110,7 +147,31 @@ impl DqliteSession {
         Ok(*self.since_1_18_2.insert(is_refused))
     }
 
-    /// Queues the request that runs `sql`, within the savepoint if there is one, and returns the position of its end.
+    /// Returns the traits of the schema. Asks the server if a write was prepared or the schema changed since it last did.
+    pub(super) fn schema_traits(&mut self, call: &Call<'_>) -> Result<SchemaTraits> {
+        if let Some(known) = self.schema_traits {
+            return Ok(known);
+        }
+        // A read would fix the snapshot of a deferred transaction, and its first write could fail for that reason.
+        if self.transaction.is_open {
+            return Ok(SchemaTraits::UNKNOWN);
+        }
+        let (mut has_virtual_table, mut has_fail) = (false, false);
+        self.each_row(TRAITS, call, |row| {
+            let definition: &str = row.get(0)?;
+            has_virtual_table |= definition.starts_with("CREATE VIRTUAL ");
+            has_fail |= sql::has_conflict_clause(definition, "fail");
+            Ok(())
+        })
+        .map_err(as_not_sent)?;
+        Ok(*self.schema_traits.insert(SchemaTraits {
+            has_virtual_table,
+            has_fail,
+        }))
+    }
+
+    /// Queues the request that runs `sql`, which has no `;` at its end, within the savepoint if there is one, and returns
+    /// the position of its end.
     pub(super) fn queue_within(
         &mut self,
         savepoint: Option<Savepoint>,
@@ -125,22 +186,23 @@ impl DqliteSession {
             self.channel.queue(&request(SAVEPOINT))?;
             let end = match (savepoint.release, statement) {
                 (
-                    Release::Joined,
+                    Release::Joined | Release::JoinedOrUndone,
                     Request::Exec { params, .. } | Request::ExecSql { params, .. },
-                ) => {
-                    let write = sql::statements(sql, Dialect::Sqlite).next().unwrap_or(sql);
-                    self.channel.queue(&Request::ExecSql {
-                        db: u64::from(DB),
-                        sql: &[write, ";", RELEASE].concat(),
-                        params,
-                    })?
-                }
+                ) => self.channel.queue(&Request::ExecSql {
+                    db: u64::from(DB),
+                    sql: &[sql, ";", RELEASE].concat(),
+                    params,
+                })?,
                 _ => self.channel.queue(statement)?,
             };
-            if savepoint.release == Release::Pipelined {
-                self.channel.queue(&request(RELEASE))?;
+            let after: &[&str] = match savepoint.release {
                 // RELEASE fails for a deferred foreign key, and leaves the transaction open.
-                self.channel.queue(&request(UNDO))?;
+                Release::Pipelined => &[RELEASE, UNDO],
+                Release::JoinedOrUndone => &[ROLLBACK_TO, RELEASE],
+                Release::Joined | Release::Later => &[],
+            };
+            for sql in after {
+                self.channel.queue(&request(sql))?;
             }
             Ok(end)
         };
@@ -197,26 +259,39 @@ impl DqliteSession {
         // Without the savepoint, the server has run the write as it runs any other.
         let is_set = savepoint.is_set == Some(true);
         let mut released = Ok(());
-        if savepoint.release == Release::Pipelined {
+        let is_pipelined = matches!(
+            savepoint.release,
+            Release::Pipelined | Release::JoinedOrUndone
+        );
+        let mut is_undone = false;
+        if is_pipelined {
             self.channel.stream.expect(ResponsePattern::Many);
-            released = self.receive_result(call);
-            let undone = self.receive_result(call);
-            self.break_unless_ended(&undone);
+            let first = self.receive_result(call);
+            let second = self.receive_result(call);
+            self.break_unless_ended(&second);
+            match savepoint.release {
+                Release::Pipelined => released = first,
+                _ => is_undone = first.is_ok(),
+            }
         }
-        let is_open = is_set && savepoint.release != Release::Pipelined;
+        let is_open = is_set && !is_pipelined;
         let Some(error) = failure else {
             return match is_open {
                 true => self.release(call),
                 false => released.or_else(|error| if is_set { Err(error) } else { Ok(()) }),
             };
         };
-        if !is_set && savepoint.release == Release::Joined && error.code() == Some(SQLITE_ERROR) {
+        if is_undone {
+            return Err(error);
+        }
+        let is_joined = matches!(savepoint.release, Release::Joined | Release::JoinedOrUndone);
+        if !is_set && is_joined && error.code() == Some(SQLITE_ERROR) {
             // This may be the error of RELEASE, after the write.
             return Err(error.with_outcome(Outcome::Unknown));
         }
         // The rollback to an open savepoint does what a statement journal would.
         let doubt = Doubt::of(&error, !is_open)
-            .filter(|doubt| !sql.is_some_and(|sql| self.has_undone(sql, *doubt, call)));
+            .filter(|doubt| !sql.is_some_and(|sql| self.has_undone(sql, &error, *doubt, call)));
         match doubt {
             // FAIL keeps the earlier changes, unless their commit fails too.
             Some(_)

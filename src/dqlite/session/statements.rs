@@ -57,6 +57,11 @@ impl<'a> Statement<'a> {
         }
     }
 
+    /// Returns the text without the `;` and the comments at its end, so that another statement can follow.
+    pub(super) fn without_end(&self) -> &'a str {
+        self.sql.get(..self.kind.end).unwrap_or(self.sql)
+    }
+
     /// Returns the server's id of the prepared statement.
     pub(super) fn id(&self) -> Option<u32> {
         self.prepared.map(|prepared| prepared.id)
@@ -112,7 +117,7 @@ impl<'a> Statement<'a> {
             (None, true) => Request::QuerySql { db, sql, params },
             (None, false) => Request::ExecSql {
                 db,
-                sql: sql.get(..self.kind.end).unwrap_or(sql),
+                sql: self.without_end(),
                 params,
             },
         }
@@ -254,6 +259,10 @@ impl DqliteSession {
             kind,
         };
         self.guards.forget(id);
+        if kind.counts {
+            // The write may be for a table that is new.
+            self.schema_traits = None;
+        }
         self.statements.put(sql, prepared);
         Ok(prepared)
     }
@@ -402,6 +411,18 @@ mod tests {
                 .message()
                 .contains("byte 9")
         );
+    }
+
+    #[test]
+    fn the_kinds_of_the_drivers_own_statements_are_those_of_their_texts() {
+        for (text, kind) in [
+            ("SELECT a FROM t", Kind::QUERY),
+            ("BEGIN", Kind::BEGIN),
+            ("COMMIT", Kind::COMMIT),
+        ] {
+            let end = text.len();
+            assert_eq!(Kind::of(text).unwrap(), Kind { end, ..kind });
+        }
     }
 
     /// Binds the parameters of a text, of which the server has counted `parameters`.

@@ -1,339 +1,305 @@
-//! Writes that share one transaction and one round trip, and writes that are sent with their receipt.
+//! Writes that share one transaction and one round trip.
 //!
 //! The request that commits is sent with the writes. The server has no time limit for a transaction, so one that waited
 //! for the client would keep the database locked if the client were cut off.
+//!
+//! So the requests must do the right thing whichever of them fail, and whatever the writes are. A text stops at its first
+//! error, and the next request runs in any case:
+//!
+//! | request | purpose |
+//! | --- | --- |
+//! | `SAVEPOINT quorate_group`, `SAVEPOINT quorate_next` | begin the transaction |
+//! | for each write: *write*`; SAVEPOINT quorate_next` | the savepoint moves behind a write only if that succeeds |
+//! | `ROLLBACK TO quorate_next` | undoes all that a failed write has touched, which SQLite does not always do itself |
+//! | `BEGIN` | fails, unless an error has ended the transaction; the next write is then not committed by itself |
+//! | `RELEASE quorate_group` | commits, but only the transaction that has all the writes |
+//! | `ROLLBACK` | ends any other one |
 
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::fmt::Write;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
+use crate::dqlite::outcome::SQLITE_ERROR;
+use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::operands::adapted;
-use crate::dqlite::session::statements::Statement;
-use crate::dqlite::session::{DB, DqliteSession};
-use crate::dqlite::wire::request::Request;
-use crate::dqlite::wire::response::Response;
+use crate::dqlite::session::own::{BEGIN, ROLLBACK, request};
+use crate::dqlite::session::statements::{Prepared, Statement};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
-use crate::pool::capabilities::{Recorded, Recording, Shared};
-use crate::pool::driver::{BatchStep, ExecResult, NextRow, Session};
-use crate::sql::{self, Dialect};
-use crate::value::ValueRef;
-use crate::value::params::{BatchItem, OwnedParams, ParamsRef};
-use crate::value::row::Row;
+use crate::pool::capabilities::{GroupRecording, Shared, Together};
+use crate::pool::driver::ExecResult;
+use crate::value::params::{BatchItem, Params};
 
-/// Takes no lock, so that no other writer can make it fail: the writes behind it would then be committed one by one.
-const BEGIN: &str = "BEGIN";
-const COMMIT: &str = "COMMIT";
-const ROLLBACK: &str = "ROLLBACK";
-const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
+const GROUP: &str = "SAVEPOINT quorate_group";
+const NEXT: &str = "SAVEPOINT quorate_next";
+const UNDO: &str = "ROLLBACK TO quorate_next";
+const COMMIT: &str = "RELEASE quorate_group";
+/// With a receipt, the savepoint is set behind that, so that nothing is committed without it.
+const COMMIT_RECORDED: &str = "RELEASE quorate_group;COMMIT";
 
-fn request<'a>(sql: &'a str, params: &'a [ValueRef<'a>]) -> Request<'a> {
-    Request::ExecSql {
-        db: u64::from(DB),
-        sql,
-        params,
-    }
+/// A write that is ready to be sent.
+struct Member<'a> {
+    /// Its place in the group.
+    index: usize,
+    item: &'a BatchItem,
+    sql: Cow<'a, str>,
+    kind: Kind,
+    prepared: Option<Prepared>,
+}
+
+/// The answers to one transaction.
+struct Answers {
+    /// Those of the writes, as far as they have arrived.
+    writes: Vec<Result<ExecResult>>,
+    end: End,
+}
+
+enum End {
+    /// With the recorded results.
+    Committed(Result<String>),
+    /// An error of a write has ended the transaction, and nothing was committed.
+    Lost,
+    /// Nothing was committed, unless the outcome is `Unknown`.
+    Failed(Error),
 }
 
 impl DqliteSession {
-    /// See [`SingleWriter::roll_back`](crate::pool::capabilities::SingleWriter::roll_back).
-    pub(super) fn end_by_rollback(&mut self, call: &Call<'_>) -> Result<bool> {
-        match self.exec(ROLLBACK, NO_PARAMS, call) {
-            Ok(_) => Ok(true),
-            Err(error) if error.code() == Some(SQLITE_ERROR) => {
-                self.apply(Kind::of(ROLLBACK)?);
-                Ok(false)
-            }
-            Err(error) => {
-                self.channel.set_broken();
-                Err(error)
-            }
-        }
-    }
-
-    /// Runs a write and COMMIT as one text, which stops at an error. Whichever fails, the error says of the commit what it
-    /// would say of a COMMIT alone.
-    pub(super) fn commit_with(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult> {
-        let sql = &[write, ";", COMMIT].concat();
-        let kind = Kind {
-            end: sql.len(),
-            ..Kind::of(COMMIT)?
-        };
-        let statement = Statement {
-            sql,
-            kind,
-            prepared: None,
-        };
-        self.exec_statement(&statement, NO_PARAMS, call)
-    }
-
     /// See [`SingleWriter::exec_together`](crate::pool::capabilities::SingleWriter::exec_together).
     pub(super) fn share_commit(
         &mut self,
         writes: &[&BatchItem],
+        recording: Option<&GroupRecording>,
         call: &Call<'_>,
-    ) -> Result<Vec<Shared>> {
-        let own = |sql: &str| BatchItem {
-            sql: sql.into(),
-            params: OwnedParams::Positional(Vec::new()),
-        };
-        let mut items = vec![own(BEGIN)];
-        for write in writes {
-            let mut item = BatchItem::clone(write);
-            // A batch examines a text once if the statements share it.
-            if let Some(last) = items.last().filter(|last| last.sql == item.sql) {
-                item.sql = Arc::clone(&last.sql);
-            }
-            items.push(item);
-        }
-        items.push(own(COMMIT));
-        if let Err(error) = self.start_batch(&items, call) {
-            let culprit = error.item().and_then(|index| index.checked_sub(1));
-            return Shared::without(culprit, writes.len()).ok_or(error);
-        }
-        let began = self.next_result(call);
-        let mut results: Vec<_> = writes.iter().map(|_| self.next_result(call)).collect();
-        let committed = self.next_result(call);
-        // Without the transaction, each write has had one of its own.
-        let is_lost = began.is_ok() && committed.is_err();
-        if is_lost && let Err(error) = committed {
-            self.after_failed_commit(&error, &mut results, call);
-        }
-        // What has kept all of them from being applied is the runner's to wait for, or to retry elsewhere.
-        let is_passing = |result: &Result<_>| result.as_ref().is_err_and(Error::is_retryable);
-        if results.iter().all(is_passing)
-            && let Some(Err(error)) = results.pop()
-        {
-            return Err(error);
-        }
-        let address = &*self.address;
-        let shared = |result: Result<ExecResult>| match result {
-            Err(error) if error.is_retryable() => Shared::Again,
-            // Its error may be due to another write, which is not committed.
-            Err(error) if is_lost && error.outcome() != Outcome::Unknown => Shared::Alone,
-            result => Shared::Done(result.map_err(|error| error.with_node(address))),
-        };
-        Ok(results.into_iter().map(shared).collect())
-    }
-
-    fn next_result(&mut self, call: &Call<'_>) -> Result<ExecResult> {
-        match self.next_step(call) {
-            Some(Ok(BatchStep::Done(result))) => Ok(result),
-            Some(Err(error)) => Err(error),
-            Some(Ok(BatchStep::Rows)) | None => {
-                self.channel.set_broken();
-                let error = Error::new(ErrorKind::Internal, "a write of a group has no result");
-                Err(error.with_outcome(Outcome::Unknown))
-            }
-        }
-    }
-
-    /// Corrects the results of the writes after their commit has failed, and ends the transaction.
-    #[cold]
-    fn after_failed_commit(
-        &mut self,
-        error: &Error,
-        results: &mut [Result<ExecResult>],
-        call: &Call<'_>,
-    ) {
-        let is_answered = error.outcome() == Outcome::Rejected;
-        let was_open = match is_answered && error.kind() != ErrorKind::NotLeader {
-            true => self.end_by_rollback(call).ok(),
-            false => None,
-        };
-        if was_open.is_none() {
-            self.channel.set_broken();
-        }
-        // SQLite may end a transaction after an error, such as a full database. Each later write is then committed by
-        // itself. A node that has lost the leadership runs none.
-        let may_end = |result: &Result<_>| {
-            was_open != Some(true)
-                && (result.as_ref()).is_err_and(|error| error.kind() != ErrorKind::NotLeader)
-        };
-        let first = results.iter().position(may_end).unwrap_or(results.len());
-        let last = results.iter().rposition(may_end).unwrap_or(results.len());
-        for (index, result) in results.iter_mut().enumerate() {
-            let is_refused = (result.as_ref()).is_err_and(|own| own.outcome() != Outcome::Unknown);
-            if is_refused || was_open == Some(false) && index > last {
-                continue;
-            }
-            *result = Err(match is_answered && index <= first {
-                true => error.copy(),
-                false => error.copy().with_outcome(Outcome::Unknown),
-            });
-        }
-    }
-
-    /// See [`SingleWriter::exec_recorded`](crate::pool::capabilities::SingleWriter::exec_recorded).
-    pub(super) fn record(
-        &mut self,
-        writes: &[(&str, ParamsRef<'_>)],
-        recording: &Recording,
-        call: &Call<'_>,
-    ) -> Result<Recorded> {
-        let mut texts = Vec::with_capacity(writes.len());
-        for (index, (sql, params)) in writes.iter().enumerate() {
-            let checked = self.check_write(sql, *params, call);
-            texts.push(checked.map_err(|error| error.with_item(index))?);
-        }
-        // If it were refused behind the driver's back, a write would be committed without its receipt. It takes no lock.
-        self.exec(BEGIN, NO_PARAMS, call).map_err(as_not_sent)?;
-        let first = writes.first().map_or("", |(sql, _)| sql);
+    ) -> Result<Together> {
+        let mut members = self.members(writes, call)?;
+        let first = writes.first().map_or("", |write| &write.sql);
         self.channel.note_statement(first, writes.len());
-        let start = self.channel.stream.queued();
-        let end = match self.queue_recorded(&texts, writes, recording) {
-            Ok(end) => end,
-            Err(error) => {
-                self.channel.unqueue(start);
-                self.channel.set_broken();
-                return Err(error);
-            }
+        // A write that is in no transaction which ends well runs alone, and gets its own result there.
+        let mut together = Together {
+            results: writes.iter().map(|_| Shared::Alone).collect(),
+            recorded: Ok(String::new()),
         };
-        self.channel.stream.expect(ResponsePattern::Many);
-        let answers = self.receive_recorded(writes.len(), recording, call);
-        self.channel.stream.expect(ResponsePattern::One);
-        let error = match answers {
-            Ok(Ok(results)) => {
-                self.apply(Kind::of(COMMIT)?);
-                return Ok(Recorded::Applied(results));
+        // The second transaction has only the writes that have succeeded in the first.
+        for _ in 0..2 {
+            if members.is_empty() {
+                break;
             }
-            Ok(Err(error)) => error,
-            Err(error) => {
-                self.channel.set_broken();
-                error.with_outcome(self.channel.outcome(end))
+            let Answers { writes, end } = self.run_transaction(&members, recording, call)?;
+            let mut answers = writes.into_iter();
+            let mut has_failed = || answers.next().is_some_and(|answer| answer.is_err());
+            match end {
+                End::Lost => {
+                    members.retain(|_| !has_failed());
+                    continue;
+                }
+                End::Failed(error) if error.outcome() == Outcome::Unknown => {
+                    let error = error.with_node(&*self.address);
+                    // The error of a write may be due to another one, which may not be committed.
+                    for member in members.iter().filter(|_| !has_failed()) {
+                        together.results[member.index] = Shared::Done(Err(error.copy()));
+                    }
+                    together.recorded = Err(error);
+                }
+                End::Failed(error) if error.kind() == ErrorKind::Constraint => {
+                    // A deferred foreign key that was added just now.
+                }
+                End::Failed(error) => return Err(error),
+                End::Committed(recorded) => {
+                    let results = self.shared_results(answers.collect())?;
+                    for (member, result) in members.iter().zip(results) {
+                        together.results[member.index] = result;
+                    }
+                    together.recorded = recorded;
+                }
             }
-        };
-        if error.outcome() == Outcome::Unknown {
-            self.channel.set_broken();
-            return Ok(Recorded::InDoubt(error));
+            break;
         }
-        if self.channel.is_broken() || self.end_by_rollback(call).is_err() {
-            return Err(error);
-        }
-        match (&texts[..], Doubt::of(&error, false)) {
-            ([sql], Some(doubt)) if !self.has_undone(sql, doubt, call) => Ok(Recorded::KeepsRows),
-            _ => Err(error),
-        }
+        Ok(together)
     }
 
-    /// Does what precedes the run of any write, and returns its text without a `;`.
-    fn check_write(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<String> {
-        self.channel.note_statement(sql, 1);
-        let sql = &*self.native(sql)?;
-        let sql = &*adapted(sql, params)?;
-        let statement = self.look_up(sql, call)?;
-        statement.bind(params, |_| Ok(()))?;
-        self.check_values(&statement, params, call)?;
-        self.check_support(statement.kind, params.len(), call)?;
-        if self.may_need_settings(statement.kind) {
-            self.send_settings(call)?;
-        }
-        self.has_session_state |= statement.kind.marks;
-        let write = sql::statements(sql, Dialect::Sqlite).next();
-        Ok(write.unwrap_or(sql).to_owned())
-    }
-
-    /// Returns the position of the end of the request that commits.
-    fn queue_recorded(
+    /// Does what precedes the run of each write. Leaves out those that fail at that.
+    fn members<'a>(
         &mut self,
-        texts: &[String],
-        writes: &[(&str, ParamsRef<'_>)],
-        recording: &Recording,
-    ) -> Result<u64> {
-        let mut end = 0;
-        if let Some((first, _)) = &recording.around {
-            self.channel.queue(&request(first, &[]))?;
-        }
-        for (sql, (_, params)) in texts.iter().zip(writes) {
-            if recording.around.is_some() {
-                // It fails, unless an error has ended the transaction. The write is then not committed by itself.
-                self.channel.queue(&request(BEGIN, &[]))?;
+        writes: &[&'a BatchItem],
+        call: &Call<'_>,
+    ) -> Result<Vec<Member<'a>>> {
+        let mut members = Vec::with_capacity(writes.len());
+        for (index, item) in writes.iter().enumerate() {
+            let checked =
+                (item.params).with_values(|params| self.check_write(&item.sql, params, call));
+            match checked {
+                Ok((sql, kind, prepared)) => members.push(Member {
+                    index,
+                    item,
+                    sql,
+                    kind,
+                    prepared,
+                }),
+                Err(error) if error.is_retryable() || self.channel.is_broken() => {
+                    return Err(as_not_sent(error));
+                }
+                Err(_) => {}
             }
-            let statement = match self.statements.get(sql).copied() {
-                Some(prepared) => Statement::prepared(sql, prepared),
-                None => Statement::of(sql)?,
-            };
-            // Every version binds the values to the first statement of a text.
-            let text = [sql, ";", &recording.after_each].concat();
-            end = statement.bind(*params, |values| {
-                self.channel.queue(&request(&text, values))
-            })?;
         }
-        if let Some((_, last)) = &recording.around {
-            end = self.channel.queue(&request(last, &[]))?;
-        }
-        self.channel.queue(&Request::QuerySql {
-            db: u64::from(DB),
-            sql: &recording.query,
-            params: &[],
-        })?;
-        Ok(end)
+        Ok(members)
     }
 
-    /// Receives all answers. Returns the recorded results, or the error that has prevented the commit or may have.
+    /// Returns what has become of the writes of a transaction that is committed.
     ///
     /// # Errors
     ///
-    /// An answer is missing.
-    fn receive_recorded(
+    /// All have met the lock or the like, which is the runner's to wait for.
+    fn shared_results(&self, mut answers: Vec<Result<ExecResult>>) -> Result<Vec<Shared>> {
+        let is_passing = |answer: &Result<_>| answer.as_ref().is_err_and(Error::is_retryable);
+        if answers.iter().all(is_passing)
+            && let Some(Err(error)) = answers.pop()
+        {
+            return Err(error);
+        }
+        let shared = |answer: Result<ExecResult>| match answer {
+            Err(error) if error.is_retryable() => Shared::Again,
+            answer => Shared::Done(answer.map_err(|error| error.with_node(&*self.address))),
+        };
+        Ok(answers.into_iter().map(shared).collect())
+    }
+
+    /// Runs writes in one transaction, which has ended afterwards unless the session is broken.
+    ///
+    /// # Errors
+    ///
+    /// No write was sent.
+    fn run_transaction(
         &mut self,
-        writes: usize,
-        recording: &Recording,
+        members: &[Member<'_>],
+        recording: Option<&GroupRecording>,
         call: &Call<'_>,
-    ) -> Result<Result<String>> {
-        let is_group = recording.around.is_some();
+    ) -> Result<Answers> {
+        // It takes no lock. If it were refused behind the driver's back, a write would be committed by itself.
+        self.begin_own(if recording.is_some() { BEGIN } else { GROUP }, call)?;
+        let start = self.channel.stream.queued();
+        let commit_end = (self.queue_transaction(members, recording)).inspect_err(|_| {
+            self.channel.unqueue(start);
+            self.channel.set_broken();
+        })?;
+        self.channel.stream.expect(ResponsePattern::Many);
+        let mut writes = Vec::with_capacity(members.len());
+        let end = self.receive_transaction(members.len(), recording, &mut writes, call);
+        self.channel.stream.expect(ResponsePattern::One);
+        self.apply(Kind::COMMIT);
+        let end = end.unwrap_or_else(|error| {
+            self.channel.set_broken();
+            End::Failed(error.with_outcome(self.channel.outcome(commit_end)))
+        });
+        Ok(Answers { writes, end })
+    }
+
+    /// Returns the position of the end of the request that commits.
+    fn queue_transaction(
+        &mut self,
+        members: &[Member<'_>],
+        recording: Option<&GroupRecording>,
+    ) -> Result<u64> {
+        let mut text = match recording {
+            Some(recording) => [&recording.first, GROUP, NEXT].join(";"),
+            None => NEXT.to_owned(),
+        };
+        self.channel.queue(&request(&text, &[]))?;
+        for (position, member) in members.iter().enumerate() {
+            if position > 0 {
+                self.channel.queue(&request(BEGIN, &[]))?;
+            }
+            let statement = Statement {
+                sql: &member.sql,
+                kind: member.kind,
+                prepared: member.prepared,
+            };
+            // Every version binds the values to the first statement of a text.
+            text.clear();
+            text.push_str(statement.without_end());
+            if let Some(GroupRecording { around_index, .. }) = recording {
+                // Writing to a string cannot fail.
+                let _ = write!(
+                    text,
+                    ";{}{}{}",
+                    around_index.0, member.index, around_index.1
+                );
+            }
+            text.extend([";", NEXT]);
+            member.item.params.with_values(|params| {
+                statement.bind(params, |values| self.channel.queue(&request(&text, values)))
+            })?;
+            self.channel.queue(&request(UNDO, &[]))?;
+        }
+        let commit = recording.map_or(COMMIT, |_| COMMIT_RECORDED);
+        let end = self.channel.queue(&request(commit, &[]))?;
+        self.channel.queue(&request(ROLLBACK, &[]))?;
+        if let Some(recording) = recording {
+            self.queue_own_query(&recording.query)?;
+        }
+        Ok(end)
+    }
+
+    /// Receives the answers, and adds those of the writes to `writes`.
+    ///
+    /// # Errors
+    ///
+    /// An answer before that of the commit is missing, or that one.
+    fn receive_transaction(
+        &mut self,
+        count: usize,
+        recording: Option<&GroupRecording>,
+        writes: &mut Vec<Result<ExecResult>>,
+        call: &Call<'_>,
+    ) -> Result<End> {
         self.channel.flush(call)?;
-        let mut failure = None;
-        if is_group {
-            // The receipt shows this and each failed write, and the last text does not commit then.
-            failure = self.receive_failure(call)?.map(Error::into_rolled_back);
-            for index in 0..writes {
-                self.receive_failure(call)?;
-                let own = self.receive_failure(call)?;
-                failure = failure.or(own.map(|own| own.into_rolled_back().with_item(index)));
+        let first = self.receive_answer(call)?;
+        // The failed writes whose rollback the server has refused. It does so while it writes a checkpoint.
+        let mut not_undone = Vec::new();
+        for position in 0..count {
+            if position > 0 {
+                drop(self.receive_answer(call)?);
+            }
+            writes.push(self.receive_answer(call)?.map_err(undone));
+            if self.receive_answer(call)?.is_err() {
+                not_undone.push(position);
             }
         }
-        let of_commit = self.receive_failure(call)?;
-        self.channel.receive(call)?;
-        let results = self.read_text(&recording.query, call);
-        if self.reading.is_open() {
+        let committed = self.receive_answer(call)?;
+        let rolled_back = self.receive_answer(call).and_then(|answer| answer);
+        let recorded = match recording {
+            Some(_) => self.receive_own_text(call),
+            None => Ok(String::new()),
+        };
+        let is_gone = |error: &Error| error.code() == Some(SQLITE_ERROR);
+        if committed.is_err() && rolled_back.as_ref().is_err_and(|error| !is_gone(error))
+            || rolled_back.is_err() && self.channel.has_unanswered()
+        {
             self.channel.set_broken();
         }
-        self.reading.clear();
-        Ok(match (failure, of_commit) {
-            (_, None) => results.map_err(|error| error.with_outcome(Outcome::Unknown)),
-            (Some(error), Some(_)) | (None, Some(error)) => Err(error),
+        Ok(match (committed, first) {
+            (Ok(_), _) => {
+                for position in not_undone {
+                    if let Some(Err(error)) = writes.get_mut(position)
+                        && error.kind() != ErrorKind::Busy
+                    {
+                        *error = error.copy().with_outcome(Outcome::Unknown);
+                    }
+                }
+                End::Committed(recorded)
+            }
+            (Err(error), _) if error.outcome() == Outcome::Unknown => {
+                self.channel.set_broken();
+                End::Failed(error)
+            }
+            (Err(_), Err(error)) => End::Failed(undone(error)),
+            (Err(error), Ok(_)) if is_gone(&error) && !self.channel.is_broken() => End::Lost,
+            (Err(error), Ok(_)) => End::Failed(error),
         })
     }
+}
 
-    /// Receives the answer to a statement without rows, and returns its error if it has one.
-    fn receive_failure(&mut self, call: &Call<'_>) -> Result<Option<Error>> {
-        self.channel.receive(call)?;
-        if matches!(self.channel.response()?, Response::Result { .. }) {
-            return Ok(None);
-        }
-        let error = self.channel.unexpected("RESULT");
-        match self.channel.is_broken() {
-            true => Err(error),
-            false => Ok(Some(error)),
-        }
-    }
-
-    /// Returns the text in the last row of a query whose first answer has been received.
-    fn read_text(&mut self, query: &str, call: &Call<'_>) -> Result<String> {
-        self.begin_rows(Kind::of(query)?, None)?;
-        let mut text = String::new();
-        loop {
-            match self.step_row()? {
-                NextRow::End => return Ok(text),
-                NextRow::Wait => self.receive_part(call)?,
-                NextRow::Row => {
-                    let (columns, cells) = (self.reading.columns(), self.reading.cells());
-                    text = Row::new(columns, cells, self.channel.body()).get(0)?;
-                }
-            }
-        }
-    }
+/// Returns the error of a statement that was rolled back.
+fn undone(error: Error) -> Error {
+    error.with_outcome(Outcome::Rejected)
 }

@@ -4,17 +4,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{
-    BeginStatus, DeferredBegin, Recorded, Recording, Shared, SingleWriter, TypedParams,
+    BeginStatus, DeferredBegin, GroupRecording, Recorded, Recording, SingleWriter, Together,
+    Tokens, TypedParams,
 };
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::session::{Own, ReceiptSession, Way, Writes};
 use crate::value::ValueRef;
-use crate::value::params::{BatchItem, OwnedParams, ParamsRef};
+use crate::value::params::{BatchItem, ParamsRef};
 
 fn lacking() -> Error {
     Error::new(ErrorKind::Internal, "a call for the other database")
@@ -25,7 +26,7 @@ fn typed(session: &mut dyn Session) -> Result<&mut dyn TypedParams> {
 }
 
 impl ReceiptSession {
-    fn writer(&mut self) -> Result<&mut dyn SingleWriter> {
+    pub(super) fn writer(&mut self) -> Result<&mut dyn SingleWriter> {
         self.inner()?.single_writer().ok_or_else(lacking)
     }
 }
@@ -69,58 +70,30 @@ impl SingleWriter for ReceiptSession {
 
     fn exec_recorded(
         &mut self,
-        writes: &[(&str, ParamsRef<'_>)],
+        sql: &str,
+        params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded> {
-        self.writer()?.exec_recorded(writes, recording, call)
+        self.writer()?.exec_recorded(sql, params, recording, call)
     }
 
-    /// All writes are applied or none, so that one receipt tells of them all. One that fails runs alone afterwards.
-    fn exec_together(&mut self, writes: &[&BatchItem], call: &Call<'_>) -> Result<Vec<Shared>> {
-        let (mut positional, mut named) = (Vec::new(), Vec::new());
-        for write in writes {
-            let (by_position, by_name): (Vec<_>, Vec<_>) = match &write.params {
-                OwnedParams::Positional(values) => (
-                    values.iter().map(|value| value.as_ref()).collect(),
-                    Vec::new(),
-                ),
-                OwnedParams::Named(values) => {
-                    let values = values
-                        .iter()
-                        .map(|(name, value)| (name.as_str(), value.as_ref()));
-                    (Vec::new(), values.collect())
-                }
-            };
-            positional.push(by_position);
-            named.push(by_name);
-        }
-        let borrowed = writes.iter().zip(positional.iter().zip(&named));
-        let borrowed: Vec<_> = borrowed
-            .map(|(write, (by_position, by_name))| match write.params {
-                OwnedParams::Positional(_) => (&*write.sql, ParamsRef::Positional(by_position)),
-                OwnedParams::Named(_) => (&*write.sql, ParamsRef::Named(by_name)),
-            })
-            .collect();
-        let each = |result: &dyn Fn() -> Shared| writes.iter().map(|_| result()).collect();
-        match self.record(&borrowed, call) {
-            Ok(Some(results)) => Ok(results.into_iter().map(Ok).map(Shared::Done).collect()),
-            Ok(None) => Ok(each(&|| Shared::Alone)),
-            Err(error) if error.outcome() == Outcome::Unknown => {
-                Ok(each(&|| Shared::Done(Err(error.copy()))))
-            }
-            Err(error) if error.is_retryable() => Err(error),
-            Err(error) => Ok(Shared::without(error.item(), writes.len())
-                .unwrap_or_else(|| each(&|| Shared::Alone))),
+    fn exec_together(
+        &mut self,
+        writes: &[&BatchItem],
+        recording: Option<&GroupRecording>,
+        call: &Call<'_>,
+    ) -> Result<Together> {
+        match self.owned.is_some() && recording.is_none() {
+            true => self.record_group(writes, call),
+            false => self.writer()?.exec_together(writes, recording, call),
         }
     }
 
-    fn next_token(&mut self, call: &Call<'_>) -> Result<Option<String>> {
+    fn next_tokens(&mut self, call: &Call<'_>) -> Result<Option<Tokens>> {
         self.get_receipt(call)?;
-        Ok(self
-            .owned
-            .as_ref()
-            .map(|owned| owned.receipt.next().to_string()))
+        let receipt = self.owned.as_ref().map(|owned| owned.receipt.next());
+        Ok(receipt.map(|receipt| Box::new(move |index| receipt.token(Some(index))) as Tokens))
     }
 
     fn retire_receipt(&mut self) {

@@ -121,7 +121,7 @@ impl ReceiptSession {
         if let Some(node) = self.node() {
             error = error.with_node(node);
         }
-        let token = receipt.to_string();
+        let token = receipt.token(None);
         if call.check().is_err() {
             return Err(error.with_token(&token));
         }

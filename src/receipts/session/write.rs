@@ -9,6 +9,7 @@ use crate::pool::capabilities::Recorded;
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::session::commit::{NO_PARAMS, for_answer};
 use crate::receipts::session::{Last, Own, ReceiptSession};
+use crate::receipts::store::Owned;
 use crate::receipts::table;
 use crate::sql::{self, Dialect, Work};
 use crate::value::params::ParamsRef;
@@ -37,55 +38,53 @@ impl ReceiptSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let recorded = self.record(&[(sql, params)], call).map_err(|mut error| {
-            error.take_item();
-            error
-        });
-        match recorded? {
-            Some(results) => Ok(results.into_iter().next().unwrap_or_default()),
-            None => self.inner()?.exec(sql, params, call),
-        }
-    }
-
-    /// Runs writes of dqlite in one transaction, and returns their results. Returns `None` if the only one was undone
-    /// after an error with which it would keep some rows. No receipt tells of that.
-    pub(super) fn record(
-        &mut self,
-        writes: &[(&str, ParamsRef<'_>)],
-        call: &Call<'_>,
-    ) -> Result<Option<Vec<ExecResult>>> {
-        let missing = || Error::new(ErrorKind::Internal, "a write of dqlite has no receipt");
-        let mut owned = self.owned.take().ok_or_else(missing)?;
-        owned.receipt = owned.receipt.next();
-        let recording = owned.table.recording(owned.receipt, writes.len());
-        let writer = self.inner()?.single_writer().ok_or_else(missing)?;
-        let recorded = writer.exec_recorded(writes, &recording, &for_answer(call));
-        if self.in_transaction() {
-            // The session is broken, and the transaction must not be taken for one of the program.
-            self.close_inner();
-        }
+        let owned = self.next_receipt()?;
+        let recording = owned.table.recording(owned.receipt);
+        let recorded = (self.writer()?).exec_recorded(sql, params, &recording, &for_answer(call));
+        self.close_if_in_transaction();
         let results = match recorded {
             Ok(Recorded::Applied(results)) => {
                 self.keep_used(owned);
                 results
             }
             Ok(Recorded::InDoubt(error)) => self.after_lost_answer(owned.receipt, error, call)?,
+            // No receipt tells of a write that fails and keeps some rows.
             Ok(Recorded::KeepsRows) => {
                 self.owned = Some(owned);
-                return Ok(None);
+                return self.inner()?.exec(sql, params, call);
             }
-            // Only the wait for an answer has ended, and the rest of the time is for another attempt.
-            Err(error) if error.kind() == ErrorKind::Timeout && call.check().is_ok() => {
-                self.owned = Some(owned);
-                self.close_inner();
-                return Err(Error::new(
-                    ErrorKind::Disconnected,
-                    "the server has not answered",
-                ));
-            }
-            Err(error) => return Err(self.refused(owned, error)),
+            Err(error) => return Err(self.not_recorded(owned, error, call)),
         };
-        table::results(&results, writes.len()).map(Some)
+        let result = table::results(&results)?.pop();
+        result
+            .map(|(_, result)| result)
+            .ok_or_else(table::without_result)
+    }
+
+    /// Takes the session's receipt, as its next commit leaves it.
+    pub(super) fn next_receipt(&mut self) -> Result<Owned> {
+        let missing = || Error::new(ErrorKind::Internal, "a write of dqlite has no receipt");
+        let mut owned = self.owned.take().ok_or_else(missing)?;
+        owned.receipt = owned.receipt.next();
+        Ok(owned)
+    }
+
+    /// Closes a session that has broken amid a transaction of the driver, which must not be taken for one of the program.
+    pub(super) fn close_if_in_transaction(&mut self) {
+        if self.in_transaction() {
+            self.close_inner();
+        }
+    }
+
+    /// Returns the error of writes of dqlite that were not applied.
+    pub(super) fn not_recorded(&mut self, owned: Owned, error: Error, call: &Call<'_>) -> Error {
+        if error.kind() != ErrorKind::Timeout || call.check().is_err() {
+            return self.refused(owned, error);
+        }
+        // Only the wait for an answer has ended, and the rest of the time is for another attempt.
+        self.owned = Some(owned);
+        self.close_inner();
+        Error::new(ErrorKind::Disconnected, "the server has not answered")
     }
 
     /// Begins a transaction, and calls `run` in it. After an error none is open. Nor is one after a statement that cannot

@@ -8,7 +8,7 @@ use crate::dqlite::wire::{
     ERROR_BUSY, ERROR_BUSY_SNAPSHOT, ERROR_GENERIC, ERROR_LEADERSHIP_LOST, ERROR_NOT_FOUND,
     ERROR_NOT_LEADER, PREPARE_SCHEMA_OFFSET, ROLE_VOTER, VERSION,
 };
-use crate::simulation::data::{Change, Changes, Data, Statement};
+use crate::simulation::data::{Change, Changes, Data, GROUP, Statement};
 use crate::simulation::dqlite::Dqlite;
 use crate::simulation::network::Network;
 use crate::sql::Dialect;
@@ -41,6 +41,8 @@ pub(super) struct Session {
 #[derive(Default)]
 struct Transaction {
     changes: Changes,
+    /// Whether the savepoint of a group has begun it, so that its release commits.
+    is_of_group: bool,
     /// The data that its first read saw.
     snapshot: Option<Data>,
 }
@@ -240,7 +242,10 @@ impl Dqlite {
                 session.savepoint_begins = session.transaction.is_none();
                 (session.savepoint_begins).then_some(Statement::Begin { locks: false })
             }
-            Some("ROLLBACK") => return Err((ERROR_GENERIC, "no such savepoint")),
+            _ if session.transaction.is_none() || sql.contains(';') => {
+                return Err((ERROR_GENERIC, "no such savepoint"));
+            }
+            Some("ROLLBACK") => None,
             _ => session.savepoint_begins.then_some(Statement::Commit),
         };
         match statement {
@@ -270,7 +275,16 @@ impl Dqlite {
         network.trace.tell(now, || {
             format!("connection {connection}, node {node}: {statement:?} {params:?}")
         });
+        let is_of_group = (session.transaction.as_ref()).is_some_and(|open| open.is_of_group);
+        let statement = match statement {
+            Statement::Release(GROUP) if is_of_group => Statement::Commit,
+            other => other,
+        };
         match statement {
+            Statement::Savepoint(GROUP) if session.transaction.is_none() => {
+                session.transaction.get_or_insert_default().is_of_group = true;
+                Ok(Done::Answered(RESULT))
+            }
             Statement::Begin { .. } if session.transaction.is_some() => Err((
                 ERROR_GENERIC,
                 "cannot start a transaction within a transaction",

@@ -1,0 +1,214 @@
+//! Transactions that the driver runs itself, and the write that is sent with its receipt.
+
+use std::borrow::Cow;
+
+use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
+use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::adapted;
+use crate::dqlite::session::statements::{Prepared, Statement};
+use crate::dqlite::session::{DB, DqliteSession};
+use crate::dqlite::wire::request::Request;
+use crate::dqlite::wire::response::Response;
+use crate::error::{Error, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::stream::ResponsePattern;
+use crate::pool::capabilities::{Recorded, Recording};
+use crate::pool::driver::{ExecResult, NextRow, Session};
+use crate::value::ValueRef;
+use crate::value::params::ParamsRef;
+use crate::value::row::Row;
+
+/// Takes no lock, so that no other writer can make it fail.
+pub(super) const BEGIN: &str = "BEGIN";
+pub(super) const ROLLBACK: &str = "ROLLBACK";
+const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
+
+/// Returns the request that runs a text without rows.
+pub(super) fn request<'a>(sql: &'a str, params: &'a [ValueRef<'a>]) -> Request<'a> {
+    Request::ExecSql {
+        db: u64::from(DB),
+        sql,
+        params,
+    }
+}
+
+impl DqliteSession {
+    /// See [`SingleWriter::roll_back`](crate::pool::capabilities::SingleWriter::roll_back).
+    pub(super) fn end_by_rollback(&mut self, call: &Call<'_>) -> Result<bool> {
+        match self.exec(ROLLBACK, NO_PARAMS, call) {
+            Ok(_) => Ok(true),
+            Err(error) if error.code() == Some(SQLITE_ERROR) => {
+                self.apply(Kind::COMMIT);
+                Ok(false)
+            }
+            Err(error) => {
+                self.channel.set_broken();
+                Err(error)
+            }
+        }
+    }
+
+    /// Runs a write and COMMIT as one text, which stops at an error. Whichever fails, the error says of the commit what it
+    /// would say of a COMMIT alone.
+    pub(super) fn commit_with(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult> {
+        let sql = &[write, ";COMMIT"].concat();
+        let kind = Kind {
+            end: sql.len(),
+            ..Kind::COMMIT
+        };
+        let statement = Statement {
+            sql,
+            kind,
+            prepared: None,
+        };
+        self.exec_statement(&statement, NO_PARAMS, call)
+    }
+
+    /// Begins a transaction by `sql`, in a round trip of its own.
+    pub(super) fn begin_own(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
+        (self.converse(&request(sql, &[]), call))
+            .and_then(|()| self.take_result(Kind::BEGIN))
+            .map(drop)
+            .map_err(as_not_sent)
+    }
+
+    /// Does what precedes the run of any write, and returns the parts of its [`Statement`].
+    pub(super) fn check_write<'a>(
+        &mut self,
+        sql: &'a str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<(Cow<'a, str>, Kind, Option<Prepared>)> {
+        self.channel.note_statement(sql, 1);
+        let sql = match self.native(sql)? {
+            Cow::Borrowed(sql) => adapted(sql, params)?,
+            Cow::Owned(sql) => adapted(&sql, params)?.into_owned().into(),
+        };
+        let statement = self.look_up(&sql, call)?;
+        statement.bind(params, |_| Ok(()))?;
+        self.check_values(&statement, params, call)?;
+        let Statement { kind, prepared, .. } = statement;
+        self.check_support(kind, params.len(), call)?;
+        if self.may_need_settings(kind) {
+            self.send_settings(call)?;
+        }
+        self.has_session_state |= kind.marks;
+        Ok((sql, kind, prepared))
+    }
+
+    /// See [`SingleWriter::exec_recorded`](crate::pool::capabilities::SingleWriter::exec_recorded).
+    pub(super) fn record(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        recording: &Recording,
+        call: &Call<'_>,
+    ) -> Result<Recorded> {
+        let (sql, kind, prepared) = self.check_write(sql, params, call)?;
+        let statement = Statement {
+            sql: &sql,
+            kind,
+            prepared,
+        };
+        // If it were refused behind the driver's back, the write would be committed without its receipt.
+        self.begin_own(BEGIN, call)?;
+        let start = self.channel.stream.queued();
+        // Every version binds the values to the first statement of a text.
+        let text = [statement.without_end(), ";", &recording.write, ";COMMIT"].concat();
+        let end = statement
+            .bind(params, |values| self.channel.queue(&request(&text, values)))
+            .and_then(|end| self.queue_own_query(&recording.query).map(|()| end))
+            .inspect_err(|_| {
+                self.channel.unqueue(start);
+                self.channel.set_broken();
+            })?;
+        self.channel.stream.expect(ResponsePattern::Many);
+        let answer = (self.channel.flush(call)).and_then(|()| self.receive_answer(call));
+        let answers = answer.map(|answer| (answer, self.receive_own_text(call)));
+        self.channel.stream.expect(ResponsePattern::One);
+        let error = match answers {
+            Ok((Ok(_), Ok(results))) => {
+                self.apply(Kind::COMMIT);
+                return Ok(Recorded::Applied(results));
+            }
+            Ok((Err(error), _) | (_, Err(error))) => error,
+            Err(error) => {
+                self.channel.set_broken();
+                error.with_outcome(self.channel.outcome(end))
+            }
+        };
+        if error.outcome() == Outcome::Unknown {
+            self.channel.set_broken();
+            return Ok(Recorded::InDoubt(error));
+        }
+        if self.channel.is_broken() || self.end_by_rollback(call).is_err() {
+            return Err(error);
+        }
+        match Doubt::of(&error, false) {
+            Some(doubt) if !self.has_undone(&sql, &error, doubt, call) => Ok(Recorded::KeepsRows),
+            _ => Err(error),
+        }
+    }
+
+    /// Receives the answer to a statement without rows.
+    ///
+    /// # Errors
+    ///
+    /// The answer is missing. The inner error is that of the statement.
+    pub(super) fn receive_answer(&mut self, call: &Call<'_>) -> Result<Result<ExecResult>> {
+        self.channel.receive(call)?;
+        if let Response::Result {
+            last_insert_id,
+            rows_affected,
+        } = self.channel.response()?
+        {
+            return Ok(Ok(ExecResult {
+                // Row ids are signed, and sent as their two's complement.
+                last_insert_id: last_insert_id as i64,
+                rows_affected,
+            }));
+        }
+        let error = self.channel.unexpected("RESULT");
+        match self.channel.is_broken() {
+            true => Err(error),
+            false => Ok(Err(error)),
+        }
+    }
+
+    /// Queues a query whose answer is for [`receive_own_text`](Self::receive_own_text).
+    pub(super) fn queue_own_query(&mut self, sql: &str) -> Result<()> {
+        let query = Request::QuerySql {
+            db: u64::from(DB),
+            sql,
+            params: &[],
+        };
+        self.channel.queue(&query).map(drop)
+    }
+
+    /// Receives the rows of a query that follows a commit, and returns the text in the last one. The outcome of an error is
+    /// `Unknown`.
+    pub(super) fn receive_own_text(&mut self, call: &Call<'_>) -> Result<String> {
+        let mut read = || {
+            self.channel.receive(call)?;
+            self.begin_rows(Kind::QUERY, None)?;
+            let mut text = String::new();
+            loop {
+                match self.step_row()? {
+                    NextRow::End => return Ok(text),
+                    NextRow::Wait => self.receive_part(call)?,
+                    NextRow::Row => {
+                        let (columns, cells) = (self.reading.columns(), self.reading.cells());
+                        text = Row::new(columns, cells, self.channel.body()).get(0)?;
+                    }
+                }
+            }
+        };
+        let text = read();
+        if self.reading.is_open() || self.channel.has_unanswered() {
+            self.channel.set_broken();
+        }
+        self.reading.clear();
+        text.map_err(|error: Error| error.with_outcome(Outcome::Unknown))
+    }
+}
