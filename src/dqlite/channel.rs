@@ -22,7 +22,7 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, NodeWatch, Socket};
 use crate::net::stream::{Stream, Submission};
 use crate::node_store::{NodeInfo, NodeRole};
-use crate::thread;
+use crate::{system, thread};
 
 /// The least number of bytes of a response to wait for at once. When more have arrived, as many again are waited for,
 /// so that the length claimed by a node allocates no memory by itself.
@@ -139,6 +139,28 @@ impl Channel {
 
     pub(crate) fn set_broken(&mut self) {
         self.broken = true;
+    }
+
+    /// Reports whether the node runs this project's libdqlite, with its patches. It says so when a database is opened.
+    pub(crate) fn has_own_engine(&self) -> bool {
+        self.ends_statements
+    }
+
+    /// Ends the connection, which makes a node of this library end its statement.
+    pub(crate) fn hang_up(&mut self) {
+        self.broken = true;
+        if self.stream.is_ours() {
+            self.reset_if_congested();
+            system::shutdown(&*self.stream.socket());
+        }
+    }
+
+    /// Resets the connection if its ordinary end might wait behind requests that the node does not read yet.
+    fn reset_if_congested(&mut self) {
+        let sent = self.stream.sent();
+        if (self.unanswered.front()).is_some_and(|first| sent > first + SURELY_DELIVERED) {
+            self.stream.socket().raw().abort();
+        }
     }
 
     pub(crate) fn idle(&mut self) -> Idle {
@@ -465,12 +487,8 @@ impl Channel {
 }
 
 impl Drop for Channel {
-    /// Resets a connection whose ordinary end might wait behind requests that the node does not read yet.
     fn drop(&mut self) {
-        let sent = self.stream.sent();
-        if (self.unanswered.front()).is_some_and(|first| sent > first + SURELY_DELIVERED) {
-            self.stream.socket().raw().abort();
-        }
+        self.reset_if_congested();
     }
 }
 

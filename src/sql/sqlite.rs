@@ -83,7 +83,9 @@ pub(crate) fn attached(sql: &str) -> Option<Attached> {
     Some(match name.kind {
         _ if !next.is_word(sql, "as") => Attached::Expression,
         TokenKind::Parameter => Attached::Expression,
-        TokenKind::Text | TokenKind::QuotedName if matches!(inside, Some("" | ":memory:" | "file::memory:")) => {
+        TokenKind::Text | TokenKind::QuotedName
+            if matches!(inside, Some("" | ":memory:" | "file::memory:")) =>
+        {
             Attached::Temporary
         }
         _ => Attached::Named,
@@ -93,7 +95,8 @@ pub(crate) fn attached(sql: &str) -> Option<Attached> {
 /// Returns a text with the literals of `texts` in place of its parameters. Returns `None` unless each text belongs to one
 /// parameter, in their order.
 pub(crate) fn with_texts(sql: &str, texts: &[&str]) -> Option<String> {
-    let parameters = Tokens::new(sql, Dialect::Sqlite).filter(|one| one.kind == TokenKind::Parameter);
+    let parameters =
+        Tokens::new(sql, Dialect::Sqlite).filter(|one| one.kind == TokenKind::Parameter);
     let (mut result, mut copied, mut texts) = (String::new(), 0, texts.iter());
     for (parameter, number) in parameters.zip(1..) {
         let written = parameter.text(sql).strip_prefix('?').unwrap_or_default();

@@ -90,6 +90,32 @@ fn its_transaction_is_rolled_back() {
 }
 
 #[test]
+fn a_connection_that_is_kept_does_not_keep_its_statement() {
+    let (cluster, pool) = start();
+    if !cluster.is_old() && !cluster.has_own_engine() {
+        return;
+    }
+    for in_batch in [false, true] {
+        let mut connection = pool.acquire().unwrap();
+        connection.exec("BEGIN IMMEDIATE", ()).unwrap();
+        connection.set_timeout(Some(BRIEF));
+        let some_rows = format!("{ENDLESS} SELECT i FROM n WHERE i < 2000");
+        let mut batch = Batch::new();
+        batch.queue(endless_write(), ()).unwrap();
+        let ended = match in_batch {
+            true => connection
+                .send_batch(&batch)
+                .and_then(|results| results.close()),
+            false => {
+                (connection.query(some_rows, ())).and_then(|rows| rows.mapped(|_| Ok(())).collect())
+            }
+        };
+        assert_eq!(ended.unwrap_err().kind(), ErrorKind::Timeout);
+        assert_ended(&cluster, &pool);
+    }
+}
+
+#[test]
 fn what_was_sent_behind_it_does_not_run() {
     let (cluster, pool) = start();
     // The end of a connection is sent after its bytes, of which the second batch has more than the node's socket takes.

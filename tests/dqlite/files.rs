@@ -17,8 +17,8 @@ fn auto_vacuum_holds_in_a_new_database() {
     let error = (db.send_batch(&batch).and_then(|results| results.close())).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
     let script = format!("{pragma}; CREATE TABLE t (a)");
-    if !db.is_old() && !db.is_new() {
-        // 1.15 to 1.18.1 have no VACUUM.
+    if !db.is_old() && !db.has_own_engine() {
+        // 1.15 to 1.18.1 have no VACUUM, and later versions may crash after one.
         return drop(db.exec(script, ()).unwrap_err());
     }
     db.exec(script, ()).unwrap();
@@ -120,5 +120,6 @@ fn settings_do_not_wait_for_the_lock() {
     let db = TestDatabase::new("");
     let mut holder = db.acquire().unwrap();
     holder.exec("BEGIN IMMEDIATE", ()).unwrap();
-    db.exec("PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON", ()).unwrap();
+    db.exec("PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON", ())
+        .unwrap();
 }

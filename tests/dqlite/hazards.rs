@@ -84,9 +84,9 @@ fn pragmas_that_move_pages_are_refused() {
     }
     let mut connection = pool.acquire().unwrap();
     for sql in [
+        "CREATE TABLE t (a)",
         "PRAGMA auto_vacuum = INCREMENTAL",
         "VACUUM",
-        "CREATE TABLE t (a)",
         ROWS,
         "DELETE FROM t",
     ] {

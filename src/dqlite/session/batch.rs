@@ -241,8 +241,8 @@ impl DqliteSession {
         }
         self.savepoint = step.savepoint;
         self.receive(call).map_err(|error| {
-            self.channel.set_broken();
             self.schema.note_unanswered(step.kind);
+            self.give_up();
             error.with_outcome(self.channel.outcome(step.end))
         })?;
         if let Some(sql) = &step.write {

@@ -76,6 +76,11 @@ impl DqliteSession {
         let value = sql::pragma(sql).and_then(|pragma| pragma.argument);
         let is_wanted = matches!(value.as_deref(), Some("full" | "incremental" | "1" | "2"));
         if is_wanted != (self.integer("PRAGMA auto_vacuum", call)? != 0) && self.is_empty(call)? {
+            if self.needs_savepoints(call)? && !self.channel.has_own_engine() {
+                // `embedded/node/patches/linked/snapshots.c` has the reason.
+                let message = "with auto_vacuum, this build of dqlite may crash at a snapshot: leave the pragma out";
+                return Err(Error::new(ErrorKind::Unsupported, message));
+            }
             self.exec_unchecked("VACUUM", NO_PARAMS, call)?;
         }
         Ok(result)
@@ -118,5 +123,9 @@ fn with_literal_name(sql: &str, values: &[ValueRef<'_>]) -> Result<String> {
     let texts: Option<Vec<_>> = values.iter().map(text).collect();
     (texts.and_then(|texts| sql::with_texts(sql, &texts)))
         .filter(|sql| sql::attached(sql) != Some(Attached::Expression))
-        .ok_or_else(|| cannot_attach("the database of an ATTACH has to be a literal, or a parameter with a text"))
+        .ok_or_else(|| {
+            cannot_attach(
+                "the database of an ATTACH has to be a literal, or a parameter with a text",
+            )
+        })
 }

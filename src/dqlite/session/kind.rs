@@ -242,8 +242,9 @@ impl Hazard {
         let words = [&b"pragma"[..], b"optimize", b"attach", b"vacuum"];
         // In one text, all but the first would wait for the write lock, which they do not need (1.18.2 and later).
         let is_setting = |one| sql::pragma(one).is_some() || sql::attached(one).is_some();
-        (words.iter().any(|word| names(text, word)) && (statements().any(needs_care) || statements().all(is_setting)))
-            .then_some(Hazard::InScript)
+        (words.iter().any(|word| names(text, word))
+            && (statements().any(needs_care) || statements().all(is_setting)))
+        .then_some(Hazard::InScript)
     }
 }
 

@@ -184,6 +184,20 @@ impl Reading {
 }
 
 impl DqliteSession {
+    /// Breaks the session in the middle of an answer. A program may keep it for long, so its connection is ended at once, and
+    /// with it the statement and the lock, unless closing the session has to wait for the answers.
+    #[cold]
+    pub(super) fn give_up(&mut self) {
+        self.channel.set_broken();
+        let frees_lock = self.channel.has_own_engine() || self.since_1_15 == Some(false);
+        let may_change_columns = self.steps.iter().any(|step| step.kind.changes_columns)
+            || self.schema.has_uncommitted() && !self.steps.is_empty()
+            || self.schema.unanswered().is_some();
+        if frees_lock && !may_change_columns {
+            self.channel.hang_up();
+        }
+    }
+
     /// Starts reading the rows whose first part has been received.
     pub(super) fn begin_rows(&mut self, kind: Kind, statement: Option<u32>) -> Result<()> {
         if self.channel.is_rows()
@@ -223,7 +237,7 @@ impl DqliteSession {
                 Ok(NextRow::Wait) => {}
                 Err(error) => {
                     if self.reading.is_open() {
-                        self.channel.set_broken();
+                        self.give_up();
                     }
                     return Err(error);
                 }
@@ -264,12 +278,12 @@ impl DqliteSession {
             }
             dropped += self.channel.body().len();
             if dropped > DROP_LIMIT && !self.transaction.is_open {
-                self.channel.set_broken();
+                self.give_up();
                 return Ok(());
             }
         }
         if let Err(error) = answered {
-            self.channel.set_broken();
+            self.give_up();
             return Err(error.with_outcome(Outcome::Unknown));
         }
         if self.since_1_15 != Some(true)
@@ -288,7 +302,7 @@ impl DqliteSession {
             Ok(RowStep::Row) => Ok(NextRow::Row),
             Ok(RowStep::PartEnd) if self.reading.part_is_empty() => {
                 // The server keeps sending despite an interrupt. Only closing the connection stops it.
-                self.channel.set_broken();
+                self.give_up();
                 Err(no_room())
             }
             Ok(RowStep::PartEnd) => Ok(NextRow::Wait),
@@ -299,7 +313,7 @@ impl DqliteSession {
                 Ok(NextRow::End)
             }
             Err(error) => {
-                self.channel.set_broken();
+                self.give_up();
                 Err(violation(error))
             }
         }
@@ -318,7 +332,7 @@ impl DqliteSession {
         }
         self.receive_next(call).map_err(|error| {
             if error.kind() != ErrorKind::Cancelled {
-                self.channel.set_broken();
+                self.give_up();
             }
             error.with_outcome(Outcome::Unknown)
         })?;
@@ -351,7 +365,7 @@ impl DqliteSession {
         };
         self.reading
             .next_part(cursor)
-            .inspect_err(|_| self.channel.set_broken())
+            .inspect_err(|_| self.give_up())
     }
 
     pub(super) fn try_end_rows(&mut self) -> bool {

@@ -1,0 +1,22 @@
+"""A snapshot or a dump of a database that has just shrunk overwrites the heap.
+
+Cause: VfsAcquireSnapshot allocates its list of pages for the size that the database has with its WAL, and fills it from the
+database without the WAL.
+Cure: allocate for the larger of the two, or copy only the pages that remain.
+"""
+
+from node import DUMP, may_fail, node, report, text
+
+with node() as server:
+    client, reader = server.connect(), server.connect()
+    client.socket.settimeout(30)
+    client.exec("CREATE TABLE t AS SELECT zeroblob(8000000) AS a")
+    # Its transaction prevents a checkpoint.
+    reader.exec("BEGIN")
+    reader.query("SELECT count(*) FROM t")
+    client.exec("DELETE FROM t")
+    client.exec("VACUUM")
+    with may_fail():
+        client.ask(DUMP, text("test"))
+        client.exec("INSERT INTO t VALUES (zeroblob(1000000))")
+    report(server.is_out_of_order())
