@@ -15,7 +15,8 @@ use crate::config::{Config, NodeOptions, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
 use crate::embedded::app::files::{has_node, store_path};
 use crate::embedded::host::Link;
-use crate::embedded::node::{Directory, is_sqlite_file};
+use crate::embedded::node::{Directory, is_sqlite_file, tls_record};
+use crate::embedded::port;
 use crate::embedded::private::{Anchor, is_private, stop};
 use crate::embedded::runner::{self, Runner};
 use crate::embedded::thread::start_thread;
@@ -26,6 +27,7 @@ use crate::net::call::{Call, closed};
 use crate::net::deadline::Deadline;
 use crate::net::dial::Shortcut;
 use crate::net::socket::{NodeWatch, Socket};
+use crate::net::tls::TlsMode;
 use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeStore, YamlNodeStore};
 use crate::pool::cluster::Cluster;
@@ -67,6 +69,8 @@ struct State {
     lacks_options: bool,
     /// The options with which the node runs, if they are known.
     node_options: Option<NodeOptions>,
+    /// Whether the port of the running node was checked for a user that asks for TLS.
+    is_port_checked: bool,
     /// When the last user has left, and how often the next one came within `node_linger`.
     left: Option<Instant>,
     reopenings: u32,
@@ -155,6 +159,7 @@ impl DirectoryUser {
         };
         state.users += 1;
         let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
+        let checks_port = config.tls.mode() != TlsMode::Disable && !state.is_port_checked;
         drop(state);
         if let Some(option) = config.dqlite.node.any().filter(|_| !is_applied) {
             config.logger.warn(format_args!(
@@ -164,13 +169,17 @@ impl DirectoryUser {
             ));
         }
         let user = DirectoryUser {
-            home: Own::new(Some(home)),
+            home: Own::new(Some(Arc::clone(&home))),
             address,
             anchor,
             linger,
             throwaway: Own::new(None),
         };
         check_address(config, &user.address)?;
+        if checks_port {
+            port::check_has_tls(config, &user.address)?;
+            home.state.lock().is_port_checked = true;
+        }
         Ok(user)
     }
 
@@ -186,6 +195,21 @@ impl DirectoryUser {
                 own: Arc::clone(&self.address),
                 anchor: Arc::clone(&self.anchor),
             });
+        }
+        // The other nodes of a cluster ask for a certificate. Only the owner of the directory says which files to read.
+        if client.tls.mode() == TlsMode::Disable
+            && client.dial.is_none()
+            && !is_private(&self.address)
+            && self.anchor.is_own()
+            && let Some(recorded) = tls_record::options(&home.path)?
+        {
+            match recorded.build() {
+                Ok(_) => client.tls = recorded,
+                Err(error) => config.logger.warn(format_args!(
+                    "only the node of {} can be reached, not the others of its cluster: {error}",
+                    home.path.display()
+                )),
+            }
         }
         let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
         client.shortcut = Some(Shortcut {
@@ -282,6 +306,7 @@ impl Home {
         }
         state.lacks_options = !found.has_same_settings && !is_private(&found.address);
         state.node_options = found.has_same_settings.then(|| config.dqlite.node.clone());
+        state.is_port_checked = found.is_own && config.tls.mode() != TlsMode::Disable;
         state.runner = Some(found.runner);
         Ok(state.node.insert((found.address.into(), anchor)).clone())
     }

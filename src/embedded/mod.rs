@@ -16,6 +16,7 @@ pub(crate) mod home;
 pub mod host;
 mod linux;
 pub mod node;
+mod port;
 mod private;
 mod runner;
 mod thread;

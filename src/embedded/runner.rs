@@ -41,6 +41,8 @@ pub(super) struct Found {
     pub(super) address: String,
     /// False if the node is known to run with other options than this process has.
     pub(super) has_same_settings: bool,
+    /// Whether the node is known to run with the options of this process.
+    pub(super) is_own: bool,
 }
 
 /// Blocks until the node of the directory accepts connections.
@@ -73,6 +75,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
                 runner: Runner::Other,
                 address,
                 has_same_settings: true,
+                is_own: false,
             });
         } else if is_locked && without_host.elapsed() >= START_TIMEOUT {
             return Err(Directory::in_use(directory).context(
@@ -133,6 +136,7 @@ fn hosted(link: Link, welcome: Welcome, directory: &Path, config: &Config) -> Fo
         runner: Runner::Host(Arc::new(link)),
         address: welcome.address,
         has_same_settings: welcome.has_same_settings,
+        is_own: welcome.has_same_settings,
     }
 }
 
@@ -155,5 +159,6 @@ fn run_here(path: &Path, config: &Config, reason: &str) -> Result<Option<Found>>
         address: app.address().to_owned(),
         runner: Runner::Here(Box::new(app)),
         has_same_settings: true,
+        is_own: true,
     }))
 }

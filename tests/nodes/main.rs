@@ -15,5 +15,6 @@ mod node;
 mod other_systems;
 mod stores;
 mod tls;
+mod tls_record;
 
 use quorate_testing as common;

@@ -13,6 +13,7 @@ use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
 use crate::embedded::app::{App, first};
 use crate::embedded::node::{
     Directory, Node, NodeBuilder, OptionValue, dial_local, interface_address, start_within,
+    tls_record,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -287,6 +288,20 @@ impl AppBuilder {
             },
         )?;
         let path = directory.path().to_owned();
+        if self.is_private
+            && self.node.tls_config().mode() == TlsMode::Disable
+            && !identity.address.starts_with('@')
+            && let Some(recorded) = tls_record::options(&path)?
+        {
+            recorded.build().map_err(|error| {
+                let record = path.join(tls_record::NAME);
+                error.context(format_args!(
+                    "cannot use the TLS files that {} names; give the TLS options",
+                    record.display()
+                ))
+            })?;
+            self.node = self.node.tls(recorded);
+        }
         let tls = self.node.tls_config().clone();
         let mut node = self.node.of(identity.id, &identity.address);
         node.is_shared = true;

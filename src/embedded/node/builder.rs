@@ -17,7 +17,7 @@ use crate::embedded::node::raw::{RawNode, text};
 use crate::embedded::node::running::Running;
 use crate::embedded::node::startup::Startup;
 use crate::embedded::node::transport::Transport;
-use crate::embedded::node::{Node, files, identity};
+use crate::embedded::node::{Node, files, identity, tls_record};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
@@ -370,6 +370,12 @@ impl NodeBuilder {
         let _one_at_a_time = library.setup.lock();
         outer.check_free()?;
         let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
+        tls_record::keep(
+            directory.path(),
+            &self.tls,
+            &transport.inner(),
+            self.dial.is_some() && matches!(Address::parse(&self.address), Ok(Address::Tcp { .. })),
+        )?;
         if self.is_shared {
             transport.share(&directory);
         }

@@ -83,6 +83,7 @@ mod salvage;
 mod sqlite;
 mod startup;
 mod storage;
+pub(crate) mod tls_record;
 mod transport;
 
 use std::ffi::CString;

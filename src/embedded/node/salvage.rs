@@ -124,7 +124,7 @@ pub(super) fn keep_copy(directory: &Path) -> Result<PathBuf> {
         directory,
         &[
             &identity::RECORDS[..],
-            &[history::FOUNDED, election::MARK.0],
+            &[history::FOUNDED, election::MARK.0, super::tls_record::NAME],
         ]
         .concat(),
     )
