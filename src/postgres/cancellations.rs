@@ -1,4 +1,4 @@
-//! The threads that cancel the statements of a pool in the background.
+//! The threads that cancel the statements of a pool in the background, and those that wait to leave a pooler.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,11 +13,13 @@
 //! | `message` | encodes the messages that run a statement, and decodes the server's description of one. No I/O |
 //! | `unasked` | passes notices and notifications on |
 //! | `settings` | the session settings that the server reports, for parsing SQL and for restoring the encoding |
+//! | `pooler`, `cancel_request` | whether a pool is behind a pooler; a request to cancel that does not end one |
 //! | `value` | encodes parameters and decodes columns |
 //! | `error` | converts server errors to the errors of this library; `server_error`: parses them |
 //! | `outcome` | the proofs that a statement was not applied |
 
 pub(crate) mod backend;
+mod cancel_request;
 mod cancellations;
 pub(crate) mod channel;
 pub(crate) mod encryption;
@@ -29,6 +31,7 @@ pub(crate) mod message;
 mod narrow_params;
 pub(crate) mod options;
 pub(crate) mod outcome;
+mod pooler;
 mod reset_rule;
 pub(crate) mod response;
 pub(crate) mod server;

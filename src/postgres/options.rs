@@ -11,6 +11,7 @@ use crate::net::dial::Dialer;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::scram::SaltedPasswords;
+use crate::postgres::pooler::Pooler;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
 use crate::sql::{ParameterList, Placeholders};
@@ -65,6 +66,7 @@ pub(crate) struct ConnectOptions {
     /// What is undone when a session returns to its pool.
     pub(crate) reset: Arc<ResetRule>,
     pub(crate) cancellations: Arc<Cancellations>,
+    pub(crate) pooler: Arc<Pooler>,
     pub(crate) logger: Logger,
 }
 
@@ -117,6 +119,7 @@ impl ConnectOptions {
             observer: None,
             reset: Arc::default(),
             cancellations: Arc::default(),
+            pooler: Arc::default(),
             logger: Logger::default(),
         }
     }

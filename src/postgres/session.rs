@@ -45,6 +45,7 @@ use crate::pool::copying::Copying;
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Session, UNUSED,
 };
+use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::login::startup::Greeting;
@@ -110,6 +111,10 @@ pub(crate) struct PostgresSession {
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     submitted: Option<(Arc<Prepared>, Response)>,
     copy: Option<Box<copy::RunningCopy>>,
+    /// A request that the server had not passed on in time, until the session is given up.
+    cancel_request: Option<CancelRequest>,
+    /// Whether it has sent the BEGIN with which it leaves a pooler.
+    is_leaving: bool,
 }
 
 impl PostgresSession {
@@ -119,6 +124,7 @@ impl PostgresSession {
         options: Arc<ConnectOptions>,
         greeting: Greeting,
     ) -> Self {
+        options.pooler.note(greeting.key);
         PostgresSession {
             channel,
             address: address.to_owned(),
@@ -146,6 +152,8 @@ impl PostgresSession {
             left_behind: SessionEffect::None,
             submitted: None,
             copy: None,
+            cancel_request: None,
+            is_leaving: false,
         }
     }
 
@@ -552,6 +560,9 @@ impl Session for PostgresSession {
     }
 
     fn close(mut self: Box<Self>) {
+        if self.is_leaving && self.channel.stream.is_ours() {
+            return self.close_after_begin();
+        }
         self.give_up();
     }
 }

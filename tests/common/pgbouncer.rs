@@ -24,6 +24,12 @@ impl PgBouncer {
     /// which log in there as the superuser. If it is not installed, returns `None` and prints that,
     /// or panics if the environment has `CI`.
     pub fn start(cluster: &PostgresCluster, connections: usize) -> Option<PgBouncer> {
+        PgBouncer::start_with(&cluster.address(), connections, "")
+    }
+
+    /// Like `start`, for the server at `address`. `more` are further settings of the database, such as its `pool_mode`.
+    pub fn start_with(address: &str, connections: usize, more: &str) -> Option<PgBouncer> {
+        let (server, port) = address.rsplit_once(':').unwrap();
         if !Path::new(PROGRAM).exists() {
             assert!(std::env::var_os("CI").is_none(), "{PROGRAM} is missing");
             eprintln!("SKIPPED: {PROGRAM} is missing: install Debian's package pgbouncer");
@@ -33,11 +39,9 @@ impl PgBouncer {
         let host = loopback();
         let file = directory.path().join("pgbouncer.ini");
         let settings = format!(
-            "[databases]\npostgres = host={} port={} user=postgres\n\
+            "[databases]\npostgres = host={server} port={port} user=postgres {more}\n\
              [pgbouncer]\nlisten_addr = {host}\nlisten_port = {PORT}\nunix_socket_dir =\nauth_type = any\n\
              pool_mode = transaction\ndefault_pool_size = {connections}\nmax_client_conn = 100\n",
-            cluster.host(),
-            super::postgres::PORT,
         );
         fs::write(&file, settings).unwrap();
         let mut command = if rustix::process::geteuid().is_root() {

@@ -9,6 +9,7 @@ mod identity;
 mod outcomes;
 mod passwords;
 mod pooler;
+mod pooler_neighbours;
 mod schema_changes;
 mod sessions;
 mod stopping;

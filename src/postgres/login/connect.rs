@@ -20,6 +20,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::{Socket, disconnected};
 use crate::net::tls::is_own_limit;
+use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::Channel;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::PasswordTurn;
@@ -306,32 +307,22 @@ fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
     Err(Error::new(ErrorKind::Connect, text).into())
 }
 
-/// Asks the server to cancel the statement of the session with `key`, and waits until it has passed the request on.
-///
-/// Once this returns, later statements are safe from the request: the server closes the connection
-/// after it has sent the signal.
+/// Asks the server to cancel the statement of the session with `key`. Does not wait for it.
 ///
 /// The outcome of an error is that of the request: with `Unknown`, it may still cancel a later statement.
-pub(crate) fn cancel(
+pub(crate) fn send_cancel(
     address: &str,
     options: &ConnectOptions,
     key: Key,
     call: &Call<'_>,
-) -> Result<()> {
+) -> Result<CancelRequest> {
     // The connection is encrypted like that of the session.
     let dialled = dial(address, options, &options.encryption, call);
     let mut socket = dialled.map_err(|refused| refused.error)?;
     let code = CANCEL_REQUEST.to_be_bytes();
     let request = [16_u32.to_be_bytes(), code, key.process, key.secret].concat();
-    let ask = |socket: &mut Socket| {
-        write(socket, &request, call)?;
-        // The server has nothing to send, but might send without end.
-        while read(socket, &mut [0; 64], call)? > 0 {
-            call.check()?;
-        }
-        Ok(())
-    };
-    ask(&mut socket).map_err(|error: Error| error.with_outcome(Outcome::Unknown))
+    write(&mut socket, &request, call).map_err(|error| error.with_outcome(Outcome::Unknown))?;
+    Ok(CancelRequest::new(socket, options.pooler.is_seen()))
 }
 
 fn write(socket: &mut Socket, mut left: &[u8], call: &Call<'_>) -> Result<()> {

@@ -14,8 +14,9 @@ use crate::net::socket::Raw;
 use crate::net::waker::Waker;
 use crate::pool::driver::Session;
 use crate::pool::opening::RunningThread;
+use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::error::{Cause, Failure};
-use crate::postgres::login::connect;
+use crate::postgres::login::connect::send_cancel;
 use crate::postgres::login::startup::Key;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::response::Response;
@@ -35,24 +36,31 @@ struct Abandoned {
     options: Arc<ConnectOptions>,
     key: Key,
     is_batch: bool,
+    /// The request that the call itself has sent.
+    sent: Option<CancelRequest>,
 }
 
 impl Abandoned {
     /// Tries for as long as connecting may take. The connection is kept meanwhile, since a pooler forgets its key with it.
-    fn cancel(self) {
+    fn cancel(mut self) {
         let call = Call {
             closing: Some(&self.options.cancellations.closing),
             ..Call::until(Deadline::after(self.options.connect_timeout))
         };
-        let cancel = || connect::cancel(&self.node, &self.options, self.key, &call);
-        let mut cancelled = cancel();
+        let cancel = || send_cancel(&self.node, &self.options, self.key, &call)?.wait(&call);
+        let mut cancelled = match &mut self.sent {
+            // Each request costs a pooler a connection to the server.
+            Some(sent) if self.options.pooler.is_seen() => sent.wait(&call).or_else(|_| cancel()),
+            _ => cancel(),
+        };
         self.connection.abort();
         if self.is_batch && cancelled.is_ok() {
             let (pause, waker) = (call.at_most(Deadline::after(BATCH_PAUSE)), Waker::current());
             while pause.wait(&waker).is_ok() {}
             cancelled = cancel();
         }
-        if let Err(error) = cancelled {
+        let sent = self.sent.as_mut().map_or(Ok(()), |sent| sent.wait(&call));
+        if let Err(error) = cancelled.and(sent) {
             self.options.logger.debug(format_args!(
                 "{}: a statement whose call has ended cannot be cancelled: {error}",
                 self.node
@@ -112,16 +120,21 @@ impl PostgresSession {
         outcome
     }
 
-    /// Asks the server to cancel the running statement; see [`connect::cancel`].
-    pub(crate) fn cancel(&self, call: &Call<'_>) -> Result<()> {
+    /// Asks the server to cancel the running statement, and waits until it has passed the request on. After an error with
+    /// the outcome `Unknown`, it may still do so, and the session must be given up.
+    pub(crate) fn cancel(&mut self, call: &Call<'_>) -> Result<()> {
         let key = self.greeting.key.ok_or_else(|| {
             Error::new(ErrorKind::Unsupported, "the server cancels no statements")
         })?;
-        let node = self.node().unwrap_or_default();
-        connect::cancel(node, &self.options, key, call).inspect_err(|error| {
+        let sent = send_cancel(&self.address, &self.options, key, call);
+        let cancelled = sent.and_then(|mut sent| {
+            let waited = sent.wait(call);
+            waited.inspect_err(|_| self.cancel_request = Some(sent))
+        });
+        cancelled.inspect_err(|error| {
             self.options
                 .logger
-                .debug(format_args!("{node}: cancelling: {error}"));
+                .debug(format_args!("{}: cancelling: {error}", self.address));
         })
     }
 
@@ -136,10 +149,9 @@ impl PostgresSession {
     pub(crate) fn give_up(&mut self) {
         self.channel.is_broken = true;
         let running = self.channel.outstanding();
-        if running == 0
-            || !self.channel.stream.is_ours()
-            || std::mem::replace(&mut self.channel.is_stopped, true)
-        {
+        let sent = self.cancel_request.take();
+        let is_over = running == 0 || std::mem::replace(&mut self.channel.is_stopped, true);
+        if is_over && sent.is_none() || !self.channel.stream.is_ours() {
             return;
         }
         let connection = self.channel.stream.socket().raw().clone();
@@ -157,6 +169,7 @@ impl PostgresSession {
             options: Arc::clone(&self.options),
             key,
             is_batch,
+            sent,
         };
         let running = RunningThread::enter(&self.options.cancellations.threads);
         let started = thread::start("quorate-cancel", move || {
