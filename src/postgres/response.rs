@@ -157,6 +157,11 @@ impl Response {
         self
     }
 
+    /// Reports whether the server has sent an error, and is not ready yet.
+    pub(crate) fn has_error(&self) -> bool {
+        self.error.is_some()
+    }
+
     /// Reports whether a statement before the error has ended a transaction or set a savepoint.
     pub(crate) fn has_kept(&self) -> bool {
         self.evidence.has_kept

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
+use crate::common::postgres::{Auth, DEADLINE, PostgresCluster, PostgresOptions};
 use crate::common::proxy::Proxy;
+use crate::common::wait_for;
 use quorate::{Config, Deadline, Error, ErrorKind, Outcome, Pool, TransactionMode, Value};
 
 fn start() -> PostgresCluster {
@@ -225,4 +226,39 @@ fn a_wait_for_notifications_ends_with_a_cancellation_or_with_its_pool() {
         waiting.join().unwrap().unwrap_err().kind(),
         ErrorKind::Closed
     );
+}
+
+#[test]
+fn no_change_of_a_type_comes_between_the_question_and_the_rows() {
+    let cluster = start();
+    let pool = open(&cluster.address(), "");
+    pool.exec("CREATE TABLE t (n int)", ()).unwrap();
+    let await_waiting = |sessions| {
+        let waiting = "pg_locks WHERE NOT granted";
+        wait_for("the lock", DEADLINE, || {
+            (count(&pool, waiting) == sessions).then_some(())
+        });
+    };
+    let mut holder = pool.acquire().unwrap();
+    holder.exec("BEGIN; LOCK t", ()).unwrap();
+    // A wait that is given up leaves no lock behind, and neither does a question that fails.
+    let soon = pool.within(std::time::Duration::from_millis(100));
+    assert_eq!(soon.copy_rows("t").unwrap_err().outcome(), Outcome::NotSent);
+    await_waiting(0);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut copy = pool.copy_rows("t").unwrap();
+            copy.write_row((5,)).unwrap();
+            copy.finish().unwrap();
+        });
+        await_waiting(1);
+        scope.spawn(|| pool.exec("ALTER TABLE t ALTER n TYPE real", ()).unwrap());
+        await_waiting(2);
+        holder.exec("COMMIT", ()).unwrap();
+    });
+    assert_eq!(cluster.sql("TABLE t"), "5");
+    let error = holder.copy_rows("t (missing)").unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Rejected, "{error}");
+    cluster.sql("BEGIN; LOCK t NOWAIT; COMMIT");
+    holder.exec("SELECT 1", ()).unwrap();
 }

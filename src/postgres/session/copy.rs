@@ -17,13 +17,12 @@ use crate::pool::copying::{CopyRequest, CopyStart, Copying, RowEncoder, no_copy,
 use crate::pool::driver::Session;
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::message::{self, CopyFormat};
-use crate::postgres::response::{Progress, Response, TO_COPY_IN, TO_COPY_OUT};
+use crate::postgres::response::{Progress, Response, TO_COPY_IN, TO_COPY_OUT, TO_PARSE};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::Kind;
 use crate::postgres::value::copy::{Encoder, prefers_binary};
 use crate::sql::{self, CopyDirection, CopyStatement};
-use crate::value::params::ParamsRef;
 
 /// How long the rows of an aborted COPY TO are discarded before it is cancelled, outside of a transaction.
 const DRAIN_TIME: Duration = Duration::from_millis(10);
@@ -43,20 +42,71 @@ fn misuse(text: &str) -> Error {
 impl PostgresSession {
     /// Returns the types of the columns that a COPY FROM names, or of all columns of its table. The server waits for the
     /// table's lock before it describes them, and needs no right to read them.
+    ///
+    /// The request has no Sync, so its transaction and that lock last until the COPY, which must be sent next.
     fn column_types(&mut self, copy: &CopyStatement<'_>, call: &Call<'_>) -> Result<Vec<Type>> {
         let Some(table) = copy.table else {
             return Ok(Vec::new());
         };
         let query = format!("SELECT {} FROM {table}", copy.inner.unwrap_or("*"));
-        let mut kind = self.kind_of(&query)?;
-        kind.preparable = false;
-        let described = self.prepare_text(&query, kind, ParamsRef::Positional(&[]), call);
+        let mut looked_up = Vec::new();
+        loop {
+            let numbers = self.describe_locked(&query, call)?;
+            let is_known = |number: &u32| self.knows_type(*number) || looked_up.contains(number);
+            if numbers.iter().all(is_known) {
+                return Ok(numbers.iter().map(|number| self.type_of(*number)).collect());
+            }
+            // A look-up ends the transaction, so the table is described again after it.
+            self.end_request()?;
+            self.drain(call)?;
+            let learned = self.learn_types(numbers.iter().copied(), call);
+            learned.map_err(|failure| failure.error.with_outcome(Outcome::NotSent))?;
+            looked_up.extend(numbers);
+        }
+    }
+
+    /// Returns the type numbers of a query's columns. The request is ended only if it fails.
+    fn describe_locked(&mut self, query: &str, call: &Call<'_>) -> Result<Vec<u32>> {
+        self.channel.queue(|requests| {
+            message::prepare("", query, requests.messages)?;
+            requests.end();
+            requests.flush_in_place_of_sync();
+            Ok::<_, Error>(())
+        })?;
+        let mut response = Response::new(TO_PARSE, self.channel.stream.queued());
+        response.shares_sync = true;
+        let mut failure = loop {
+            match response.advance(&mut self.channel) {
+                Ok(Progress::Wait) if response.has_error() => break None,
+                Ok(Progress::Wait) => {}
+                Ok(_) => return Ok(response.columns.iter().map(|column| column.oid).collect()),
+                Err(failure) => break Some(failure),
+            }
+            if let Err(failure) = self.channel.receive(call) {
+                break Some(failure);
+            }
+        };
+        self.end_request()?;
+        if failure.is_none() {
+            failure = response.finish(&mut self.channel, call).err();
+        }
+        let failure = failure.unwrap_or_else(ended_early);
+        self.abandon(&failure);
         // The position is not one in the caller's text.
-        let described = described.map_err(|error| error.without_field(ErrorField::Position))?;
-        let columns = &described.shape.columns;
-        let numbers =
-            (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
-        Ok(numbers.map(|number| self.type_of(number)).collect())
+        let error = failure.error.without_field(ErrorField::Position);
+        Err(match failure.cause {
+            Cause::Answered if error.outcome() == Outcome::Rejected => error,
+            _ => error.with_outcome(Outcome::NotSent),
+        })
+    }
+
+    /// Queues the Sync of a request that has had none.
+    fn end_request(&mut self) -> Result<()> {
+        let queued = self.channel.queue(|requests| {
+            message::sync(requests.messages)?;
+            Ok(requests.end())
+        });
+        queued.map(drop).inspect_err(|_| self.give_up())
     }
 
     /// Waits until the server has begun the COPY.
@@ -211,12 +261,13 @@ impl Copying for PostgresSession {
             true => " (FORMAT binary)",
             false => "",
         };
-        self.drain(call)?;
         self.note_sent(kind);
         let response = self.channel.queue(|requests| {
             message::query(&[text, options].concat(), requests.messages)?;
             Ok::<_, Error>(Response::new(parts, requests.end()).of(kind.evidence()))
-        })?;
+        });
+        // The session may hold the lock of the table.
+        let response = response.inspect_err(|_| self.give_up())?;
         let mut copy = Box::new(RunningCopy {
             response,
             kind,

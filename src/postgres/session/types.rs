@@ -56,14 +56,17 @@ impl PostgresSession {
         known.unwrap_or_else(|| Type::new(oid.to_string(), oid, Kind::Simple, "public".into()))
     }
 
+    pub(crate) fn knows_type(&self, oid: u32) -> bool {
+        Type::from_oid(oid).is_some() || self.types.contains_key(&oid)
+    }
+
     /// Looks up those of the types that are not known yet.
     pub(crate) fn learn_types(
         &mut self,
         oids: impl Iterator<Item = u32>,
         call: &Call<'_>,
     ) -> Result<(), Failure> {
-        let is_new = |oid: &u32| Type::from_oid(*oid).is_none() && !self.types.contains_key(oid);
-        let new: Vec<u32> = oids.filter(is_new).collect();
+        let new: Vec<u32> = oids.filter(|oid| !self.knows_type(*oid)).collect();
         if new.is_empty() {
             return Ok(());
         }
