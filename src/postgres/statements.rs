@@ -52,6 +52,8 @@ pub(crate) struct Kind {
     pub(crate) changes_rows: bool,
     /// What an error can leave of it.
     pub(crate) atomicity: Atomicity,
+    /// See [`Evidence::works_in_steps`].
+    works_in_steps: bool,
     /// Which of its values are checked for UUIDs that damage Picodata. The session sets it.
     pub(crate) uuids: UuidGuard,
     /// The number of its statements.
@@ -135,6 +137,7 @@ impl Kind {
                 Server::Postgres => Atomicity::Postgres(commits),
                 Server::Picodata => Atomicity::Picodata(Reach::of(text)),
             },
+            works_in_steps: commits == sql::Commits::Inside && sql::works_in_steps(text, dialect),
             uuids: UuidGuard::default(),
             count,
             answers: shape.is_query() || shape.keyword == Keyword::With,
@@ -167,7 +170,10 @@ impl Kind {
 
     /// Returns the evidence of a request that runs the text, before its response.
     pub(crate) fn evidence(self) -> Evidence {
-        Evidence::of(self.atomicity, self.count)
+        Evidence {
+            works_in_steps: self.works_in_steps,
+            ..Evidence::of(self.atomicity, self.count)
+        }
     }
 
     /// Reports whether it is proven that the text wrote nothing, after it has run and `changed` so many rows. On

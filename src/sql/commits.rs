@@ -40,6 +40,17 @@ pub(crate) fn commits(sql: &str, dialect: Dialect) -> (Commits, u32) {
     }
 }
 
+/// Reports whether a command that commits inside may go on to read rows or to other tables, where it can meet the same errors
+/// as at its start. Those of procedures have a context, and the others here work on no table.
+pub(crate) fn works_in_steps(sql: &str, dialect: Dialect) -> bool {
+    each_statement(sql, dialect).any(|statement| {
+        let is_definition = statement.is_word(0, &["create", "alter", "drop"]);
+        let is_of_server =
+            statement.is_word(1, &["database", "tablespace", "subscription", "system"]);
+        !(statement.is_word(0, &["call", "do"]) || is_definition && is_of_server)
+    })
+}
+
 fn of_statement(statement: &Statement<'_>) -> Commits {
     let first = |words: &[&str]| statement.is_word(0, words);
     let second = |words: &[&str]| statement.is_word(1, words);

@@ -60,7 +60,7 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
-pub(crate) use crate::sql::commits::{Commits, commits};
+pub(crate) use crate::sql::commits::{Commits, commits, works_in_steps};
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;

@@ -343,3 +343,87 @@ fn a_mistake_in_a_definition_is_not_retried() {
         (ErrorKind::Database, false, 1)
     );
 }
+
+fn start_as_superuser() -> (PostgresCluster, Pool) {
+    let cluster = PostgresCluster::start(&PostgresOptions::new());
+    let url = format!("postgres://postgres@{}/postgres", cluster.address());
+    (cluster, Pool::open(&url).unwrap())
+}
+
+#[test]
+fn a_command_that_has_committed_a_part_is_not_rejected() {
+    let (cluster, pool) = start_as_superuser();
+    cluster.sql(
+        "CREATE ROLE owner; CREATE TABLE search (words text); INSERT INTO search VALUES ('two words');
+         CREATE FUNCTION closed(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+         CREATE TABLE indexed AS TABLE search; CREATE INDEX taken ON indexed (closed(words));
+         CREATE TABLE first AS TABLE search; CREATE TABLE second AS TABLE search;
+         ALTER TABLE search OWNER TO owner; ALTER TABLE indexed OWNER TO owner; REVOKE ALL ON FUNCTION closed FROM public",
+    );
+    let parts = "SELECT (SELECT count(*) FROM pg_index WHERE NOT indisvalid)
+        + (SELECT count(*) FROM pg_stats WHERE tablename IN ('first', 'second'))";
+    let parts = || pool.query_row::<i64>(parts, ()).unwrap();
+    for (sql, outcome) in [
+        (
+            "CREATE INDEX CONCURRENTLY ON search (to_tsquery('english', words))",
+            Outcome::Unknown,
+        ),
+        (
+            "CREATE INDEX CONCURRENTLY ON search (closed(words))",
+            Outcome::Unknown,
+        ),
+        ("REINDEX INDEX CONCURRENTLY taken", Outcome::Unknown),
+        ("ANALYZE first, indexed", Outcome::Unknown),
+        ("VACUUM ANALYZE second, search (missing)", Outcome::Unknown),
+        (
+            "CREATE INDEX CONCURRENTLY ON search (missing)",
+            Outcome::Rejected,
+        ),
+        (
+            "CREATE INDEX CONCURRENTLY ON search USING missing (words)",
+            Outcome::Rejected,
+        ),
+        (
+            "CREATE INDEX CONCURRENTLY ON search (missing(words))",
+            Outcome::Rejected,
+        ),
+        (
+            "CREATE INDEX CONCURRENTLY taken ON search (words)",
+            Outcome::Rejected,
+        ),
+        ("DROP INDEX CONCURRENTLY missing", Outcome::Rejected),
+        ("VACUUM first, missing.search", Outcome::Rejected),
+    ] {
+        let before = parts();
+        let error = pool.exec(sql, ()).unwrap_err();
+        assert_eq!(error.outcome(), outcome, "{sql}: {error}");
+        assert_eq!(parts() > before, outcome == Outcome::Unknown, "{sql}");
+    }
+}
+
+#[test]
+fn a_commit_that_one_of_two_foreign_servers_refuses_is_not_rejected() {
+    let (cluster, pool) = start_as_superuser();
+    cluster.sql("CREATE EXTENSION postgres_fdw");
+    let address = cluster.address();
+    let (host, port) = address.rsplit_once(':').unwrap();
+    for (name, taken) in [("a", "(1), (3)"), ("b", "(2), (4)")] {
+        let create = format!(
+            "CREATE SERVER {name} FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '{host}', port '{port}', dbname 'postgres');
+             CREATE USER MAPPING FOR CURRENT_USER SERVER {name};
+             CREATE TABLE own_{name} (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO own_{name} VALUES {taken};
+             CREATE FOREIGN TABLE {name} (n int) SERVER {name} OPTIONS (table_name 'own_{name}')"
+        );
+        pool.exec(create, ()).unwrap();
+    }
+    let both = "WITH one AS (INSERT INTO a VALUES ($1)) INSERT INTO b VALUES ($1)";
+    for n in 1..=4 {
+        let error = match n {
+            1 | 2 => pool.exec(both, (n,)),
+            _ => pool.transaction(TransactionMode::Deferred, |tx| tx.exec(both, (n,))),
+        };
+        assert_eq!(error.unwrap_err().outcome(), Outcome::Unknown, "{n}");
+    }
+    let rows = "SELECT (SELECT count(*) FROM own_a) + (SELECT count(*) FROM own_b)";
+    assert_eq!(cluster.sql(rows), "6");
+}

@@ -23,6 +23,8 @@ pub(crate) enum Atomicity {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Evidence {
     pub(crate) atomicity: Atomicity,
+    /// Whether the statement commits a part, and then reads rows or goes on to other tables: VACUUM, CONCURRENTLY.
+    pub(crate) works_in_steps: bool,
     /// Whether the request is a simple query, whose last command tag follows the commit. In the extended protocol, the
     /// commit follows the tag (`tcop/postgres.c`).
     pub(crate) is_simple: bool,
@@ -73,6 +75,20 @@ const REFUSALS: [&str; 13] = [
     "42P04", "42P07", "55006",
 ];
 
+/// Those of them that come only before the first step of a command that works in steps, with the file that raises each: a
+/// transaction that is open or read-only; a table, schema, column, method or index that is missing; a name that is taken.
+/// The others also come from the expression of an index, or from a later table.
+const FIRST_REFUSALS: [(&str, &str); 8] = [
+    ("25001", "xact.c"),
+    ("25006", "utility.c"),
+    ("3F000", "namespace.c"),
+    ("42P01", "namespace.c"),
+    ("42703", "indexcmds.c"),
+    ("42704", "indexcmds.c"),
+    ("42704", "tablecmds.c"),
+    ("42P07", "index.c"),
+];
+
 pub(crate) const QUERY_CANCELLED: &str = "57014";
 
 impl Evidence {
@@ -82,6 +98,7 @@ impl Evidence {
     pub(crate) const fn of(atomicity: Atomicity, statements: u32) -> Self {
         Evidence {
             atomicity,
+            works_in_steps: false,
             is_simple: false,
             has_begun: false,
             statements,
@@ -121,7 +138,7 @@ impl Evidence {
     }
 
     fn proof(&self, answer: &ServerError, commits: Commits) -> Option<Proof> {
-        if self.has_kept || !is_of_backend(answer) {
+        if self.has_kept || !is_of_backend(answer) || is_of_foreign_commit(answer) {
             return None;
         }
         if !self.has_begun {
@@ -140,7 +157,7 @@ impl Evidence {
             _ if is_complete => None,
             Commits::Itself if refuses_commit(answer) => Some(Proof::CommitRefused),
             Commits::Itself | Commits::Inside => {
-                refuses_command(answer).then_some(Proof::CommandRefused)
+                refuses_command(answer, self.works_in_steps).then_some(Proof::CommandRefused)
             }
         }
     }
@@ -173,10 +190,23 @@ fn refuses_commit(answer: &ServerError) -> bool {
 }
 
 /// An error with a context comes from a procedure or a function, which may run after a part was committed.
-fn refuses_command(answer: &ServerError) -> bool {
+fn refuses_command(answer: &ServerError, works_in_steps: bool) -> bool {
+    let file = answer.fields.get(ErrorField::File).unwrap_or_default();
+    let is_refusal = match works_in_steps {
+        true => FIRST_REFUSALS.contains(&(&answer.code, file)),
+        false => REFUSALS.contains(&&*answer.code),
+    };
     !answer.has(ErrorField::Where)
         && !answer.has(ErrorField::InternalQuery)
-        && (answer.has(ErrorField::Position) || REFUSALS.contains(&&*answer.code))
+        && (answer.has(ErrorField::Position) || is_refusal)
+}
+
+/// Reports whether a foreign server has refused its commit. They commit one after the other, so another one may have
+/// (`contrib/postgres_fdw/connection.c`). The context is translated, but not the command in it.
+fn is_of_foreign_commit(answer: &ServerError) -> bool {
+    let context = answer.fields.get(ErrorField::Where);
+    context.is_some_and(|context| context.contains("COMMIT TRANSACTION"))
+        && answer.fields.get(ErrorField::File) == Some("connection.c")
 }
 
 #[cfg(test)]
