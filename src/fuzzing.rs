@@ -172,6 +172,9 @@ pub fn statements(data: &[u8]) {
             }
         }
     }
+    if let Some(cast) = sql::with_cast_doubles(text, |_| true) {
+        assert!(cast.len() > text.len());
+    }
     if let Some(insert) = sql::RowInsert::of(text) {
         assert!(sql::inserts_one_row(text, Dialect::Postgres), "{text:?}");
         assert!(!sql::inserts_one_row(&insert.text(2), Dialect::Postgres));

@@ -13,6 +13,7 @@
 //! | `message` | encodes the messages that run a statement, and decodes the server's description of one. No I/O |
 //! | `unasked` | passes notices and notifications on |
 //! | `settings` | the session settings that the server reports, for parsing SQL and for restoring the encoding |
+//! | `doubles` | the text that keeps the fraction of a parameter on Picodata |
 //! | `pooler`, `cancel_request` | whether a pool is behind a pooler; a request to cancel that does not end one |
 //! | `value` | encodes parameters and decodes columns |
 //! | `error` | converts server errors to the errors of this library; `server_error`: parses them |
@@ -22,6 +23,7 @@ pub(crate) mod backend;
 mod cancel_request;
 mod cancellations;
 pub(crate) mod channel;
+mod doubles;
 pub(crate) mod encryption;
 pub(crate) mod error;
 mod hazards;

@@ -308,6 +308,7 @@ pub(crate) fn form_of_text(kind: &Type, server: Server) -> Form {
 }
 
 /// An SQL text to be described.
+#[derive(Clone)]
 pub(crate) struct ToDescribe<'a> {
     /// The text as the caller wrote it.
     pub(crate) sql: &'a str,

@@ -19,6 +19,7 @@
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //! | `row_insert` | which text inserts many rows as it inserts one? |
+//! | `doubles` | which text keeps the fractions of its parameters on Picodata? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
@@ -31,6 +32,7 @@
 mod commits;
 mod copy;
 mod dialect;
+mod doubles;
 mod functions;
 mod operand;
 mod parameter;
@@ -64,6 +66,7 @@ pub(crate) use crate::sql::commits::{Commits, commits, works_in_steps};
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
+pub(crate) use crate::sql::doubles::with_cast_doubles;
 pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};

@@ -1,6 +1,7 @@
 //! Picodata: on its stand-in, and on PostgreSQL servers with its tables.
 
 mod batches;
+mod doubles;
 mod faults;
 mod guard;
 mod many;

@@ -17,6 +17,7 @@ use crate::net::deadline::Moment;
 use crate::pool::capabilities::PostgresProtocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::postgres::channel::Requests;
+use crate::postgres::doubles;
 use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::hazards::damaging_uuid;
 use crate::postgres::message;
@@ -492,6 +493,7 @@ fn request(
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
         kind.uuids.check(repeat(&Type::UNKNOWN), &values)?;
         let format = [format_of_text(server)];
+        let text = doubles::by_fractions(text, &values, server);
         message::write_text(&text, &values, server, &format, requests.messages)?;
         let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());
         Ok((Some(response), style_of(params, option)))

@@ -11,6 +11,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{GatheredInserts, InsertPlan};
 use crate::pool::driver::ExecResult;
+use crate::postgres::doubles;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{Prepared, StatementParams, ToDescribe, in_order, rewritten};
 use crate::sql::RowInsert;
@@ -29,7 +30,7 @@ impl GatheredInserts for PostgresSession {
         };
         let (style, dialect) = (self.options.placeholders, self.dialect);
         let (text, names) = params.with_values(|params| rewritten(sql, params, style, dialect))?;
-        let Some(insert) = RowInsert::of(&text) else {
+        let Some(mut insert) = RowInsert::of(&text) else {
             return Ok(None);
         };
         self.begin(call)?;
@@ -38,6 +39,13 @@ impl GatheredInserts for PostgresSession {
             self.statements.remove(sql);
         }
         let prepared = params.with_values(|params| self.look_up(sql, params, call))?;
+        let types: Vec<_> = prepared.params.iter().map(|kind| kind.oid()).collect();
+        if let Some(text) = doubles::cast(&text, &types, self.options.server) {
+            let Some(cast) = RowInsert::of(&text) else {
+                return Ok(None);
+            };
+            insert = cast;
+        }
         let mut scratch = Vec::new();
         let mut ordered = Vec::with_capacity(rows.len());
         for row in rows {

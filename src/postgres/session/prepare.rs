@@ -7,6 +7,7 @@ use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::Session;
 use crate::postgres::channel::Channel;
+use crate::postgres::doubles;
 use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
@@ -126,7 +127,8 @@ impl PostgresSession {
                 asked.name = Some(self.names.next()?);
             }
         }
-        let said = self.ask(&asked, in_savepoints, call)?;
+        let mut said = self.ask(&asked, &[], in_savepoints, call)?;
+        self.cast_doubles(&mut asked, &mut said, call)?;
         let oids = said.iter().flatten().flat_map(|response| {
             let columns = response.columns.iter().map(|column| column.oid);
             response.params.iter().copied().chain(columns)
@@ -138,6 +140,35 @@ impl PostgresSession {
             Err(failure) => Err(failure.error),
         });
         Ok(described.collect())
+    }
+
+    /// Prepares those texts again, in one round trip, whose parameters turn out to need casts.
+    fn cast_doubles(
+        &mut self,
+        asked: &mut [ToDescribe<'_>],
+        said: &mut [Result<Response, Failure>],
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let (mut again, mut places) = (Vec::new(), Vec::new());
+        for (asked, said) in asked.iter_mut().zip(said) {
+            let types = said.as_ref().map_or(&[][..], |said| &said.params);
+            if let Some(text) = doubles::cast(&asked.text, types, self.options.server) {
+                asked.text = text.into();
+                again.push(asked.clone());
+                places.push(said);
+            }
+        }
+        if again.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<_> = again.iter().filter_map(|one| one.name.as_deref()).collect();
+        for (place, said) in places
+            .into_iter()
+            .zip(self.ask(&again, &names, false, call)?)
+        {
+            *place = said;
+        }
+        Ok(())
     }
 
     /// Keeps a statement that the server has described, if it has a name.
@@ -161,22 +192,24 @@ impl PostgresSession {
     }
 
     /// Sends texts to be parsed and described, each as a request of its own, after a request that closes the
-    /// statements dropped from the cache. Waits for the responses.
+    /// statements dropped from the cache, and those that are `replaced`. Waits for the responses.
     ///
     /// If a text could go on to another server, that first request is always sent. A server that does not answer it was
     /// gone before it saw the text.
     fn ask(
         &mut self,
         asked: &[ToDescribe<'_>],
+        replaced: &[&str],
         in_savepoints: bool,
         call: &Call<'_>,
     ) -> Result<Vec<Result<Response, Failure>>> {
         let dropped = self.statements.take_dropped(|_| false);
         let mut responses = Vec::with_capacity(asked.len() + 1);
-        let closes = !dropped.is_empty() || self.options.has_other_servers();
+        let closes =
+            !dropped.is_empty() || !replaced.is_empty() || self.options.has_other_servers();
         let queued = self.channel.queue(|requests| {
             let names = dropped.iter().filter_map(|known| known.name.as_deref());
-            for name in names {
+            for name in names.chain(replaced.iter().copied()) {
                 message::close(name, requests.messages)?;
             }
             if closes {

@@ -10,6 +10,7 @@
 
 pub mod auth;
 pub mod catalog;
+mod doubles;
 mod engine;
 mod error;
 mod grammar;
@@ -123,6 +124,7 @@ impl Builder {
             few.granted = Some(Vec::new());
             users.put(FEW, few);
             World {
+                first_values: doubles::FirstValues::default(),
                 engine: Engine::new(),
                 catalog: Catalog {
                     tiers,

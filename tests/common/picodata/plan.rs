@@ -74,6 +74,8 @@ pub struct Plan {
     pub key: Vec<(usize, u32)>,
     /// The tier of the first table, if that is sharded.
     pub tier: Option<String>,
+    /// The indexes of the doubles that keep the type of their first value; see [`super::doubles`].
+    pub loose_doubles: Vec<usize>,
 }
 
 impl Plan {
@@ -113,6 +115,7 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
         row_max: None,
         key: Vec::new(),
         tier: None,
+        loose_doubles: Vec::new(),
     };
     if words.is_empty() {
         return Ok(plan);
@@ -149,6 +152,7 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
         .first()
         .filter(|table| !table.distributed_by.is_empty());
     plan.tier = sharded.map(|table| table.tier.clone());
+    plan.loose_doubles = super::doubles::loose(&words, &scope.params);
     plan.action = action(engine, sql, &mut words)?;
     if let Action::Query(text) = &plan.action {
         plan.columns = columns(engine, &words, &scope, text)?;

@@ -73,6 +73,7 @@ pub struct Node {
 }
 
 pub struct World {
+    pub first_values: super::doubles::FirstValues,
     pub engine: Engine,
     pub catalog: Catalog,
     pub users: Users,

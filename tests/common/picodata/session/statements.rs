@@ -165,6 +165,7 @@ impl Session {
             if let Some(text) = world.stale(&portal.plan) {
                 return Err(world.remote(self.node, text));
             }
+            (world.first_values).apply(self.node, &portal.plan, &mut portal.params);
             match self.run(world, &portal.plan, &portal.params)? {
                 Some(rows) => portal.rows = Some(rows.into()),
                 None => {
