@@ -90,11 +90,17 @@ type Driver struct {
 	retryLimit   uint
 	beginTimeout time.Duration
 	tracing      client.LogLevel
+	environment  []core.DriverOption
 }
 
-// New returns a driver that looks for the leader among the nodes in store.
+// New returns a driver that looks for the leader among the nodes in store. The environment variable QUORATE_GO_DQLITE can
+// turn group commit and exactly_once on: `group_commit=on&exactly_once=on`.
 func New(store client.NodeStore, options ...Option) (*Driver, error) {
-	d := &Driver{store: store, durations: make(map[string]time.Duration)}
+	environment, err := fromEnvironment()
+	if err != nil {
+		return nil, err
+	}
+	d := &Driver{store: store, durations: make(map[string]time.Duration), environment: environment}
 	for _, option := range options {
 		option(d)
 	}
@@ -133,6 +139,7 @@ func (d *Driver) core() (*core.Driver, error) {
 	for _, option := range adapt.ClientDefaults {
 		options = append(options, core.WithOption(option[0], option[1]))
 	}
+	options = append(options, d.environment...)
 	for name, value := range d.durations {
 		if value != 0 {
 			options = append(options, core.WithOption(name, value.String()))
