@@ -262,3 +262,38 @@ fn no_change_of_a_type_comes_between_the_question_and_the_rows() {
     cluster.sql("BEGIN; LOCK t NOWAIT; COMMIT");
     holder.exec("SELECT 1", ()).unwrap();
 }
+
+#[test]
+fn both_formats_store_what_a_parameter_does() {
+    let cluster = start();
+    let pool = open(&cluster.address(), "");
+    let text = |text: &str| Value::Text(text.into());
+    let halfway = 1.0 + f64::from(f32::EPSILON) / 2.0;
+    for (kind, value) in [
+        ("int2", text(" 12 ")),
+        ("int8", text("\t-12\r\n")),
+        ("real", text(" 2.5")),
+        ("numeric", text("2.50 ")),
+        ("date", text(" 2024-02-29 ")),
+        ("timestamptz", text(" 2024-02-29 12:00:00+01 ")),
+        ("text", text(" 12 ")),
+        ("bool", text("tr")),
+        ("bool", text(" OF ")),
+        ("numeric", Value::Float(-0.0)),
+        ("numeric", Value::Float(2.0)),
+        ("real", Value::Float(halfway)),
+    ] {
+        let create = format!("DROP TABLE IF EXISTS t; CREATE TABLE t (v {kind})");
+        pool.exec(create, ()).unwrap();
+        pool.exec("INSERT INTO t VALUES ($1)", (&value,)).unwrap();
+        for format in ["text", "binary"] {
+            let sql = format!("COPY t FROM STDIN (FORMAT {format})");
+            let mut copy = pool.copy_in(sql).unwrap();
+            copy.write_row((&value,)).unwrap();
+            copy.finish().unwrap();
+        }
+        let stored = "SELECT count(*), count(DISTINCT v::text) FROM t";
+        let stored: (i64, i64) = pool.query_row(stored, ()).unwrap();
+        assert_eq!(stored, (3, 1), "{kind}, {value:?}");
+    }
+}

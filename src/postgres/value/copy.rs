@@ -169,6 +169,10 @@ fn checked<'a>(value: ValueRef<'a>, kind: &Type) -> Result<ValueRef<'a>> {
 
 #[inline]
 fn write_binary(value: ValueRef<'_>, kind: &Type, is_utc: bool, out: &mut Vec<u8>) -> Result<()> {
+    let value = match value {
+        ValueRef::Text(text) => ValueRef::Text(as_server_reads(text, kind)),
+        other => other,
+    };
     if matches!(
         value,
         ValueRef::Text(_) | ValueRef::Blob(_) | ValueRef::Date(_) | ValueRef::Json(_)
@@ -183,6 +187,28 @@ fn write_binary(value: ValueRef<'_>, kind: &Type, is_utc: bool, out: &mut Vec<u8
         out[at..at + NULL.len()].copy_from_slice(&len.to_be_bytes());
     }
     Ok(())
+}
+
+/// Returns a text without what the server's parser for the type passes over: white space around a number or a time, and
+/// the missing end of a boolean (manual, "Boolean Type").
+fn as_server_reads<'a>(text: &'a str, kind: &Type) -> &'a str {
+    match *kind {
+        Type::INT2 | Type::INT4 | Type::INT8 | Type::OID => text.trim_ascii(),
+        Type::FLOAT4 | Type::FLOAT8 | Type::NUMERIC => text.trim_ascii(),
+        Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => text.trim_ascii(),
+        Type::BOOL => {
+            let start = text.trim_ascii();
+            let begins = |word: &&str| {
+                let own = word.get(..start.len());
+                start.len() > 1 && own.is_some_and(|own| own.eq_ignore_ascii_case(start))
+            };
+            ["true", "false", "yes", "off"]
+                .into_iter()
+                .find(begins)
+                .unwrap_or(text)
+        }
+        _ => text,
+    }
 }
 
 /// Refuses a value whose meaning only the server knows.
@@ -270,6 +296,13 @@ fn convert(value: ValueRef<'_>, kind: &Type, out: &mut Vec<u8>) -> Result<()> {
                     .fold(sign, |sum, byte| sum << 8 | i64::from(*byte)),
             )
         }
+        // The scale of a parameter: 2.0 is stored as 2.
+        (&Type::NUMERIC, ValueRef::Float(number)) if number.is_finite() => {
+            *out = number.to_string().into_bytes();
+            return Ok(());
+        }
+        // The server would round the digits of the double, not the double.
+        (&Type::FLOAT4, ValueRef::Float(number)) => ValueRef::Float((number as f32).into()),
         (&Type::UUID, _) => uuid::Uuid::from_slice(out).map_or(value, ValueRef::Uuid),
         (&Type::DATE, ValueRef::Timestamp(time)) => ValueRef::Date(time.date_naive()),
         // The server would round anything smaller than a microsecond.
