@@ -251,6 +251,16 @@ pub(crate) enum BeginStatus {
     Lost,
 }
 
+/// A session that can send statements of the driver with a COMMIT, as PostgreSQL's can.
+pub(crate) trait JoinedCommit {
+    /// Runs statements without parameters and rows and, if they succeed, commits the transaction, in one round trip.
+    ///
+    /// # Errors
+    ///
+    /// The error of the commit. The inner one is that of one of the statements, after which the transaction has failed.
+    fn commit_after(&mut self, statements: &[&str], call: &Call<'_>) -> Result<Result<()>>;
+}
+
 /// A session whose server sends notices and notifications, as PostgreSQL does.
 pub(crate) trait Asynchronous {
     /// Puts them into `inbox` for as long as that exists.

@@ -9,8 +9,8 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, Instances, PostgresProtocol, SingleWriter,
-    TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PostgresProtocol,
+    SingleWriter, TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::value::ValueRef;
@@ -338,6 +338,10 @@ pub(crate) trait Session: Send {
     }
 
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        None
+    }
+
+    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
         None
     }
 

@@ -167,6 +167,11 @@ impl Response {
         self.evidence.has_kept
     }
 
+    /// Reports whether statements of the driver, before that of the program, have not all succeeded.
+    pub(crate) fn is_before_statement(&self) -> bool {
+        self.evidence.before > 0
+    }
+
     /// Makes this the response to a prepared statement that follows a BEGIN in the same request.
     pub(crate) fn after_begin(mut self) -> Self {
         self.parts = match self.parts {

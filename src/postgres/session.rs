@@ -5,6 +5,7 @@
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
+//! | `commit` | a COMMIT behind statements of the driver |
 //! | `gathered` | many rows of an INSERT as one statement |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
@@ -13,6 +14,7 @@
 //! | `guard` | applies the option `crash_guard`; `leader`: holds back a write to a global table while there is no raft leader |
 
 mod batch;
+mod commit;
 mod copy;
 mod gathered;
 mod guard;
@@ -39,7 +41,7 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, PostgresProtocol, TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, PostgresProtocol, TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
@@ -530,6 +532,10 @@ impl Session for PostgresSession {
     }
 
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        Some(self)
+    }
+
+    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
         Some(self)
     }
 

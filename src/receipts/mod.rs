@@ -9,8 +9,10 @@
 //! | `token` | which commit of which receipt an error is about |
 //! | `store` | the receipts of a pool that no session has, and how they are made and removed |
 //! | `settle` | how the leader is asked about a commit, and kept from applying it later |
+//! | `activity` | whether a transaction needs a receipt |
 //! | `session` | the session that adds the receipts |
 
+mod activity;
 mod session;
 pub(crate) mod settle;
 mod store;

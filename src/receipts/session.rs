@@ -3,7 +3,8 @@
 //! | file | contents |
 //! | --- | --- |
 //! | this one | which way a call takes |
-//! | `commit` | the commit of a transaction, and what follows a lost answer |
+//! | `receipt` | when the session gets its receipt |
+//! | `commit` | the commit of a transaction, and what follows a lost answer; `commit_dqlite` and `commit_postgres` add the receipt |
 //! | `write` | a write outside of a transaction, which gets one of the driver's |
 //! | `copy` | COPY, which is such a write |
 //! | `group` | writes that share a commit, and one receipt |
@@ -11,11 +12,14 @@
 
 mod capabilities;
 mod commit;
+mod commit_dqlite;
+mod commit_postgres;
 mod copy;
 mod group;
+mod receipt;
 mod write;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -25,14 +29,12 @@ use crate::net::stream::Submission;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
+use crate::receipts::activity::{Activity, Text, Texts};
 use crate::receipts::settle::check_server;
 use crate::receipts::store::{Owned, Store};
-use crate::sql::{self, Dialect, Effect, Work};
+use crate::sql::{Dialect, Work};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 use crate::value::row::{Cell, Columns};
-
-/// The number of texts whose work a session remembers, and their greatest length in bytes.
-const KNOWN_TEXTS: (usize, usize) = (256, 4096);
 
 pub(super) struct ReceiptSession {
     /// `None` once it was closed, to settle its last commit.
@@ -41,10 +43,13 @@ pub(super) struct ReceiptSession {
     store: Arc<Store>,
     dialect: Dialect,
     owned: Option<Owned>,
-    /// Whether the server has refused to write a receipt in this session, as a standby does.
-    is_read_only: bool,
-    /// What the open transaction has done.
-    writes: Writes,
+    /// Whether PostgreSQL has refused to insert rows for this session, as a standby does. Only a commit tries again.
+    cannot_insert: bool,
+    /// Whether it has refused a receipt that was sent without a question before it.
+    asks_first: bool,
+    activity: Activity,
+    /// The text that has begun the open transaction, while that has neither a receipt nor another statement.
+    opening: Option<Box<str>>,
     /// Whether the program's transaction begins with the next statement.
     begins: bool,
     own: Own,
@@ -55,21 +60,13 @@ pub(super) struct ReceiptSession {
     /// The statements of a batch that are not sent yet, and the number of results that the inner session still has.
     unsent: VecDeque<BatchItem>,
     sent: usize,
-    known: HashMap<Box<str>, Work>,
+    texts: Texts,
     /// What the inner session had reported when it was closed.
     had_state: bool,
     ended: u64,
+    /// How many of the transactions that have ended were not the program's, while it had one open.
+    own_ended: u64,
     recoveries: Recoveries,
-}
-
-/// Whether a transaction has written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Writes {
-    /// No statement has named anything that writes.
-    No,
-    /// It may have, or may be read-only.
-    Perhaps,
-    Yes,
 }
 
 /// The state of the driver's transaction around a write.
@@ -116,17 +113,20 @@ impl ReceiptSession {
             dialect: store.config.dialect(),
             store,
             owned: None,
-            is_read_only: false,
-            writes: Writes::No,
+            cannot_insert: false,
+            asks_first: false,
+            activity: Activity::NONE,
+            opening: None,
             begins: false,
             own: Own::None,
             only_reads: false,
             last: None,
             unsent: VecDeque::new(),
             sent: 0,
-            known: HashMap::new(),
+            texts: Texts::default(),
             had_state: false,
             ended: 0,
+            own_ended: 0,
             recoveries: Recoveries::default(),
         })
     }
@@ -141,77 +141,61 @@ impl ReceiptSession {
         self.inner.as_deref().filter(|_| self.last.is_none())
     }
 
-    fn work(&mut self, sql: &str) -> Work {
-        if let Some(work) = self.known.get(sql) {
-            return *work;
-        }
-        let (work, (count, length)) = (sql::work(sql, self.dialect), KNOWN_TEXTS);
-        if self.known.len() == count {
-            self.known.clear();
-        }
-        if sql.len() <= length {
-            self.known.insert(sql.into(), work);
-        }
-        work
-    }
-
-    /// Reports whether the session has a receipt, and takes a free one if it has none. Never blocks.
-    fn has_receipt(&mut self) -> bool {
-        self.owned = (self.owned.take().filter(Owned::is_fresh)).or_else(|| self.store.try_take());
-        self.owned.is_some()
-    }
-
-    /// Gets a receipt, outside of a transaction. Returns false if the session cannot write.
-    fn get_receipt(&mut self, call: &Call<'_>) -> Result<bool> {
-        if !self.has_receipt() && !self.is_read_only {
-            let store = Arc::clone(&self.store);
-            self.owned = store.take(self.inner()?, call)?;
-            self.is_read_only = self.owned.is_none();
-        }
-        Ok(self.owned.is_some())
+    fn text(&mut self, sql: &str) -> Text {
+        self.texts.get(sql, self.dialect)
     }
 
     /// Begins a call, and returns the way of its text.
-    fn way(&mut self, sql: &str, call: &Call<'_>) -> Result<(Way, Work)> {
+    fn way(&mut self, sql: &str, call: &Call<'_>) -> Result<(Way, Text)> {
         self.end_rows(call)?;
         (self.last, self.only_reads) = (None, false);
-        let work = self.work(sql);
+        let (text, is_sqlite) = (self.text(sql), self.dialect == Dialect::Sqlite);
         if self.begins || self.in_transaction() {
-            let commits = work == Work::Commit && !self.begins;
-            return Ok((if commits { Way::Commit } else { Way::Unchanged }, work));
+            self.before_statement(text, call)?;
+            let commits = text.work == Work::Commit && !self.begins;
+            return Ok((if commits { Way::Commit } else { Way::Unchanged }, text));
         }
-        self.writes = Writes::No;
-        let way = match work {
-            Work::Rows { returning: false } if self.dialect == Dialect::Sqlite => Way::Recorded,
-            Work::Rows { .. } | Work::Atomic => Way::Wrapped,
+        (self.activity, self.opening) = (Activity::NONE, None);
+        let way = match text.work {
+            Work::Rows { returning } if is_sqlite => {
+                match self.get_receipt(text.if_missing, call)? {
+                    true if returning => Way::Wrapped,
+                    true => Way::Recorded,
+                    false => Way::Unchanged,
+                }
+            }
+            Work::Rows { .. } | Work::Write => match self.get_receipt(text.if_missing, call) {
+                // A definition with IF NOT EXISTS may need no lock.
+                Err(error) if !is_sqlite || error.kind() != ErrorKind::Busy => return Err(error),
+                _ => Way::Wrapped,
+            },
+            Work::Atomic => {
+                self.has_receipt();
+                Way::Wrapped
+            }
             Work::Control | Work::Script => {
-                let effect = sql::transaction_effect(sql, self.dialect);
-                if matches!(effect, Effect::Begin | Effect::Savepoint) {
-                    self.get_receipt(call)?;
+                if text.begins {
+                    self.before_transaction(sql, text, call)?;
                 }
                 Way::Unchanged
             }
-            _ => Way::Unchanged,
+            Work::Read | Work::Session | Work::Commit | Work::Other => Way::Unchanged,
         };
-        // A standby may have been promoted.
-        self.is_read_only &= !matches!(work, Work::Rows { .. });
-        match way == Way::Unchanged || self.get_receipt(call)? {
-            true => Ok((way, work)),
-            false => Ok((Way::Unchanged, work)),
-        }
+        Ok((way, text))
     }
 
     /// Makes a call on the inner session, and records what it means for the open transaction.
     fn pass<R>(
         &mut self,
-        work: Work,
+        text: Text,
         run: impl FnOnce(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
         // SQLite has no function that writes, so a query that gets no answer can be retried.
-        self.only_reads = work == Work::Read && self.dialect == Dialect::Sqlite;
+        self.only_reads = text.work == Work::Read && self.dialect == Dialect::Sqlite;
+        self.activity.note_sent(text, self.dialect);
         let done = run(self.inner()?).map_err(|error| self.of_rows(error));
         if !matches!(&done, Err(error) if error.outcome() != Outcome::Unknown) {
-            self.note(work);
+            self.activity.note_run(text, self.dialect);
         }
         done
     }
@@ -224,30 +208,19 @@ impl ReceiptSession {
         }
     }
 
-    fn note(&mut self, work: Work) {
-        self.writes = match (work, self.dialect) {
-            (Work::Read | Work::Control | Work::Commit, _) => self.writes,
-            (Work::Rows { .. }, _) | (Work::Atomic | Work::Script, Dialect::Sqlite) => Writes::Yes,
-            (_, Dialect::Sqlite) => self.writes.max(Writes::Perhaps),
-            // These can make a transaction of PostgreSQL read-only.
-            (Work::Session, _) => self.writes.min(Writes::Perhaps),
-            _ => Writes::Perhaps,
-        };
-    }
-
     /// Runs a text without rows for the caller, by `run`.
     fn exec_by(
         &mut self,
-        (way, work): (Way, Work),
+        (way, text): (Way, Text),
         sql: &str,
         call: &Call<'_>,
         mut run: impl FnMut(&mut dyn Session) -> Result<ExecResult>,
     ) -> Result<ExecResult> {
         match way {
-            Way::Unchanged => self.pass(work, run),
+            Way::Unchanged => self.pass(text, run),
             Way::Commit => self.commit(call),
             Way::Recorded | Way::Wrapped => {
-                let result = self.run_in_own(sql, work, call, &mut run)?;
+                let result = self.run_in_own(sql, text, call, &mut run)?;
                 self.commit_own(call).map(|()| result)
             }
         }
@@ -262,11 +235,11 @@ impl ReceiptSession {
         mut run: impl FnMut(&mut dyn Session) -> Result<()>,
     ) -> Result<()> {
         let written = match self.way(sql, call)? {
-            (Way::Unchanged, work) => return self.pass(work, run),
+            (Way::Unchanged, text) => return self.pass(text, run),
             (Way::Commit, _) => self.commit(call)?,
             (Way::Recorded, _) => self.exec_recorded(sql, params, call)?,
-            (Way::Wrapped, work) => {
-                self.run_in_own(sql, work, call, &mut run)?;
+            (Way::Wrapped, text) => {
+                self.run_in_own(sql, text, call, &mut run)?;
                 return self.begin_rows(sql, call);
             }
         };
@@ -283,7 +256,7 @@ impl ReceiptSession {
         let in_transaction = self.in_transaction();
         let mut count = 0;
         for sql in items {
-            match self.work(&sql) {
+            match self.text(&sql).work {
                 Work::Read | Work::Session => {}
                 Work::Control | Work::Commit | Work::Script => break,
                 _ if in_transaction => {}
@@ -295,11 +268,16 @@ impl ReceiptSession {
     }
 
     fn send(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        if let Some(first) = items.first().filter(|_| self.in_transaction()) {
+            let text = self.text(&first.sql);
+            self.before_statement(text, call)?;
+        }
         self.inner()?.start_batch(items, call)?;
         self.sent = items.len();
-        for item in items {
-            let work = self.work(&item.sql);
-            self.note(work);
+        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
+            let text = self.text(&equal[0].sql);
+            self.activity.note_sent(text, self.dialect);
+            self.activity.note_run(text, self.dialect);
         }
         Ok(())
     }
@@ -377,7 +355,7 @@ impl Session for ReceiptSession {
     }
 
     fn transactions_ended(&self) -> u64 {
-        (self.inner.as_deref()).map_or(self.ended, Session::transactions_ended)
+        (self.inner.as_deref()).map_or(self.ended, Session::transactions_ended) - self.own_ended
     }
 
     fn has_session_state(&self) -> bool {
@@ -417,9 +395,12 @@ impl Session for ReceiptSession {
     }
 
     fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
-        let is_unchanged = match self.work(sql) {
+        let is_unchanged = match self.text(sql).work {
             Work::Read => self.own == Own::None,
-            Work::Rows { .. } => self.in_transaction(),
+            // The first write of a transaction may have to get a receipt before it is sent.
+            Work::Rows { .. } => {
+                self.in_transaction() && (self.activity.has_begun || self.has_receipt())
+            }
             _ => false,
         };
         self.inner()
@@ -539,10 +520,13 @@ impl Session for ReceiptSession {
     }
 
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
-        // Without a receipt, BEGIN is a call of its own, which gets one.
-        let is_ready =
-            self.begins || self.in_transaction() || self.has_receipt() || self.is_read_only;
-        (self.dialect != Dialect::Sqlite && is_ready).then_some(self)
+        // If the transaction must get its receipt first, BEGIN is a call of its own.
+        let is_ready = self.dialect != Dialect::Sqlite
+            && (self.begins
+                || self.in_transaction()
+                || self.has_receipt()
+                || !self.store.lacks_second_session());
+        is_ready.then_some(self)
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
@@ -563,9 +547,7 @@ impl Session for ReceiptSession {
     }
 
     fn close(mut self: Box<Self>) {
-        if let Some(owned) = self.owned.take() {
-            self.store.put_back(owned);
-        }
+        self.store.put_back(self.owned.take());
         self.close_inner();
     }
 }

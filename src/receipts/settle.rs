@@ -12,8 +12,10 @@ use crate::net::deadline::Deadline;
 use crate::pool::driver::{Attempt, Backend, RoutingHint, Session, Target, read_rows};
 use crate::pool::inner::retry_backoff;
 use crate::pool::opening::run_on_connect;
-use crate::receipts::table::{KEPT, NAME, Table, results};
+use crate::receipts::store::Owned;
+use crate::receipts::table::{KEPT, NAME, Table, is_missing_table, results};
 use crate::receipts::token::{Receipt, Token};
+use crate::sql::Dialect;
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
@@ -22,7 +24,27 @@ use crate::value::params::ParamsRef;
 const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// PostgreSQL's code for a write in a read-only transaction, as on a standby.
-pub(super) const READ_ONLY: &str = "25006";
+const READ_ONLY: &str = "25006";
+
+/// The commit that is asked about.
+#[derive(Clone, Copy)]
+pub(super) struct Question<'a> {
+    pub(super) receipt: Receipt,
+    /// `None` if it has to be looked for.
+    pub(super) table: Option<&'a Table>,
+    /// On dqlite, if the commit itself was to insert the row: the version of the schema that it would have left.
+    pub(super) schema_version: Option<i64>,
+}
+
+impl<'a> Question<'a> {
+    pub(super) fn about(owned: &'a Owned) -> Self {
+        Question {
+            receipt: owned.receipt,
+            table: Some(&owned.table),
+            schema_version: None,
+        }
+    }
+}
 
 /// Reports whether the write or the commit of a token was applied. The errors are those of [`settle`].
 pub(crate) fn is_applied(
@@ -31,8 +53,13 @@ pub(crate) fn is_applied(
     token: Token,
     call: &Call<'_>,
 ) -> Result<bool> {
+    let question = Question {
+        receipt: token.receipt,
+        table: None,
+        schema_version: None,
+    };
     Ok(
-        match (settle(backend, config, token.receipt, call)?, token.write) {
+        match (settle(backend, config, question, call)?, token.write) {
             (Some(recorded), Some(write)) => {
                 results(&recorded)?.iter().any(|(index, _)| *index == write)
             }
@@ -49,14 +76,14 @@ pub(crate) fn is_applied(
 pub(super) fn settle(
     backend: &dyn Backend,
     config: &Config,
-    receipt: Receipt,
+    question: Question<'_>,
     call: &Call<'_>,
 ) -> Result<Option<String>> {
     let (mut backoff, mut limit) = (retry_backoff(), FIRST_ATTEMPT);
     let mut before = None;
     let error = loop {
         let attempt = call.at_most(Deadline::after(limit));
-        let ask = |session: &mut dyn Session| ask(session, config, receipt, &attempt);
+        let ask = |session: &mut dyn Session| ask(session, config, question, &attempt);
         let error = match with_session(backend, config, &attempt, ask) {
             Ok(answer) => return Ok(answer),
             Err(error) => error,
@@ -85,22 +112,58 @@ pub(super) fn settle(
 fn ask(
     session: &mut dyn Session,
     config: &Config,
-    receipt: Receipt,
+    question: Question<'_>,
     call: &Call<'_>,
 ) -> Result<Option<String>> {
-    let table = Table::find(session, config.dialect(), call)?.ok_or_else(expired)?;
-    session.exec(&table.close(receipt.id), ParamsRef::Positional(&[]), call)?;
+    let tables = match question.table {
+        Some(table) => vec![table.clone()],
+        None => Table::all(session, config.dialect(), call)?,
+    };
+    for table in tables {
+        let row = match close_and_read(session, &table, question, call) {
+            Err(error) if is_missing_table(&error) => None,
+            row => row?,
+        };
+        match row {
+            Some((number, results)) if number == question.receipt.number => {
+                return Ok(Some(results));
+            }
+            Some((number, _)) if number < question.receipt.number => return Ok(None),
+            _ => {}
+        }
+    }
+    Err(expired())
+}
+
+/// Closes a receipt, and returns its number and its results if it has a row.
+fn close_and_read(
+    session: &mut dyn Session,
+    table: &Table,
+    question: Question<'_>,
+    call: &Call<'_>,
+) -> Result<Option<(i64, String)>> {
+    let id = question.receipt.id;
+    let mut statements = match question.schema_version {
+        // If the table is missing, the commit was to create it, so the version is at most the same afterwards.
+        Some(version) => vec![
+            Table::create(Dialect::Sqlite),
+            table.insert_uncommitted(id, version),
+        ],
+        // The first row is closed first, so that it expires first.
+        None if id < 0 => vec![table.close(!id), table.insert_second(id)],
+        None => Vec::new(),
+    };
+    statements.push(table.close(id));
+    for sql in statements {
+        session.exec(&sql, ParamsRef::Positional(&[]), call)?;
+    }
     let mut found = None;
-    read_rows(session, &table.read(receipt.id), call, |row| {
+    read_rows(session, &table.read(id), call, |row| {
         if let [ValueRef::Int(number), ValueRef::Text(results)] = row {
             found = Some((*number, (*results).to_owned()));
         }
     })?;
-    match found {
-        Some((number, results)) if number == receipt.number => Ok(Some(results)),
-        Some((number, _)) if number < receipt.number => Ok(None),
-        _ => Err(expired()),
-    }
+    Ok(found)
 }
 
 fn expired() -> Error {

@@ -1,8 +1,10 @@
 //! The receipts of a pool that no session has.
 //!
 //! A receipt has its row before its first commit is sent. So a row that is missing has expired, and never means that
-//! nothing was applied. A session passes its receipt on when it ends, and a pool removes its rows when it closes.
+//! nothing was applied. Rows are inserted when a write needs one, and never for a reader. A session passes its receipt on
+//! when it ends, and a pool removes its rows when it closes.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::config::Config;
@@ -11,13 +13,12 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{Backend, Session};
-use crate::receipts::settle::{READ_ONLY, with_session};
-use crate::receipts::table::{KEPT, NAME, Table};
+use crate::receipts::settle::with_session;
+use crate::receipts::table::{KEPT, Table, is_missing_table};
 use crate::receipts::token::Receipt;
 use crate::value::params::ParamsRef;
 
-/// The most rows that are inserted at once. On dqlite that needs the write lock, which the program may hold when it
-/// begins a second transaction.
+/// The most rows that are inserted at once.
 const AT_ONCE: u32 = 8;
 
 /// How often a pool that inserts rows also deletes the expired ones.
@@ -26,13 +27,17 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(3600);
 /// The longest that closing a pool waits for its rows to be removed. They expire otherwise.
 const REMOVAL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// SQLite's code for a write after `PRAGMA query_only`.
-const SQLITE_READONLY: i32 = 8;
+/// The longest that a second session may take to insert rows. It may be waiting for the first: for a lock, or for its
+/// connection behind a pooler.
+const SECOND_SESSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Store {
     pub(super) backend: Box<dyn Backend>,
     pub(super) config: Config,
     state: Mutex<State>,
+    /// Whether a second session has failed to insert rows, so that a transaction must get its receipt before it begins.
+    lacks_second_session: AtomicBool,
+    has_warned: AtomicBool,
 }
 
 #[derive(Default)]
@@ -46,15 +51,24 @@ struct State {
 pub(super) struct Owned {
     pub(super) receipt: Receipt,
     pub(super) table: Table,
-    /// When its row was last written.
-    pub(super) used: Moment,
+    /// When its row was last written; `None` if it has none.
+    pub(super) used: Option<Moment>,
 }
 
 impl Owned {
     /// Reports whether its row is far from expiring.
     pub(super) fn is_fresh(&self) -> bool {
-        Moment::recent().since(self.used) < KEPT / 2
+        self.used
+            .is_some_and(|used| Moment::recent().since(used) < KEPT / 2)
     }
+}
+
+/// What to do if there is no table of receipts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfMissing {
+    Create,
+    /// The program may be removing it, or may not write at all.
+    GoWithout,
 }
 
 impl Store {
@@ -63,6 +77,8 @@ impl Store {
             backend,
             config: config.clone(),
             state: Mutex::default(),
+            lacks_second_session: AtomicBool::new(false),
+            has_warned: AtomicBool::new(false),
         }
     }
 
@@ -72,8 +88,13 @@ impl Store {
         std::iter::from_fn(|| free.pop()).find(Owned::is_fresh)
     }
 
-    pub(super) fn put_back(&self, owned: Owned) {
-        self.state.lock().free.push(owned);
+    /// Adds receipts whose rows are committed.
+    pub(super) fn put_back(&self, receipts: impl IntoIterator<Item = Owned>) {
+        let state = &mut *self.state.lock();
+        for owned in receipts.into_iter().filter(Owned::is_fresh) {
+            state.table.get_or_insert_with(|| owned.table.clone());
+            state.free.push(owned);
+        }
     }
 
     /// Forgets the table and the free receipts, because the table was dropped.
@@ -81,69 +102,131 @@ impl Store {
         *self.state.lock() = State::default();
     }
 
-    /// Returns a free receipt or a new one, or `None` if the session cannot write. It has no open transaction.
-    pub(super) fn take(&self, session: &mut dyn Session, call: &Call<'_>) -> Result<Option<Owned>> {
-        if let Some(owned) = self.try_take() {
-            return Ok(Some(owned));
+    /// Returns a new receipt. The session has no open transaction, and the settings that every new one has.
+    pub(super) fn take_new(
+        &self,
+        session: &mut dyn Session,
+        if_missing: IfMissing,
+        call: &Call<'_>,
+    ) -> Result<Option<Owned>> {
+        let mut new = self.insert(session, if_missing, call)?;
+        let first = new.pop();
+        if let Some(first) = &first {
+            self.state.lock().table = Some(first.table.clone());
         }
-        let had_table = self.state.lock().table.is_some();
-        let inserted = self.insert(session, call).or_else(|error| {
-            if !had_table || !is_missing_table(&error) {
-                return Err(error);
-            }
-            self.forget();
-            self.insert(session, call)
-        });
-        match inserted {
-            Ok(owned) => Ok(owned),
-            Err(error) if error.sqlstate() == Some(READ_ONLY) => Ok(None),
-            Err(error) if error.code() == Some(SQLITE_READONLY) => Ok(None),
-            Err(error) => Err(unusable(error.into_rolled_back())),
-        }
+        self.put_back(new);
+        Ok(first)
     }
 
-    fn insert(&self, session: &mut dyn Session, call: &Call<'_>) -> Result<Option<Owned>> {
-        let table = self.table(session, call)?;
-        let now = Moment::recent();
+    /// Like [`take_new`](Store::take_new), in a second session, which gets a quarter of the time that is left.
+    pub(super) fn take_new_elsewhere(
+        &self,
+        if_missing: IfMissing,
+        call: &Call<'_>,
+    ) -> Result<Option<Owned>> {
+        let limit = (call.deadline.remaining()).map_or(SECOND_SESSION_TIMEOUT, |left| {
+            SECOND_SESSION_TIMEOUT.min(left / 4)
+        });
+        let call = call.at_most(Deadline::after(limit));
+        let take = |session: &mut dyn Session| self.take_new(session, if_missing, &call);
+        let taken = with_session(&*self.backend, &self.config, &call, take);
+        let has_no_session = taken
+            .as_ref()
+            .is_err_and(|error| error.kind() != ErrorKind::Database);
+        self.lacks_second_session
+            .store(has_no_session, Ordering::Relaxed);
+        taken
+    }
+
+    pub(super) fn lacks_second_session(&self) -> bool {
+        self.lacks_second_session.load(Ordering::Relaxed)
+    }
+
+    /// Returns a receipt without a row, for a transaction that could get no other. It can show that a commit was applied,
+    /// but not that it was not.
+    pub(super) fn without_row(
+        &self,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Option<Owned>> {
+        let known = self.state.lock().table.clone();
+        let table = match known {
+            Some(table) => Some(table),
+            None => Table::all(session, self.config.dialect(), call)?
+                .into_iter()
+                .next(),
+        };
+        let receipt = Receipt {
+            id: random_id()?,
+            number: 0,
+        };
+        Ok(table.map(|table| Owned {
+            receipt,
+            table,
+            used: None,
+        }))
+    }
+
+    /// Inserts rows, and returns their receipts. No other session may have them before they are committed.
+    pub(super) fn insert(
+        &self,
+        session: &mut dyn Session,
+        if_missing: IfMissing,
+        call: &Call<'_>,
+    ) -> Result<Vec<Owned>> {
+        let known = self.state.lock().table.clone();
+        if let Some(table) = known {
+            match self.insert_into(&table, session, call) {
+                Err(error) if is_missing_table(&error) => self.forget(),
+                inserted => return inserted.map_err(Error::into_rolled_back),
+            }
+        }
+        let table = Table::get(
+            session,
+            self.config.dialect(),
+            if_missing == IfMissing::Create,
+            call,
+        );
+        let inserted = table.and_then(|table| match table {
+            Some(table) => self.insert_into(&table, session, call),
+            None => Ok(Vec::new()),
+        });
+        inserted.map_err(Error::into_rolled_back)
+    }
+
+    fn insert_into(
+        &self,
+        table: &Table,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Vec<Owned>> {
+        let used = Moment::recent();
         let expired_at = self.state.lock().expired_at;
-        if expired_at.is_none_or(|at| now.since(at) > EXPIRY_PERIOD) {
+        if expired_at.is_none_or(|at| used.since(at) > EXPIRY_PERIOD) {
             exec(session, &table.delete_expired(), call)?;
-            self.state.lock().expired_at = Some(now);
+            self.state.lock().expired_at = Some(used);
         }
         let count = self.config.pool.max_conns.min(AT_ONCE);
         let ids = (0..count)
             .map(|_| random_id())
             .collect::<Result<Vec<_>>>()?;
         exec(session, &table.insert(&ids), call)?;
-        let mut new = ids.into_iter().map(|id| Owned {
+        let owned = |id| Owned {
             receipt: Receipt { id, number: 0 },
             table: table.clone(),
-            used: now,
-        });
-        let first = new.next();
-        self.state.lock().free.extend(new);
-        Ok(first)
+            used: Some(used),
+        };
+        Ok(ids.into_iter().map(owned).collect())
     }
 
-    /// Returns the table, and creates it if there is none.
-    fn table(&self, session: &mut dyn Session, call: &Call<'_>) -> Result<Table> {
-        if let Some(table) = self.state.lock().table.clone() {
-            return Ok(table);
+    /// Logs why a write is committed without a receipt, or with one that has no row: the first time as a warning.
+    pub(super) fn log_lack(&self, reason: &Error) {
+        let logger = &self.config.logger;
+        let text = "exactly_once: no row could be inserted for the receipt of a write, so a lost answer may leave its outcome unknown";
+        match self.has_warned.swap(true, Ordering::Relaxed) {
+            true => logger.debug(format_args!("{text}: {reason}")),
+            false => logger.warn(format_args!("{text}: {reason}")),
         }
-        let dialect = self.config.dialect();
-        let table = match Table::find(session, dialect, call)? {
-            Some(table) => table,
-            None => {
-                // It fails in PostgreSQL if another session is just creating the table.
-                let created = exec(session, &Table::create(dialect), call);
-                match (Table::find(session, dialect, call), created) {
-                    (Ok(Some(table)), _) => table,
-                    (_, Err(error)) | (Err(error), _) => return Err(error),
-                    _ => return Err(Error::new(ErrorKind::Busy, "it was dropped meanwhile")),
-                }
-            }
-        };
-        Ok(self.state.lock().table.insert(table).clone())
     }
 
     /// Deletes the rows of the free receipts, for which no token was given.
@@ -166,28 +249,11 @@ fn exec(session: &mut dyn Session, sql: &str, call: &Call<'_>) -> Result<()> {
     (session.exec(sql, ParamsRef::Positional(&[]), call)).map(drop)
 }
 
-/// Reports whether a statement has failed because the table of receipts does not exist.
-pub(super) fn is_missing_table(error: &Error) -> bool {
-    let message = error.message();
-    message.contains(NAME)
-        && (error.sqlstate() == Some("42P01") || message.starts_with("no such table"))
-}
-
-/// Returns the error of a call that was not sent because its receipt cannot be made.
-fn unusable(error: Error) -> Error {
-    if !matches!(error.kind(), ErrorKind::Database | ErrorKind::Constraint) {
-        return error;
-    }
-    (error.with_kind(ErrorKind::Config))
-        .context(format_args!("the option exactly_once needs the table {NAME}"))
-        .and("have it created, with the rights to select, insert, update and delete, as docs/exactly-once.md shows")
-}
-
-/// Returns a number that no other process has, not even a fork of this one.
+/// Returns a number that no other process has, not even a fork of this one. It is not negative.
 fn random_id() -> Result<i64> {
     #[cfg(test)]
     if crate::system::simulated().is_some() {
-        return Ok(fastrand::i64(1 << 62..));
+        return Ok(fastrand::i64(1 << 62..i64::MAX));
     }
     let bytes = ring::rand::generate(&ring::rand::SystemRandom::new())
         .map_err(|_| Error::new(ErrorKind::Internal, "the system gives no random numbers"))?;

@@ -11,6 +11,7 @@ use crate::pool::driver::{ExecResult, Session, read_rows};
 use crate::receipts::token::Receipt;
 use crate::sql::Dialect;
 use crate::value::ValueRef;
+use crate::value::params::ParamsRef;
 
 pub(crate) const NAME: &str = "quorate_receipts";
 
@@ -20,44 +21,131 @@ pub(super) const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 const COLUMNS: &str = "(id bigint PRIMARY KEY, number bigint NOT NULL, results text NOT NULL, \
                        is_open integer NOT NULL, used bigint NOT NULL)";
 
-/// Returns the name with its schema, which does not depend on what a session sets later.
-const FIND_IN_POSTGRES: &str = "SELECT pg_catalog.format('%I.%I', n.nspname, c.relname) FROM pg_catalog.pg_class AS c \
-    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid = pg_catalog.to_regclass('quorate_receipts')";
-const FIND_IN_SQLITE: &str =
-    "SELECT 'main.' || name FROM sqlite_master WHERE name = 'quorate_receipts'";
+/// The role and the user of PostgreSQL's session, as literals.
+pub(super) const IDENTITY: &str = "pg_catalog.quote_literal(pg_catalog.current_setting('role')), \
+                                   pg_catalog.quote_literal(session_user)";
+
+/// The tables of that name in PostgreSQL. Each is named with its schema, which does not depend on what a session sets later.
+const IN_POSTGRES: &str = "pg_catalog.format('%I.%I', n.nspname, c.relname) FROM pg_catalog.pg_class AS c \
+    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.relname = 'quorate_receipts' AND c.relpersistence <> 't'";
+/// The conditions for the one of the session's search path, and for all that it can use, that one first.
+const VISIBLE: &str = "pg_catalog.pg_table_is_visible(c.oid)";
+const USABLE: &str = "pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_catalog.has_table_privilege(c.oid, 'UPDATE') \
+                      ORDER BY pg_catalog.pg_table_is_visible(c.oid) DESC";
+const IN_SQLITE: &str =
+    "SELECT '', '', 'main.' || name FROM sqlite_master WHERE name = 'quorate_receipts'";
 
 /// The result of the write before it, in SQLite: the changed rows and the last row id.
 const RESULT: &str = "changes() || ',' || last_insert_rowid() || ';'";
+
+/// Who a session of PostgreSQL runs as.
+#[derive(Debug, Clone)]
+pub(super) struct Identity {
+    role: String,
+    user: String,
+}
+
+impl Identity {
+    /// Reads the columns of [`IDENTITY`].
+    pub(super) fn of(columns: &[ValueRef<'_>]) -> Option<Self> {
+        match columns {
+            [ValueRef::Text(role), ValueRef::Text(user)] => Some(Identity {
+                role: (*role).to_owned(),
+                user: (*user).to_owned(),
+            }),
+            _ => None,
+        }
+    }
+
+    /// Returns the statements with which a transaction becomes `other`, and those with which it becomes this one again,
+    /// for its deferred triggers.
+    pub(super) fn switch_to(&self, other: &Identity) -> (Vec<String>, Vec<String>) {
+        let (mut there, mut back) = (Vec::new(), Vec::new());
+        // This also resets the role, which old servers do not undo at the end of the transaction (CVE-2024-10978).
+        if self.user != other.user && self.role == "'none'" {
+            there.push("SET LOCAL SESSION AUTHORIZATION DEFAULT".to_owned());
+            back.push(format!("SET LOCAL SESSION AUTHORIZATION {}", self.user));
+        }
+        if self.role != other.role {
+            there.push(format!("SET LOCAL ROLE {}", other.role));
+            back.insert(0, format!("SET LOCAL ROLE {}", self.role));
+        }
+        (there, back)
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct Table {
     name: String,
     /// The expression of the server's time, in seconds since 1970.
     now: &'static str,
+    /// That of the session which has found it, and as which receipts are written.
+    pub(super) identity: Identity,
 }
 
 impl Table {
-    /// Returns the table, if the session finds one.
-    pub(super) fn find(
+    /// Returns the session's table. If there is none, it is created on request.
+    pub(super) fn get(
+        session: &mut dyn Session,
+        dialect: Dialect,
+        creates: bool,
+        call: &Call<'_>,
+    ) -> Result<Option<Table>> {
+        let found = Table::find(session, dialect, VISIBLE, call)?.pop();
+        if found.is_some() || !creates {
+            return Ok(found);
+        }
+        // It fails in PostgreSQL if another session is just creating the table.
+        let created = session.exec(&Table::create(dialect), ParamsRef::Positional(&[]), call);
+        match (Table::find(session, dialect, VISIBLE, call), created) {
+            (Ok(mut found), _) if !found.is_empty() => Ok(found.pop()),
+            (_, Err(error)) | (Err(error), _) => Err(error),
+            _ => Err(Error::new(
+                ErrorKind::Busy,
+                format!("the table {NAME} was dropped meanwhile"),
+            )),
+        }
+    }
+
+    /// Returns the tables that a token may belong to. The pool that has given it may have had another search path.
+    pub(super) fn all(
         session: &mut dyn Session,
         dialect: Dialect,
         call: &Call<'_>,
-    ) -> Result<Option<Table>> {
+    ) -> Result<Vec<Table>> {
+        Table::find(session, dialect, USABLE, call)
+    }
+
+    fn find(
+        session: &mut dyn Session,
+        dialect: Dialect,
+        condition: &str,
+        call: &Call<'_>,
+    ) -> Result<Vec<Table>> {
         let (query, now) = match dialect {
-            Dialect::Sqlite => (FIND_IN_SQLITE, "CAST(strftime('%s', 'now') AS integer)"),
+            Dialect::Sqlite => (
+                IN_SQLITE.to_owned(),
+                "CAST(strftime('%s', 'now') AS integer)",
+            ),
             _ => (
-                FIND_IN_POSTGRES,
+                format!("SELECT {IDENTITY}, {IN_POSTGRES} AND {condition}"),
                 "extract(epoch FROM clock_timestamp())::bigint",
             ),
         };
-        let mut table = None;
-        read_rows(session, query, call, |row| {
-            if let [ValueRef::Text(name)] = row {
+        let mut tables = Vec::new();
+        read_rows(session, &query, call, |row| {
+            if let [identity @ .., ValueRef::Text(name)] = row
+                && let Some(identity) = Identity::of(identity)
+            {
                 let name = (*name).to_owned();
-                table = Some(Table { name, now });
+                tables.push(Table {
+                    name,
+                    now,
+                    identity,
+                });
             }
         })?;
-        Ok(table)
+        Ok(tables)
     }
 
     /// Without row ids, a receipt does not change the last one that the program has inserted.
@@ -69,18 +157,19 @@ impl Table {
     }
 
     pub(super) fn insert(&self, ids: &[i64]) -> String {
-        let Table { name, now } = self;
+        let Table { name, now, .. } = self;
         let rows: Vec<_> = (ids.iter().map(|id| format!("({id}, 0, '', 1, {now})"))).collect();
         format!("INSERT INTO {name} VALUES {}", rows.join(", "))
     }
 
+    /// Returns the statement that deletes these rows, and the second rows that they may have.
     pub(super) fn delete(&self, ids: &[i64]) -> String {
-        let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
+        let ids: Vec<_> = ids.iter().map(|id| format!("{id}, {}", !id)).collect();
         format!("DELETE FROM {} WHERE id IN ({})", self.name, ids.join(", "))
     }
 
     pub(super) fn delete_expired(&self) -> String {
-        let Table { name, now } = self;
+        let Table { name, now, .. } = self;
         format!("DELETE FROM {name} WHERE used < {now} - {}", KEPT.as_secs())
     }
 
@@ -92,7 +181,7 @@ impl Table {
     }
 
     fn upsert(&self, Receipt { id, number }: Receipt, results: &str) -> String {
-        let Table { name, now } = self;
+        let Table { name, now, .. } = self;
         format!(
             "INSERT INTO {name} AS r VALUES ({id}, {number}, {results}, 1, {now}) ON CONFLICT (id) DO UPDATE SET \
              number = CASE WHEN r.is_open = 1 THEN excluded.number END, results = excluded.results, used = excluded.used"
@@ -126,8 +215,28 @@ impl Table {
 
     /// Returns the statement after which no commit with this receipt succeeds. It waits for one that is under way.
     pub(super) fn close(&self, id: i64) -> String {
-        let Table { name, now } = self;
+        let Table { name, now, .. } = self;
         format!("UPDATE {name} SET is_open = 0, used = {now} WHERE id = {id}")
+    }
+
+    /// Returns the statement that inserts a closed second row, unless a commit has inserted one or the first has expired.
+    pub(super) fn insert_second(&self, id: i64) -> String {
+        self.insert_closed(id, &format!("{} WHERE id = {}", self.name, !id))
+    }
+
+    /// Returns the statement that inserts a closed row, unless a commit has inserted one or the schema has changed since.
+    pub(super) fn insert_uncommitted(&self, id: i64, schema_version: i64) -> String {
+        self.insert_closed(
+            id,
+            &format!("pragma_schema_version WHERE schema_version <= {schema_version}"),
+        )
+    }
+
+    fn insert_closed(&self, id: i64, proof: &str) -> String {
+        let Table { name, now, .. } = self;
+        format!(
+            "INSERT INTO {name} SELECT {id}, 0, '', 0, {now} FROM {proof} ON CONFLICT (id) DO NOTHING"
+        )
     }
 
     /// Returns the query for the number and the results of a closed receipt.
@@ -135,6 +244,13 @@ impl Table {
         let name = &self.name;
         format!("SELECT number, results FROM {name} WHERE id = {id} AND is_open = 0")
     }
+}
+
+/// Reports whether a statement has failed because the table of receipts does not exist, or its schema.
+pub(super) fn is_missing_table(error: &Error) -> bool {
+    let message = error.message();
+    message.contains(NAME)
+        && (error.sqlstate() == Some("42P01") || message.starts_with("no such table"))
 }
 
 /// Reads what was recorded for a commit that is applied: the index of each write in its group, and its result. A write that

@@ -43,6 +43,11 @@ pub(crate) struct Token {
 }
 
 impl Token {
+    #[cfg(test)]
+    pub(crate) fn is_of_first_commit(self) -> bool {
+        self.receipt.number == 1
+    }
+
     /// Reads a token, also with blanks or quotes around it and in capitals.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let read = || {

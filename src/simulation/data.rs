@@ -68,6 +68,7 @@ impl Statement {
             "SELECT 1 WHERE pg_catalog.to_regclass('_pico_instance') IS NOT NULL" | DEFINITIONS => {
                 Statement::Nothing
             }
+            _ if sql.contains("pg_locks") => Statement::One,
             _ if sql.contains("CREATE VIRTUAL") => Statement::Nothing,
             _ => {
                 if let Some(own) = receipts::Statement::parse(sql) {

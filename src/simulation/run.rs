@@ -8,6 +8,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::Pool;
+use crate::error::ErrorKind;
 use crate::simulation::checker::check;
 use crate::simulation::data::INSERT;
 use crate::simulation::dqlite::{self, Dqlite};
@@ -339,6 +340,14 @@ fn settle(pool: &Pool, calls: &mut [Call], faults: &mut Vec<String>) {
             match pool.within(3 * ENOUGH).settle(&token.to_string()) {
                 Ok(true) => *told = CallResult::Done,
                 Ok(false) => *told = CallResult::Refused,
+                // It has read before it wrote, so its commit may have had to insert the row (docs/exactly-once.md).
+                Err(error)
+                    if error.kind() == ErrorKind::NoRows
+                        && token.is_of_first_commit()
+                        && matches!(call.kind, Kind::Transaction { deferred: true, .. }) =>
+                {
+                    *told = CallResult::Unknown;
+                }
                 Err(error) => faults.push(format!("unsettled: {error}")),
             }
         }

@@ -15,7 +15,7 @@ const GRAMMAR: [&str; 38] = [
 
 /// PostgreSQL's common functions that write nothing, and its types with a length, in alphabetical order.
 #[rustfmt::skip]
-const HARMLESS_FUNCTIONS: [&str; 258] = [
+const HARMLESS_FUNCTIONS: [&str; 261] = [
     "abs", "age", "array_agg", "array_append", "array_cat", "array_dims", "array_fill", "array_length",
     "array_lower", "array_ndims", "array_position", "array_positions", "array_prepend", "array_remove",
     "array_replace", "array_to_json", "array_to_string", "array_upper", "ascii", "avg", "bit", "bit_and",
@@ -25,8 +25,8 @@ const HARMLESS_FUNCTIONS: [&str; 258] = [
     "cume_dist", "current_database", "current_schema", "current_setting", "current_time", "current_timestamp",
     "date", "date_add", "date_bin", "date_part", "date_trunc", "decimal", "decode", "degrees", "dense_rank", "div",
     "encode", "every", "exp", "extract", "first_value", "float", "floor", "format", "format_type", "gcd",
-    "gen_random_uuid", "generate_series", "generate_subscripts", "greatest", "grouping", "has_table_privilege",
-    "host", "inet_server_addr", "initcap", "interval", "isfinite", "json_agg", "json_array_elements",
+    "gen_random_uuid", "generate_series", "generate_subscripts", "greatest", "grouping", "has_schema_privilege",
+    "has_table_privilege", "host", "inet_server_addr", "initcap", "interval", "isfinite", "json_agg", "json_array_elements",
     "json_array_elements_text", "json_array_length", "json_build_array", "json_build_object", "json_each",
     "json_each_text", "json_extract_path", "json_extract_path_text", "json_object", "json_object_agg",
     "json_object_keys", "json_strip_nulls", "json_typeof", "jsonb_agg", "jsonb_array_elements",
@@ -41,7 +41,7 @@ const HARMLESS_FUNCTIONS: [&str; 258] = [
     "overlay", "percent_rank", "percentile_cont", "percentile_disc", "pg_backend_pid", "pg_database_size",
     "pg_get_constraintdef", "pg_get_expr", "pg_get_indexdef", "pg_get_serial_sequence", "pg_get_viewdef",
     "pg_is_in_recovery", "pg_relation_size", "pg_size_pretty", "pg_sleep", "pg_sleep_for", "pg_sleep_until",
-    "pg_table_size", "pg_total_relation_size", "pg_typeof", "pi", "plainto_tsquery", "position", "power",
+    "pg_table_is_visible", "pg_table_size", "pg_total_relation_size", "pg_typeof", "pi", "plainto_tsquery", "position", "power",
     "quote_ident", "quote_literal", "quote_nullable", "radians", "random", "range_agg", "rank", "regexp_count",
     "regexp_instr", "regexp_like", "regexp_match", "regexp_matches", "regexp_replace", "regexp_split_to_array",
     "regexp_split_to_table", "regexp_substr", "regr_slope", "repeat", "replace", "right", "round",
@@ -50,7 +50,8 @@ const HARMLESS_FUNCTIONS: [&str; 258] = [
     "string_to_table", "strpos", "substr", "substring", "sum", "tan", "time", "timestamp", "timestamptz", "to_char",
     "to_date", "to_hex", "to_json", "to_jsonb", "to_number", "to_regclass", "to_timestamp", "to_tsquery",
     "to_tsvector", "transaction_timestamp", "translate", "trim", "trim_array", "trim_scale", "trunc", "ts_headline",
-    "ts_rank", "ts_rank_cd", "unnest", "upper", "var_pop", "var_samp", "varbit", "varchar", "variance", "version",
+    "ts_rank", "ts_rank_cd", "txid_current_if_assigned",
+    "unnest", "upper", "var_pop", "var_samp", "varbit", "varchar", "variance", "version",
     "websearch_to_tsquery", "width_bucket",
 ];
 

@@ -90,5 +90,5 @@ pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,
 };
-pub(crate) use crate::sql::work::{Work, work};
+pub(crate) use crate::sql::work::{Work, drops, work};
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

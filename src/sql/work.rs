@@ -4,10 +4,11 @@ use crate::sql::commits::{Commits, commits};
 use crate::sql::copy::{CopyDirection, copy_statement};
 use crate::sql::dialect::Dialect;
 use crate::sql::functions::is_plain_read;
+use crate::sql::session::changes_session;
 use crate::sql::shape::{Keyword, Statements, shape};
 use crate::sql::sqlite::may_optimize;
 use crate::sql::transaction::{Effect, may_end_transaction, transaction_effect};
-use crate::sql::words::any_statement;
+use crate::sql::words::{Statement, any_statement};
 
 /// The work of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,9 +17,11 @@ pub(crate) enum Work {
     Read,
     /// One INSERT, UPDATE, DELETE or MERGE.
     Rows { returning: bool },
-    /// Anything else that may write, and that does the same within a transaction as outside of one.
+    /// Anything else that is there to write, and that does the same within a transaction as outside of one.
+    Write,
+    /// Like `Write`, but only PostgreSQL can tell whether it has written, as after a call of a function.
     Atomic,
-    /// A setting, a cursor or a lock of PostgreSQL.
+    /// A setting, a cursor or a lock of PostgreSQL; the definition of something temporary in SQLite.
     Session,
     /// One BEGIN, SAVEPOINT, RELEASE or ROLLBACK.
     Control,
@@ -36,6 +39,17 @@ pub(crate) enum Work {
 const OF_SESSION: [&str; 11] = [
     "close", "deallocate", "declare", "fetch", "listen", "lock", "move", "reset", "set", "show", "unlisten",
 ];
+
+/// Those that are there to write.
+#[rustfmt::skip]
+const WRITING: [&str; 13] = [
+    "alter", "comment", "create", "delete", "drop", "grant", "insert", "merge", "notify", "refresh", "revoke", "truncate", "update",
+];
+
+/// Reports whether a statement of a text is a DROP.
+pub(crate) fn drops(sql: &str, dialect: Dialect) -> bool {
+    any_statement(sql, dialect, |one| one.is_word(0, &["drop"]))
+}
 
 pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
     let shape = shape(sql, dialect);
@@ -60,7 +74,8 @@ pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
     if dialect == Dialect::Sqlite {
         return match shape.verb {
             Keyword::Explain => Work::Read,
-            Keyword::Ddl => Work::Atomic,
+            Keyword::Ddl if changes_session(sql, dialect) => Work::Session,
+            Keyword::Ddl => Work::Write,
             _ if is_query && !may_optimize(sql) => Work::Read,
             _ => Work::Other,
         };
@@ -70,9 +85,10 @@ pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
         // A COPY within a COPY is no query, and must not be followed to any depth.
         let reads =
             |query| copy_statement(query, dialect).is_none() && work(query, dialect) == Work::Read;
-        return match copy.direction == CopyDirection::Out && query.is_none_or(reads) {
-            true => Work::Read,
-            false => Work::Atomic,
+        return match copy.direction {
+            CopyDirection::Out if query.is_none_or(reads) => Work::Read,
+            CopyDirection::Out => Work::Atomic,
+            _ => Work::Write,
         };
     }
     let has_write = || {
@@ -86,7 +102,11 @@ pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
     } else if !any_statement(sql, dialect, |one| !one.is_word(0, &OF_SESSION)) {
         Work::Session
     } else if commits(sql, dialect).0 == Commits::AtEnd && !controls {
-        Work::Atomic
+        let writes = |one: &Statement<'_>| one.is_word(0, &WRITING) || one.has(&["pg_notify"]);
+        match any_statement(sql, dialect, writes) {
+            true => Work::Write,
+            false => Work::Atomic,
+        }
     } else {
         Work::Other
     }
@@ -116,20 +136,22 @@ mod tests {
             ("SELECT optimize(t) FROM t", Work::Other, Work::Atomic),
             ("insert into t values (1);", rows(false), rows(false)),
             ("DELETE FROM t RETURNING a", rows(true), rows(true)),
-            ("CREATE TABLE t (a int)", Work::Atomic, Work::Atomic),
+            ("CREATE TABLE t (a int)", Work::Write, Work::Write),
+            ("CREATE TEMP TABLE t (a int)", Work::Session, Work::Write),
+            ("SELECT pg_notify('a', 'b')", Work::Read, Work::Write),
             (
                 "CREATE INDEX CONCURRENTLY i ON t (a)",
-                Work::Atomic,
+                Work::Write,
                 Work::Other,
             ),
-            ("DELETE FROM a; DELETE FROM b", Work::Script, Work::Atomic),
+            ("DELETE FROM a; DELETE FROM b", Work::Script, Work::Write),
             ("BEGIN; DELETE FROM a; COMMIT", Work::Script, Work::Script),
             ("BEGIN", Work::Control, Work::Control),
             ("RELEASE a", Work::Control, Work::Control),
             ("ROLLBACK", Work::Control, Work::Control),
             ("commit;", Work::Commit, Work::Commit),
             ("END TRANSACTION", Work::Commit, Work::Commit),
-            ("COPY t FROM STDIN", Work::Other, Work::Atomic),
+            ("COPY t FROM STDIN", Work::Other, Work::Write),
             ("COPY t (a) TO STDOUT", Work::Other, Work::Read),
             ("COPY (SELECT f()) TO STDOUT", Work::Other, Work::Atomic),
             ("VACUUM", Work::Other, Work::Other),
@@ -139,7 +161,8 @@ mod tests {
             assert_eq!(work(text, Dialect::Postgres), in_postgres, "{text}");
         }
         for text in ["CALL p()", "PREPARE TRANSACTION 'a'", "COMMIT PREPARED 'a'"] {
-            assert_ne!(work(text, Dialect::Postgres), Work::Atomic, "{text}");
+            let work = work(text, Dialect::Postgres);
+            assert!(!matches!(work, Work::Atomic | Work::Write), "{text}");
         }
         assert_eq!(work("COMMIT AND CHAIN", Dialect::Postgres), Work::Control);
     }

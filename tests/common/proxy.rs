@@ -76,6 +76,8 @@ struct Settings {
     stall: bool,
     /// The direction of the latest hold, and the number of bytes that pass before it; `None` after a release.
     hold: Option<(Direction, u64)>,
+    /// The text of the next request that is lost, or whose reply is.
+    loss: Option<(Direction, &'static str)>,
     orders: Orders,
 }
 
@@ -171,6 +173,16 @@ impl Proxy {
     /// [`release`](Proxy::release). New connections are not affected.
     pub fn hold_after(&self, direction: Direction, bytes: u64) {
         self.set_hold(Some((direction, bytes)));
+    }
+
+    /// Ends the next connection whose client sends `text`: in place of that request, or of the first bytes of its reply.
+    pub fn lose(&self, direction: Direction, text: &'static str) {
+        self.shared.settings().loss = Some((direction, text));
+    }
+
+    /// Reports whether the request of the latest [`lose`](Proxy::lose) has come.
+    pub fn has_lost(&self) -> bool {
+        self.shared.settings().loss.is_none()
     }
 
     /// Forwards the bytes that a hold has kept.
@@ -304,6 +316,8 @@ struct Connection<'a> {
     followed_orders: Orders,
     /// Whether the client's next bytes begin a round trip.
     turn: bool,
+    /// Whether the server's next bytes end it.
+    loses_reply: bool,
 }
 
 /// One direction: the data that was read and not yet written, each piece with the time when it is due.
@@ -340,6 +354,7 @@ impl<'a> Connection<'a> {
             to_client: Flow::default(),
             followed_orders,
             turn: true,
+            loses_reply: false,
         })
     }
 
@@ -360,6 +375,9 @@ impl<'a> Connection<'a> {
             }
             self.read_client(settings.delay_to_server)?;
             self.read_server(settings.delay_to_client)?;
+            if self.is_lost() {
+                return Ok(());
+            }
             self.to_server.write(&mut self.server, None)?;
             let cut = settings.cut_after;
             let written = self.to_client.write(&mut self.client, cut)?;
@@ -379,6 +397,20 @@ impl<'a> Connection<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Reports whether what has just been read is to be lost.
+    fn is_lost(&mut self) -> bool {
+        let has_text = |(_, text): &mut (Direction, &str)| {
+            let mut pieces = self.to_server.held.iter();
+            pieces.any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(*text))
+        };
+        match self.shared.settings().loss.take_if(has_text) {
+            Some((Direction::ToServer, _)) => return true,
+            Some((Direction::ToClient, _)) => self.loses_reply = true,
+            None => {}
+        }
+        self.loses_reply && !self.to_client.held.is_empty()
     }
 
     /// Follows new orders. Returns true if that ends the connection.

@@ -12,22 +12,22 @@ use crate::common::proxy::{Direction, Proxy};
 use crate::common::wait_for;
 
 const LONG: Duration = Duration::from_secs(60);
-const INSERT: &str = "INSERT INTO t VALUES (?)";
-const OPTIONS: &str = "exactly_once=on&placeholders=question&timeout=60s";
+pub(crate) const INSERT: &str = "INSERT INTO t VALUES (?)";
+pub(crate) const OPTIONS: &str = "exactly_once=on&placeholders=question&timeout=60s";
 
-fn count(pool: &Pool, what: &str) -> i64 {
+pub(crate) fn count(pool: &Pool, what: &str) -> i64 {
     pool.query_row(format!("SELECT count(*) FROM {what}"), ())
         .unwrap()
 }
 
-fn postgres_url(server: &PostgresCluster, user: &str) -> String {
+pub(crate) fn postgres_url(server: &PostgresCluster, user: &str) -> String {
     format!(
         "postgres://{user}:secret@{}/postgres?{OPTIONS}",
         server.address()
     )
 }
 
-fn start_postgres() -> PostgresCluster {
+pub(crate) fn start_postgres() -> PostgresCluster {
     let options = PostgresOptions::new().with_standbys();
     let options = options
         .user("app", "secret", Auth::Scram)
@@ -40,7 +40,7 @@ fn start_postgres() -> PostgresCluster {
 }
 
 /// Runs `test` with the address and the connection string of each database, which has the table `t`.
-fn on_both(test: impl Fn(&str, &str)) {
+pub(crate) fn on_both(test: impl Fn(&str, &str)) {
     let (cluster, postgres) = (Cluster::start(1), start_postgres());
     let dqlite = format!("dqlite://{}/app?{OPTIONS}", cluster.address(0));
     for (address, url) in [
@@ -68,10 +68,7 @@ fn the_table_follows_the_connections_and_is_made_again() {
         assert_eq!(count(&other, "quorate_receipts"), 2);
         pool.exec(INSERT, [10]).unwrap();
         other.exec("DROP TABLE quorate_receipts", ()).unwrap();
-        if let Err(error) = pool.exec(INSERT, [11]) {
-            assert!(error.is_retryable(), "{error}");
-            pool.exec(INSERT, [11]).unwrap();
-        }
+        pool.exec(INSERT, [11]).unwrap();
         assert_eq!(count(&other, "t"), 12);
         other
             .exec(

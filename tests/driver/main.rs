@@ -15,6 +15,7 @@ mod moving_from_rusqlite;
 mod new_connections;
 #[cfg(feature = "r2d2")]
 mod r2d2;
+mod receipts;
 mod released;
 mod retryable_transactions;
 mod secrets;

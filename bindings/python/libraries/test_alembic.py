@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 import sqlalchemy as sa
 from alembic import command
 from alembic.config import Config
@@ -43,7 +44,9 @@ def downgrade():
 '''
 
 
-def test_migrations(engine_url: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("exactly_once", ["off", "on"])
+def test_migrations(engine_url: str, exactly_once: str, tmp_path: Path) -> None:
+    engine_url += f"{'&' if '?' in engine_url else '?'}exactly_once={exactly_once}"
     config = Config(tmp_path / "alembic.ini")
     command.init(config, str(tmp_path / "migrations"))
     config.set_main_option("sqlalchemy.url", engine_url.replace("%", "%%"))

@@ -52,7 +52,9 @@ impl ClusterClient {
         mut progress: impl FnMut(u64, u64),
     ) -> Result<u64> {
         let source = Source::open(file.as_ref())?;
-        let config = self.config_of(name)?;
+        let mut config = self.config_of(name)?;
+        // The file may have a table of receipts, and the steps of a large one tell by themselves what was committed.
+        config.pool.exactly_once = false;
         let mut copy = Copy {
             objects: objects(&source, &config)?,
             total: source.count()?,

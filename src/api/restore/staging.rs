@@ -6,6 +6,7 @@ use crate::api::restore::source::quoted;
 use crate::connection::Connection;
 use crate::connection::transaction::Transaction;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::receipts::table::NAME as RECEIPTS;
 use crate::sql::TransactionMode;
 use crate::value::convert::FromRow;
 
@@ -175,15 +176,17 @@ pub(super) fn begin(connection: &mut Connection) -> Result<Transaction<'_>> {
 /// Fails unless the database is empty, apart from what an interrupted restore has left, which is removed.
 pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> {
     let is_interrupted = progress(target)?.is_some();
-    // SQLite's own tables cannot be dropped.
+    // SQLite's own tables cannot be dropped. The table of receipts is all that a program leaves which drops its own.
     let sql = format!(
-        "SELECT count(*) FROM sqlite_master WHERE tbl_name NOT GLOB 'sqlite_*' AND NOT (? AND {IS_STAGED})"
+        "SELECT count(*) FROM sqlite_master WHERE tbl_name NOT GLOB 'sqlite_*' AND tbl_name <> '{RECEIPTS}' \
+         AND NOT (? AND {IS_STAGED})"
     );
     let (objects,): (i64,) = target.query_row(sql, (is_interrupted,))?;
     if objects > 0 {
         let text = format!("the database {database} is not empty: restore into a new one");
         return Err(Error::new(ErrorKind::Misuse, text));
     }
+    target.exec(format!("DROP TABLE IF EXISTS {RECEIPTS}"), ())?;
     drop_staged(target)
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct Evidence {
     /// The number of command tags that a successful response has, and the number that have arrived.
     pub(crate) statements: u32,
     pub(crate) completed: u32,
+    /// The number of tags that are still to come before those, for statements of the driver.
+    pub(crate) before: u32,
     /// Whether a tag has shown that the work before it is beyond the reach of a later error.
     pub(crate) has_kept: bool,
     /// Whether the server has reported a failed transaction after the error.
@@ -103,6 +105,7 @@ impl Evidence {
             has_begun: false,
             statements,
             completed: 0,
+            before: 0,
             has_kept: false,
             has_failed_transaction: false,
         }
@@ -111,6 +114,10 @@ impl Evidence {
     /// Records a command tag, with its NUL.
     #[inline]
     pub(crate) fn complete(&mut self, tag: &[u8]) {
+        if self.before > 0 {
+            self.before -= 1;
+            return;
+        }
         self.completed = self.completed.saturating_add(1);
         self.has_kept |= matches!(
             tag,

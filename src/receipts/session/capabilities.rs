@@ -13,7 +13,9 @@ use crate::pool::capabilities::{
     Tokens, TypedParams,
 };
 use crate::pool::driver::{ExecResult, Session};
-use crate::receipts::session::{Own, ReceiptSession, Way, Writes};
+use crate::receipts::activity::Activity;
+use crate::receipts::session::{Own, ReceiptSession, Way};
+use crate::receipts::store::IfMissing;
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 
@@ -91,7 +93,7 @@ impl SingleWriter for ReceiptSession {
     }
 
     fn next_tokens(&mut self, call: &Call<'_>) -> Result<Option<Tokens>> {
-        self.get_receipt(call)?;
+        self.get_receipt(IfMissing::Create, call)?;
         let receipt = self.owned.as_ref().map(|owned| owned.receipt.next());
         Ok(receipt.map(|receipt| Box::new(move |index| receipt.token(Some(index))) as Tokens))
     }
@@ -110,7 +112,7 @@ impl DeferredBegin for ReceiptSession {
     fn begin_with(&mut self, sql: &str) -> bool {
         let later = self.inner().ok().and_then(Session::deferred_begin);
         self.begins = later.is_some_and(|later| later.begin_with(sql));
-        self.writes = Writes::No;
+        (self.activity, self.opening) = (Activity::NONE, None);
         self.begins
     }
 
@@ -158,8 +160,8 @@ impl TypedParams for ReceiptSession {
     ) -> Result<Option<ExecResult>> {
         let mut run = |inner: &mut dyn Session| typed(inner)?.exec_each(sql, sets, call);
         let result = match self.way(sql, call)? {
-            (Way::Wrapped, work) => self.run_in_own(sql, work, call, &mut run)?,
-            (Way::Unchanged, work) => return self.pass(work, run),
+            (Way::Wrapped, text) => self.run_in_own(sql, text, call, &mut run)?,
+            (Way::Unchanged, text) => return self.pass(text, run),
             (Way::Commit | Way::Recorded, _) => return Ok(None),
         };
         match result {

@@ -34,11 +34,11 @@ impl ReceiptSession {
 impl Copying for ReceiptSession {
     fn start_copy(&mut self, request: &CopyRequest<'_>, call: &Call<'_>) -> Result<CopyStart> {
         let mut start = |inner: &mut dyn Session| copying(inner)?.start_copy(request, call);
-        let (way, work) = self.way(request.sql, call)?;
+        let (way, text) = self.way(request.sql, call)?;
         if way != Way::Wrapped {
-            return self.pass(work, start);
+            return self.pass(text, start);
         }
-        let started = self.run_in_own(request.sql, work, call, &mut start)?;
+        let started = self.run_in_own(request.sql, text, call, &mut start)?;
         if self.own == Own::Rows {
             self.own = Own::Copy;
         }

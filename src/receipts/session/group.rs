@@ -5,6 +5,7 @@ use crate::net::call::Call;
 use crate::pool::capabilities::{Shared, Together};
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::session::commit::for_answer;
+use crate::receipts::settle::Question;
 use crate::receipts::table;
 use crate::value::params::BatchItem;
 
@@ -30,7 +31,10 @@ impl ReceiptSession {
             Ok(Together {
                 results,
                 recorded: Err(error),
-            }) => (results, self.after_lost_answer(receipt, error, call)),
+            }) => (
+                results,
+                self.after_lost_answer(Question::about(&owned), error, call),
+            ),
             Err(error) => return Err(self.not_recorded(owned, error, call)),
         };
         let applied = match recorded.and_then(|recorded| table::results(&recorded)) {

@@ -7,9 +7,11 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::Recorded;
 use crate::pool::driver::{ExecResult, Session};
+use crate::receipts::activity::Text;
 use crate::receipts::session::commit::{NO_PARAMS, for_answer};
 use crate::receipts::session::{Last, Own, ReceiptSession};
-use crate::receipts::store::Owned;
+use crate::receipts::settle::Question;
+use crate::receipts::store::{IfMissing, Owned};
 use crate::receipts::table;
 use crate::sql::{self, Dialect, Work};
 use crate::value::params::ParamsRef;
@@ -38,6 +40,26 @@ impl ReceiptSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
+        match self.try_recorded(sql, params, call) {
+            // Its receipt was closed, or the table dropped.
+            Err(error)
+                if error.kind() == ErrorKind::Busy && self.owned.is_none() && !self.is_broken() =>
+            {
+                match self.get_receipt(IfMissing::Create, call)? {
+                    true => self.try_recorded(sql, params, call),
+                    false => self.inner()?.exec(sql, params, call),
+                }
+            }
+            done => done,
+        }
+    }
+
+    fn try_recorded(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
         let owned = self.next_receipt()?;
         let recording = owned.table.recording(owned.receipt);
         let recorded = (self.writer()?).exec_recorded(sql, params, &recording, &for_answer(call));
@@ -47,7 +69,9 @@ impl ReceiptSession {
                 self.keep_used(owned);
                 results
             }
-            Ok(Recorded::InDoubt(error)) => self.after_lost_answer(owned.receipt, error, call)?,
+            Ok(Recorded::InDoubt(error)) => {
+                self.after_lost_answer(Question::about(&owned), error, call)?
+            }
             // No receipt tells of a write that fails and keeps some rows.
             Ok(Recorded::KeepsRows) => {
                 self.owned = Some(owned);
@@ -61,14 +85,6 @@ impl ReceiptSession {
             .ok_or_else(table::without_result)
     }
 
-    /// Takes the session's receipt, as its next commit leaves it.
-    pub(super) fn next_receipt(&mut self) -> Result<Owned> {
-        let missing = || Error::new(ErrorKind::Internal, "a write of dqlite has no receipt");
-        let mut owned = self.owned.take().ok_or_else(missing)?;
-        owned.receipt = owned.receipt.next();
-        Ok(owned)
-    }
-
     /// Closes a session that has broken amid a transaction of the driver, which must not be taken for one of the program.
     pub(super) fn close_if_in_transaction(&mut self) {
         if self.in_transaction() {
@@ -79,7 +95,12 @@ impl ReceiptSession {
     /// Returns the error of writes of dqlite that were not applied.
     pub(super) fn not_recorded(&mut self, owned: Owned, error: Error, call: &Call<'_>) -> Error {
         if error.kind() != ErrorKind::Timeout || call.check().is_err() {
-            return self.refused(owned, error);
+            return match self.keep_refused(owned, &error) {
+                true => error,
+                // A retry gets another receipt, and creates the table again.
+                false => (error.with_kind(ErrorKind::Busy))
+                    .context("the receipt of the option exactly_once cannot be written"),
+            };
         }
         // Only the wait for an answer has ended, and the rest of the time is for another attempt.
         self.owned = Some(owned);
@@ -92,19 +113,20 @@ impl ReceiptSession {
     pub(super) fn run_in_own<R>(
         &mut self,
         sql: &str,
-        work: Work,
+        text: Text,
         call: &Call<'_>,
         run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
-        self.note(work);
+        self.activity.note_sent(text, self.dialect);
+        self.activity.note_run(text, self.dialect);
         let has_code = |error: &Error, codes: [&str; 2]| {
             error.sqlstate().is_some_and(|code| codes.contains(&code))
         };
-        match self.try_in_own(sql, call, run) {
+        match self.try_in_own(sql, text, call, run) {
             Err(error) if self.is_broken() => Err(error),
             Err(error) if has_code(&error, NEEDS_NO_TRANSACTION) => run(self.inner()?),
             Err(error) if error.kind() == ErrorKind::Busy && has_code(&error, OUTDATED) => {
-                self.try_in_own(sql, call, run)
+                self.try_in_own(sql, text, call, run)
             }
             done => done,
         }
@@ -113,11 +135,12 @@ impl ReceiptSession {
     fn try_in_own<R>(
         &mut self,
         sql: &str,
+        text: Text,
         call: &Call<'_>,
         run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
-        let begin = match self.dialect {
-            Dialect::Sqlite => "BEGIN IMMEDIATE",
+        let begin = match (self.dialect, text.work) {
+            (Dialect::Sqlite, Work::Rows { .. }) => "BEGIN IMMEDIATE",
             _ => "BEGIN",
         };
         self.own = Own::Running;

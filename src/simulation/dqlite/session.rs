@@ -423,7 +423,8 @@ fn send_rows(connection: usize, columns: usize, rows: &[Vec<Value>], network: &m
             .collect();
         let cells: Vec<&[RowValue<'_>]> = cells.iter().map(|cell| &cell[..]).collect();
         let mut bytes = Vec::new();
-        encode_part(&["n", "m"][..columns], &cells, is_last, &mut bytes).expect("rows of ours");
+        encode_part(&["n", "m", "l"][..columns], &cells, is_last, &mut bytes)
+            .expect("rows of ours");
         network.answer(connection, bytes);
         if is_last {
             return;

@@ -324,7 +324,8 @@ impl Postgres {
                 let text = "cannot execute INSERT in a read-only transaction";
                 return self.fail(connection, "25006", text, network);
             }
-            if *self.lock.get_or_insert(connection) != connection {
+            let is_free = matches!(statement, Statement::Receipts(own) if own.needs_no_lock());
+            if !is_free && *self.lock.get_or_insert(connection) != connection {
                 session.wait = Some(Wait::Lock);
                 self.queue.push_back(connection);
                 return;

@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from quorate._statements import quoted
+from quorate._statements import RECEIPTS_TABLE, quoted
 
 Query = Callable[[str, tuple[Any, ...]], Iterable[tuple[Any, ...]]]
 
-_OBJECTS = "SELECT type, name, sql FROM main.sqlite_master WHERE sql IS NOT NULL AND name LIKE ? ORDER BY rowid"
+_OBJECTS = (
+    "SELECT type, name, sql FROM main.sqlite_master "
+    f"WHERE sql IS NOT NULL AND name LIKE ? AND name <> '{RECEIPTS_TABLE}' ORDER BY rowid"
+)
 # SQLite's `quote` ends a text at its first NUL, and before 3.42 writes an infinite number as a word.
 _LITERAL = (
     "CASE WHEN typeof({0}) = 'text' AND instr(CAST({0} AS BLOB), x'00') "

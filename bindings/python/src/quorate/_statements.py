@@ -10,6 +10,9 @@ from quorate import _declarations as c
 from quorate._errors import invoke
 from quorate._library import library
 
+RECEIPTS_TABLE = "quorate_receipts"
+"""The table of the option `exactly_once`. It is no part of a program's schema."""
+
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
 _WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE"}

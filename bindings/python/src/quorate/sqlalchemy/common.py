@@ -11,6 +11,7 @@ from sqlalchemy import event, exc
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.pool import Pool, QueuePool
 
+from quorate._statements import RECEIPTS_TABLE
 from quorate.connection import Connection
 
 
@@ -40,6 +41,11 @@ class OverQuorate:
     def own(dbapi_connection: Any) -> Any:
         """Return the driver's connection. SQLAlchemy's pool may pass a proxy for it."""
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
+
+    def get_table_names(self, connection: Any, schema: str | None = None, **options: Any) -> list[str]:
+        """Return the tables without the driver's own, which Alembic and `drop_all` would drop."""
+        names: list[str] = super().get_table_names(connection, schema, **options)  # type: ignore[misc]
+        return [name for name in names if name != RECEIPTS_TABLE]
 
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
