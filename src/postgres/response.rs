@@ -157,9 +157,19 @@ impl Response {
         self
     }
 
+    /// Reports whether the server has sent an error, and is not ready yet.
+    pub(crate) fn has_error(&self) -> bool {
+        self.error.is_some()
+    }
+
     /// Reports whether a statement before the error has ended a transaction or set a savepoint.
     pub(crate) fn has_kept(&self) -> bool {
         self.evidence.has_kept
+    }
+
+    /// Reports whether statements of the driver, before that of the program, have not all succeeded.
+    pub(crate) fn is_before_statement(&self) -> bool {
+        self.evidence.before > 0
     }
 
     /// Makes this the response to a prepared statement that follows a BEGIN in the same request.

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
+use crate::common::postgres::{Auth, DEADLINE, PostgresCluster, PostgresOptions};
 use crate::common::proxy::Proxy;
+use crate::common::wait_for;
 use quorate::{Config, Deadline, Error, ErrorKind, Outcome, Pool, TransactionMode, Value};
 
 fn start() -> PostgresCluster {
@@ -225,4 +226,74 @@ fn a_wait_for_notifications_ends_with_a_cancellation_or_with_its_pool() {
         waiting.join().unwrap().unwrap_err().kind(),
         ErrorKind::Closed
     );
+}
+
+#[test]
+fn no_change_of_a_type_comes_between_the_question_and_the_rows() {
+    let cluster = start();
+    let pool = open(&cluster.address(), "");
+    pool.exec("CREATE TABLE t (n int)", ()).unwrap();
+    let await_waiting = |sessions| {
+        let waiting = "pg_locks WHERE NOT granted";
+        wait_for("the lock", DEADLINE, || {
+            (count(&pool, waiting) == sessions).then_some(())
+        });
+    };
+    let mut holder = pool.acquire().unwrap();
+    holder.exec("BEGIN; LOCK t", ()).unwrap();
+    // A wait that is given up leaves no lock behind, and neither does a question that fails.
+    let soon = pool.within(std::time::Duration::from_millis(100));
+    assert_eq!(soon.copy_rows("t").unwrap_err().outcome(), Outcome::NotSent);
+    await_waiting(0);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut copy = pool.copy_rows("t").unwrap();
+            copy.write_row((5,)).unwrap();
+            copy.finish().unwrap();
+        });
+        await_waiting(1);
+        scope.spawn(|| pool.exec("ALTER TABLE t ALTER n TYPE real", ()).unwrap());
+        await_waiting(2);
+        holder.exec("COMMIT", ()).unwrap();
+    });
+    assert_eq!(cluster.sql("TABLE t"), "5");
+    let error = holder.copy_rows("t (missing)").unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Rejected, "{error}");
+    cluster.sql("BEGIN; LOCK t NOWAIT; COMMIT");
+    holder.exec("SELECT 1", ()).unwrap();
+}
+
+#[test]
+fn both_formats_store_what_a_parameter_does() {
+    let cluster = start();
+    let pool = open(&cluster.address(), "");
+    let text = |text: &str| Value::Text(text.into());
+    let halfway = 1.0 + f64::from(f32::EPSILON) / 2.0;
+    for (kind, value) in [
+        ("int2", text(" 12 ")),
+        ("int8", text("\t-12\r\n")),
+        ("real", text(" 2.5")),
+        ("numeric", text("2.50 ")),
+        ("date", text(" 2024-02-29 ")),
+        ("timestamptz", text(" 2024-02-29 12:00:00+01 ")),
+        ("text", text(" 12 ")),
+        ("bool", text("tr")),
+        ("bool", text(" OF ")),
+        ("numeric", Value::Float(-0.0)),
+        ("numeric", Value::Float(2.0)),
+        ("real", Value::Float(halfway)),
+    ] {
+        let create = format!("DROP TABLE IF EXISTS t; CREATE TABLE t (v {kind})");
+        pool.exec(create, ()).unwrap();
+        pool.exec("INSERT INTO t VALUES ($1)", (&value,)).unwrap();
+        for format in ["text", "binary"] {
+            let sql = format!("COPY t FROM STDIN (FORMAT {format})");
+            let mut copy = pool.copy_in(sql).unwrap();
+            copy.write_row((&value,)).unwrap();
+            copy.finish().unwrap();
+        }
+        let stored = "SELECT count(*), count(DISTINCT v::text) FROM t";
+        let stored: (i64, i64) = pool.query_row(stored, ()).unwrap();
+        assert_eq!(stored, (3, 1), "{kind}, {value:?}");
+    }
 }
