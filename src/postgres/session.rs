@@ -5,6 +5,7 @@
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
+//! | `commit` | a COMMIT behind statements of the driver |
 //! | `gathered` | many rows of an INSERT as one statement |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
@@ -13,6 +14,7 @@
 //! | `guard` | applies the option `crash_guard`; `leader`: holds back a write to a global table while there is no raft leader |
 
 mod batch;
+mod commit;
 mod copy;
 mod gathered;
 mod guard;
@@ -39,12 +41,13 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, PostgresProtocol, TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, PostgresProtocol, TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Session, UNUSED,
 };
+use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::login::startup::Greeting;
@@ -110,6 +113,10 @@ pub(crate) struct PostgresSession {
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     submitted: Option<(Arc<Prepared>, Response)>,
     copy: Option<Box<copy::RunningCopy>>,
+    /// A request that the server had not passed on in time, until the session is given up.
+    cancel_request: Option<CancelRequest>,
+    /// Whether it has sent the BEGIN with which it leaves a pooler.
+    is_leaving: bool,
 }
 
 impl PostgresSession {
@@ -119,6 +126,7 @@ impl PostgresSession {
         options: Arc<ConnectOptions>,
         greeting: Greeting,
     ) -> Self {
+        options.pooler.note(greeting.key);
         PostgresSession {
             channel,
             address: address.to_owned(),
@@ -146,6 +154,8 @@ impl PostgresSession {
             left_behind: SessionEffect::None,
             submitted: None,
             copy: None,
+            cancel_request: None,
+            is_leaving: false,
         }
     }
 
@@ -525,6 +535,10 @@ impl Session for PostgresSession {
         Some(self)
     }
 
+    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
+        Some(self)
+    }
+
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
         Some(self)
     }
@@ -552,6 +566,9 @@ impl Session for PostgresSession {
     }
 
     fn close(mut self: Box<Self>) {
+        if self.is_leaving && self.channel.stream.is_ours() {
+            return self.close_after_begin();
+        }
         self.give_up();
     }
 }

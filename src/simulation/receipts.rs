@@ -14,8 +14,8 @@ thread_local! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Row {
     number: i64,
-    /// The number of results. Each simulated write has the same.
-    results: i64,
+    /// A bit for the index of each write that has a result. Each simulated write has the same.
+    results: u128,
     is_open: bool,
 }
 
@@ -27,14 +27,17 @@ type Ids = [i64; 16];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Statement {
     Find,
+    /// Asks PostgreSQL whether the transaction has written, and as whom.
+    State,
     Insert(Ids),
-    /// Also for the expired rows, of which there are none.
+    /// With the id, and that of the row which must exist, or 0. The schema never changes.
+    InsertClosed(i64, i64),
+    /// Also for the expired rows, of which there are none, and for CREATE TABLE.
     Delete(Ids),
-    /// With the id, the number, and the number of results.
-    Write(i64, i64, i64),
-    AddResult(i64),
-    /// Fails unless the row is as `Write` has it.
-    Check(i64, i64, i64),
+    /// With the id, the number, and whether it has a result.
+    Write(i64, i64, bool),
+    /// With the id, and the index of the write.
+    AddResult(i64, i64),
     Close(i64),
     Read(i64),
     ReadResults(i64),
@@ -42,13 +45,18 @@ pub(super) enum Statement {
 
 impl Statement {
     pub(super) fn parse(sql: &str) -> Option<Statement> {
+        if sql.contains("txid_current_if_assigned") {
+            return Some(Statement::State);
+        }
         if !sql.contains(NAME) {
             return None;
         }
-        let numbers = sql.split(|c: char| !c.is_ascii_digit());
+        let numbers = sql.split(|c: char| !c.is_ascii_digit() && c != '-');
         let numbers: Vec<i64> = numbers.filter_map(|digits| digits.parse().ok()).collect();
         let mut ids = Ids::default();
-        let large = numbers.iter().filter(|number| **number >= 1 << 62);
+        let large = numbers
+            .iter()
+            .filter(|number| number.unsigned_abs() >= 1 << 62);
         ids.iter_mut()
             .zip(large)
             .for_each(|(id, large)| *id = *large);
@@ -57,15 +65,18 @@ impl Statement {
             "SELECT" if has("SELECT number") => Statement::Read(ids[0]),
             "SELECT" if has("SELECT results") => Statement::ReadResults(ids[0]),
             "SELECT" => Statement::Find,
-            "DELETE" => Statement::Delete(ids),
+            "CREATE" | "DELETE" => Statement::Delete(ids),
             "UPDATE" if has("is_open = 0") => Statement::Close(ids[0]),
-            "UPDATE" => Statement::AddResult(ids[0]),
-            _ if has("NOT EXISTS") => Statement::Check(ids[0], numbers[2], numbers[3]),
-            _ if has("ON CONFLICT") => {
-                Statement::Write(ids[0], numbers[1], has("changes()").into())
-            }
+            "UPDATE" => Statement::AddResult(ids[0], numbers[0]),
+            _ if has("DO NOTHING") => Statement::InsertClosed(ids[0], ids[1]),
+            _ if has("ON CONFLICT") => Statement::Write(ids[0], numbers[1], has("changes()")),
             _ => Statement::Insert(ids),
         })
+    }
+
+    /// Reports whether it meets no row that another transaction of PostgreSQL has locked.
+    pub(super) fn needs_no_lock(self) -> bool {
+        matches!(self, Statement::Insert(_) | Statement::Delete(_))
     }
 
     /// Returns the rows as the statement leaves them, or `None` if it violates a constraint.
@@ -77,46 +88,61 @@ impl Statement {
         };
         let each = |ids: Ids, row| {
             ids.into_iter()
-                .filter(|id| *id > 0)
+                .filter(|id| *id != 0)
                 .map(move |id| (id, row))
         };
-        let changed = |id, change: fn(Row) -> Row| vec![(id, rows.get(&id).copied().map(change))];
+        let changed =
+            |id, change: &dyn Fn(Row) -> Row| vec![(id, rows.get(&id).copied().map(change))];
         Some(match self {
             Statement::Insert(ids) => each(ids, Some(open(0, 0))).collect(),
+            Statement::InsertClosed(id, first) => {
+                let closed = Row {
+                    is_open: false,
+                    ..open(0, 0)
+                };
+                let inserted = (first == 0 || rows.contains_key(&first)).then_some(closed);
+                vec![(id, rows.get(&id).copied().or(inserted))]
+            }
             Statement::Delete(ids) => each(ids, None).chain([(0, None)]).collect(),
             Statement::Write(id, number, results) => {
                 let is_open = rows.get(&id).is_none_or(|row| row.is_open);
                 (is_open || !HAS_BARRIER.get())
-                    .then_some(vec![(id, Some(open(number, results)))])?
+                    .then_some(vec![(id, Some(open(number, results.into())))])?
             }
-            Statement::AddResult(id) => changed(id, |row| Row {
-                results: row.results + 1,
+            Statement::AddResult(id, index) => changed(id, &|row| Row {
+                results: row.results | 1 << index,
                 ..row
             }),
-            Statement::Check(id, number, results) => {
-                (rows.get(&id) == Some(&open(number, results))).then_some(vec![(0, None)])?
-            }
-            Statement::Close(id) => changed(id, |row| Row {
+            Statement::Close(id) => changed(id, &|row| Row {
                 is_open: false,
                 ..row
             }),
-            Statement::Find | Statement::Read(_) | Statement::ReadResults(_) => Vec::new(),
+            Statement::Find | Statement::State | Statement::Read(_) | Statement::ReadResults(_) => {
+                Vec::new()
+            }
         })
     }
 
     /// Returns for each column whether it is a text. A statement that writes has none.
     pub(super) fn columns(self) -> &'static [bool] {
         match self {
-            Statement::Find | Statement::ReadResults(_) => &[true],
+            Statement::Find => &[true; 3],
+            Statement::State => &[true; 4],
+            Statement::ReadResults(_) => &[true],
             Statement::Read(_) => &[false, true],
             _ => &[],
         }
     }
 
     pub(super) fn rows(self, rows: &Rows) -> Vec<Vec<Value>> {
-        let results = |row: &Row| Value::Text("1,1;".repeat(row.results as usize));
+        let results = |row: &Row| {
+            let indexes = (0..u128::BITS).filter(|index| row.results >> index & 1 == 1);
+            Value::Text(indexes.map(|index| format!("{index}:1,1;")).collect())
+        };
+        let texts = |all: &[&str]| Vec::from_iter(all.iter().map(|one| Value::Text((*one).into())));
         let row = match self {
-            Statement::Find => Some(vec![Value::Text(NAME.into())]),
+            Statement::Find => Some(texts(&["", "", NAME])),
+            Statement::State => Some(texts(&["true", "off", "", ""])),
             Statement::ReadResults(id) => rows.get(&id).map(|row| vec![results(row)]),
             Statement::Read(id) => (rows.get(&id).filter(|row| !row.is_open))
                 .map(|row| vec![Value::Int(row.number), results(row)]),

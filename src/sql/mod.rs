@@ -19,6 +19,7 @@
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //! | `row_insert` | which text inserts many rows as it inserts one? |
+//! | `doubles` | which text keeps the fractions of its parameters on Picodata? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
@@ -31,6 +32,7 @@
 mod commits;
 mod copy;
 mod dialect;
+mod doubles;
 mod functions;
 mod operand;
 mod parameter;
@@ -60,10 +62,11 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
-pub(crate) use crate::sql::commits::{Commits, commits};
+pub(crate) use crate::sql::commits::{Commits, commits, works_in_steps};
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
+pub(crate) use crate::sql::doubles::with_cast_doubles;
 pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
@@ -81,11 +84,11 @@ pub(crate) use crate::sql::sharing::{Tables, begins_write};
 pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
 pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, drops_table, has_conflict_clause,
-    may_have_more_columns, may_optimize, pragma, vacuums_into,
+    may_have_more_columns, may_optimize, pragma, vacuums_into, with_texts,
 };
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{
     Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,
 };
-pub(crate) use crate::sql::work::{Work, work};
+pub(crate) use crate::sql::work::{Work, drops, work};
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

@@ -17,8 +17,8 @@ fn auto_vacuum_holds_in_a_new_database() {
     let error = (db.send_batch(&batch).and_then(|results| results.close())).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
     let script = format!("{pragma}; CREATE TABLE t (a)");
-    if !db.is_old() && !db.is_new() {
-        // 1.15 to 1.18.1 have no VACUUM.
+    if !db.is_old() && !db.has_own_engine() {
+        // 1.15 to 1.18.1 have no VACUUM, and later versions may crash after one.
         return drop(db.exec(script, ()).unwrap_err());
     }
     db.exec(script, ()).unwrap();
@@ -71,7 +71,7 @@ fn only_a_database_in_memory_is_attached() {
     }
     connection.exec("ATTACH ':memory:' AS m", ()).unwrap();
     connection
-        .exec("ATTACH DATABASE? AS n", (":memory:",))
+        .exec("ATTACH DATABASE? AS ?", (":memory:", "n"))
         .unwrap();
     let script = "CREATE TABLE m.t AS SELECT 7 AS a; BEGIN; CREATE TABLE n.t AS SELECT * FROM m.t; \
                   CREATE TABLE main.t AS SELECT * FROM n.t; COMMIT; DETACH m";
@@ -113,4 +113,13 @@ fn the_first_statement_of_a_connection_that_meets_a_lock_is_busy() {
             connection.exec("ROLLBACK", ()).unwrap();
         }
     }
+}
+
+#[test]
+fn settings_do_not_wait_for_the_lock() {
+    let db = TestDatabase::new("");
+    let mut holder = db.acquire().unwrap();
+    holder.exec("BEGIN IMMEDIATE", ()).unwrap();
+    db.exec("PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON", ())
+        .unwrap();
 }

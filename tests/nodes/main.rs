@@ -18,5 +18,6 @@ mod other_systems;
 mod patches;
 mod stores;
 mod tls;
+mod tls_record;
 
 use quorate_testing as common;

@@ -46,7 +46,7 @@ pub(super) struct Kind {
     pub(super) effect: Effect,
     /// The hash of the savepoint's name, if it is a single statement about a savepoint; otherwise 0.
     pub(super) savepoint: u64,
-    /// The offset in bytes at which the last statement ends. 1.11 treats the rest, even a comment, as one more
+    /// The offset in bytes at which the last statement ends, before its `;`. 1.11 treats the rest, even a comment, as one more
     /// statement, and returns the counts of that one, which are 0.
     pub(super) end: usize,
     /// It may leave state behind in the session.
@@ -54,6 +54,37 @@ pub(super) struct Kind {
 }
 
 impl Kind {
+    /// The kinds of the driver's own statements, which are never scanned. Their `end` is not set.
+    pub(super) const QUERY: Kind = Kind {
+        is_empty: false,
+        several: false,
+        rows: true,
+        pragma: false,
+        counts: false,
+        writes_and_returns_rows: false,
+        may_write: false,
+        may_fail_partly: false,
+        hazard: None,
+        preparable: true,
+        changes_schema: false,
+        changes_columns: false,
+        locks: false,
+        effect: Effect::None,
+        savepoint: 0,
+        end: 0,
+        marks: false,
+    };
+    pub(super) const BEGIN: Kind = Kind {
+        rows: false,
+        may_write: true,
+        effect: Effect::Begin,
+        ..Kind::QUERY
+    };
+    pub(super) const COMMIT: Kind = Kind {
+        effect: Effect::End,
+        ..Kind::BEGIN
+    };
+
     /// Returns the properties of a text.
     ///
     /// # Errors
@@ -110,7 +141,9 @@ impl Kind {
                     Keyword::Ddl | Keyword::Pragma | Keyword::Explain | Keyword::Other
                 ),
             changes_schema,
-            changes_columns: changes_schema && sql::redefines(text, Dialect::Sqlite),
+            // The sessions that have prepared a write must learn of a new virtual table too (`savepoint`).
+            changes_columns: changes_schema
+                && (sql::redefines(text, Dialect::Sqlite) || names(text, b"virtual")),
             locks: verb == Keyword::Begin
                 && (names(text, b"immediate") || names(text, b"exclusive")),
             effect,
@@ -124,7 +157,7 @@ impl Kind {
             },
             end: match statements {
                 Statements::Many => sql::statements_end(text, Dialect::Sqlite),
-                _ => shape.first_end,
+                _ => shape.first_last_token_end,
             },
             marks: sql::changes_session(text, Dialect::Sqlite),
         })
@@ -170,7 +203,7 @@ pub(super) enum Hazard {
     AutoVacuum,
     /// VACUUM INTO, which writes no file.
     VacuumInto,
-    /// One of several statements has a hazard, or is a pragma that the driver answers.
+    /// One of several statements has a hazard, or is a pragma that the driver answers, or all are settings.
     InScript,
     /// It has more than [`SAFE_STATEMENTS`] statements.
     LongScript,
@@ -207,8 +240,11 @@ impl Hazard {
         let needs_care =
             |one| Hazard::of(one, false).is_some() || pragmas::treatment(one) != Treatment::Send;
         let words = [&b"pragma"[..], b"optimize", b"attach", b"vacuum"];
-        (words.iter().any(|word| names(text, word)) && statements().any(needs_care))
-            .then_some(Hazard::InScript)
+        // In one text, all but the first would wait for the write lock, which they do not need (1.18.2 and later).
+        let is_setting = |one| sql::pragma(one).is_some() || sql::attached(one).is_some();
+        (words.iter().any(|word| names(text, word))
+            && (statements().any(needs_care) || statements().all(is_setting)))
+        .then_some(Hazard::InScript)
     }
 }
 

@@ -82,6 +82,7 @@ mod search;
 mod sqlite;
 mod startup;
 mod storage;
+pub(crate) mod tls_record;
 mod transport;
 mod version;
 
