@@ -1,6 +1,6 @@
 /* Does the same as examples/ffi_bench.rs, through the C ABI: `point N` runs N point queries on one connection, `row
  * N` does it with one call for each, and `pool N` checks out a connection for each. `scan` reads a million rows of
- * three columns in bulk, and `setup` creates the data. Prints nanoseconds.
+ * three columns in bulk, `insert N` writes N rows on the pool, and `setup` creates the data. Prints nanoseconds.
  *
  * QUORATE_BENCH_HOOK adds work for each statement: `log` a log of slow ones, `empty` a hook, `span` a hook that asks for the span. */
 #include "test.h"
@@ -65,6 +65,14 @@ static void pool_row(quorate_pool *pool, int count)
     }
 }
 
+static void insert(quorate_pool *pool, int count)
+{
+    for (int i = 0; i < count; i++) {
+        quorate_value n = quorate_make_int64(i);
+        OK(quorate_pool_exec(pool, TEXT("INSERT INTO bench_written VALUES (?)"), &n, 1, DEFAULT, NULL, &error));
+    }
+}
+
 static void scan(quorate_pool *pool)
 {
     enum { ROWS = 8192 };
@@ -121,7 +129,10 @@ int main(int argc, char **argv)
         row(pool, atoi(argv[2]));
     } else if (strcmp(argv[1], "pool") == 0) {
         pool_row(pool, atoi(argv[2]));
+    } else if (strcmp(argv[1], "insert") == 0) {
+        insert(pool, atoi(argv[2]));
     } else if (strcmp(argv[1], "setup") == 0) {
+        exec_sql(pool, "CREATE TABLE IF NOT EXISTS bench_written (n INTEGER)");
         exec_sql(pool, "DROP TABLE IF EXISTS bench");
         exec_sql(pool, "CREATE TABLE bench (id INTEGER PRIMARY KEY, name TEXT)");
         exec_sql(pool, "WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 100) "

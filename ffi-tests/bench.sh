@@ -1,12 +1,13 @@
 #!/bin/sh
 # Measures the C ABI beside the Rust API, on one dqlite node and one PostgreSQL server: instructions of a point query
 # (callgrind, the difference of two numbers of queries, so that start and end drop out) and a scan of a million rows,
-# in turn.
+# in turn. It begins with the instructions of an INSERT with and without exactly_once; `bench.sh insert` ends there.
 set -eu
 
 cd "$(dirname "$0")/.."
 cargo build --release --bin quorate --lib
-cargo build --release --example ffi_bench
+only=${1:-}
+[ "$only" = insert ] || cargo build --release --example ffi_bench
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-bench-XXXXXX")
 node=
 server=
@@ -50,12 +51,19 @@ per_query() { # what, command…
     what=$1
     shift
     # So many that what the worker of the pool does meanwhile counts for nothing.
-    echo $((($(instructions "$@" "$what" 20200) - $(instructions "$@" "$what" 200)) / 20000))
+    count=20000
+    [ "$what" != insert ] || count=4000
+    echo $((($(instructions "$@" "$what" $((count + 200))) - $(instructions "$@" "$what" 200)) / count))
 }
-for url in "dqlite://$host:9201/c" "$postgres?topology=off&placeholders=question"; do
+for url in "dqlite://$host:9201/c?timeout=30s" "$postgres?topology=off&placeholders=question"; do
     export QUORATE_TEST_URL="$url"
     database=${url%%:*}
     "$work/bench" setup >/dev/null
+    for option in off on; do
+        count=$(export QUORATE_TEST_URL="$url&exactly_once=$option" && per_query insert "$work/bench")
+        echo "$database, INSERT on a pool with exactly_once=$option: $count instructions"
+    done
+    [ "$only" != insert ] || continue
     for what in point row pool; do
         native=$(per_query $what target/release/examples/ffi_bench)
         abi=$(per_query $what "$work/bench")

@@ -19,7 +19,12 @@ from typing import Any, NamedTuple
 from build import ENVIRONMENT, TARGET
 from servers import running_servers
 
-OURS, EXACTLY_ONCE = "group_commit=on", "group_commit=on&exactly_once=on"
+# What the chart calls each configuration. database/sql holds its connections, so with the defaults they share no commit.
+NAMES = {
+    "defaults": "quorate",
+    "group_commit=on": "with group_commit=on",
+    "group_commit=on&exactly_once=on": "and exactly_once=on",
+}
 
 
 class Figure(NamedTuple):
@@ -64,7 +69,7 @@ def measure(program: Path, rounds: int) -> Iterator[Figure]:
 
 def chart(figures: list[Figure]) -> str:
     """Return a bar for each driver and number of writers, as SVG."""
-    names = {figures[0].driver: f"{figures[0].driver}, with retries", OURS: "quorate", EXACTLY_ONCE: "with exactly_once"}
+    names = {figures[0].driver: f"{figures[0].driver}, with retries", **NAMES}
     shown = [one for one in figures if one.driver in names]
     scale = 400 / max(one.rate for one in shown)
     parts = []
@@ -76,14 +81,14 @@ def chart(figures: list[Figure]) -> str:
         parts.append(f'<rect class="bar{kind}" x="284" y="{top}" width="{one.rate * scale:.0f}" height="15"/>')
         parts.append(f'<text class="strong" x="{290 + one.rate * scale:.0f}" y="{top + 12}">{one.rate:,.0f}</text>')
     title, body = "INSERTs a second on three dqlite nodes, through Go's database/sql", "\n  ".join(parts)
-    return f"""<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 240" width="760" height="240" role="img">
+    return f"""<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 294" width="760" height="294" role="img">
   <title>{title}</title>
   <style>
-    .page {{ fill: #ffffff }} .bar0 {{ fill: #818b98 }} .bar1 {{ fill: #0969da }} .bar2 {{ fill: #54aeff }}
+    .page {{ fill: #ffffff }} .bar0 {{ fill: #818b98 }} .bar1, .bar2 {{ fill: #0969da }} .bar3 {{ fill: #54aeff }}
     text {{ font: 13px system-ui, sans-serif; fill: #59636e }} .strong {{ fill: #1f2328 }}
     @media (prefers-color-scheme: dark) {{ .page {{ fill: #0d1117 }} text {{ fill: #9198a1 }} .strong {{ fill: #f0f6fc }} }}
   </style>
-  <rect class="page" width="760" height="240" rx="6"/>
+  <rect class="page" width="760" height="294" rx="6"/>
   <text class="strong" x="16" y="26" style="font-weight: 600; font-size: 15px">{title}</text>
   {body}
 </svg>

@@ -80,7 +80,8 @@ func measureWriters(location string, rounds int) {
 	ours := func(options string) source {
 		return source{options, true, func() (*sql.DB, error) { return sql.Open("quorate", location+"?"+options) }}
 	}
-	sources := []source{dqliteSources(location)[1], ours("group_commit=off"), ours("group_commit=on"), ours("group_commit=on&exactly_once=on")}
+	defaults := source{"defaults", true, func() (*sql.DB, error) { return sql.Open("quorate", location) }}
+	sources := []source{dqliteSources(location)[1], defaults, ours("group_commit=on"), ours("group_commit=on&exactly_once=on")}
 	answers := json.NewEncoder(os.Stdout)
 	for _, writers := range []int{1, 8, 64} {
 		var all []*sql.DB
