@@ -14,6 +14,7 @@ use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{Route, RoutingHint, Session, Target, UNUSED};
 use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff};
+use crate::pool::limit;
 use crate::pool::node_pool::{Lease, NodePool, Permit, Unavailable};
 use crate::system;
 
@@ -294,7 +295,28 @@ impl PoolInner {
     /// Without a permit it waits for one. `time_limit` returns how long a new connection may take, and is called only
     /// if one is opened. `now` is when the call began to look for a connection, which is accurate enough to tell a
     /// connection's age.
+    ///
+    /// If the server accepts no further connection, it waits for one of those that the pool has.
     pub(super) fn checkout<'e>(
+        self: &Arc<Self>,
+        endpoint: &'e Arc<NodePool>,
+        ready: Option<Box<dyn Session>>,
+        permit: Option<Permit<'e>>,
+        call: &Call<'_>,
+        time_limit: &dyn Fn() -> Option<Duration>,
+        now: Moment,
+    ) -> Result<Lease, Unavailable> {
+        let mut result = self.checkout_once(endpoint, ready, permit, call, time_limit, now);
+        while matches!(&result, Err(Unavailable::Failed(error)) if limit::is_waited_out(error))
+            && call.check().is_ok()
+            && time_limit().is_none()
+        {
+            result = self.checkout_once(endpoint, None, None, call, time_limit, Moment::recent());
+        }
+        result
+    }
+
+    fn checkout_once<'e>(
         self: &Arc<Self>,
         endpoint: &'e Arc<NodePool>,
         ready: Option<Box<dyn Session>>,

@@ -14,6 +14,7 @@
 //! | `checkout` | how a call gets a connection: from which endpoint, and which one there |
 //! | `node_pool`, `queue` | the connections of one endpoint: their limit, the waiters, those in use, the idle ones |
 //! | `opening` | how new connections are opened, and the statements that run on each |
+//! | `limit` | the limit of the server, where it is below that of the pool |
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
 //! | `groups` | the writes that wait to share a commit there |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
@@ -27,6 +28,7 @@ pub(crate) mod driver;
 pub(crate) mod groups;
 pub(crate) mod inbox;
 pub(crate) mod inner;
+mod limit;
 pub(crate) mod node_pool;
 pub(crate) mod opening;
 pub(crate) mod queue;

@@ -13,6 +13,7 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::pool::driver::{Attempt, Session, login_pending};
 use crate::pool::inner::PoolInner;
+use crate::pool::limit;
 use crate::pool::node_pool::{Lease, NodePool, OpeningPermit, Unavailable};
 use crate::pool::queue::Queue;
 use crate::thread;
@@ -269,7 +270,12 @@ impl PoolInner {
         let session = self
             .backend
             .connect(address, attempt, call)
-            .inspect_err(|_| self.counters.connect_failures.add(1))?;
+            .inspect_err(|_| self.counters.connect_failures.add(1));
+        let session = match session {
+            Ok(session) => session,
+            Err(error) => return Err(limit::failed(place, error, &self.config.logger)),
+        };
+        limit::opened(&place.endpoint, self.config.pool.max_conns);
         self.cluster.responded(address);
         self.prepare(place, session, call)
     }

@@ -10,6 +10,7 @@ use crate::lock::Mutex;
 use crate::net::call::{Call, Waiters};
 use crate::net::deadline::Deadline;
 use crate::net::waker::Waker;
+use crate::pool::limit::ServerLimit;
 use crate::system;
 
 /// Grants a limited number of permits to callers, in the order of their arrival.
@@ -37,6 +38,8 @@ struct State<T> {
     is_watched: bool,
     /// The idle items. The last one is taken first.
     idle: Vec<IdleItem<T>>,
+    /// Lowers the number of permits while the server accepts fewer connections.
+    limit: Option<ServerLimit>,
 }
 
 /// An item that no caller uses.
@@ -81,6 +84,7 @@ impl<T> Queue<T> {
                 closed: false,
                 is_watched: false,
                 idle: Vec::new(),
+                limit: None,
             }),
             size,
             watchers: Waiters::default(),
@@ -90,7 +94,7 @@ impl<T> Queue<T> {
     /// Returns a permit if one is free and no caller waits.
     pub(crate) fn try_enter(&self) -> Option<Permit<'_, T>> {
         let mut state = self.state.lock();
-        if state.closed || state.inside >= self.size || !state.waiting.is_empty() {
+        if state.closed || state.inside >= self.permits(&state) || !state.waiting.is_empty() {
             return None;
         }
         state.inside += 1;
@@ -101,7 +105,10 @@ impl<T> Queue<T> {
     /// including those in use.
     pub(crate) fn try_enter_below(&self, most: u32) -> Option<Permit<'_, T>> {
         let mut state = self.state.lock();
-        if state.closed || state.count() >= most.min(self.size) || !state.waiting.is_empty() {
+        if state.closed
+            || state.count() >= most.min(self.permits(&state))
+            || !state.waiting.is_empty()
+        {
             return None;
         }
         state.inside += 1;
@@ -119,20 +126,27 @@ impl<T> Queue<T> {
             granted: AtomicBool::new(false),
             turned_away: AtomicBool::new(false),
         });
-        {
+        let mut next_try = {
             let mut state = self.state.lock();
             if state.closed {
                 return Err(Refusal::Closed);
             }
-            if state.inside < self.size && state.waiting.is_empty() {
+            if state.inside < self.permits(&state) && state.waiting.is_empty() {
                 state.inside += 1;
                 return Ok(self.permit(&mut state));
             }
             state.waiting.push_back(Arc::clone(&waiter));
-        }
+            self.grant(&mut state)
+        };
         loop {
-            let waited = call.wait(&waker);
+            let waited = match call.at_most(next_try).wait(&waker) {
+                Err(error) if error.kind() == ErrorKind::Timeout && next_try.has_passed() => {
+                    call.check()
+                }
+                waited => waited,
+            };
             let mut state = self.state.lock();
+            next_try = self.grant(&mut state);
             if waiter.granted.load(Ordering::Acquire) {
                 state.granted -= 1;
                 return Ok(self.permit(&mut state));
@@ -141,11 +155,51 @@ impl<T> Queue<T> {
                 _ if state.closed => Refusal::Closed,
                 _ if waiter.turned_away.load(Ordering::Acquire) => Refusal::TurnedAway,
                 Ok(()) => continue,
-                Err(error) => Refusal::Ended(self.ended(error)),
+                Err(error) => Refusal::Ended(self.ended(&state, error)),
             };
             state.waiting.retain(|other| !Arc::ptr_eq(other, &waiter));
             return Err(refusal);
         }
+    }
+
+    /// Returns the number of permits that may be in use now.
+    fn permits(&self, state: &State<T>) -> u32 {
+        let limit = state.limit.as_ref();
+        limit.map_or(self.size, |limit| limit.permits().min(self.size))
+    }
+
+    /// Grants the free permits to waiters. Returns when the server's limit frees another one.
+    fn grant(&self, state: &mut State<T>) -> Deadline {
+        // Read first: if it passes in between, the waiter wakes at once.
+        let next_try = state
+            .limit
+            .as_ref()
+            .map_or(Deadline::NONE, ServerLimit::next_try);
+        while !state.closed
+            && state.inside < self.permits(state)
+            && let Some(waiter) = state.waiting.pop_front()
+        {
+            state.inside += 1;
+            state.granted += 1;
+            waiter.granted.store(true, Ordering::Release);
+            waiter.waker.wake();
+        }
+        next_try
+    }
+
+    /// Changes what is known of the server's limit. `change` gets the number of items once each permit in use has one.
+    pub(super) fn change_limit<R>(
+        &self,
+        change: impl FnOnce(&mut Option<ServerLimit>, u32) -> R,
+    ) -> R {
+        let mut state = self.state.lock();
+        let (count, was_limited) = (state.count(), state.limit.is_some());
+        let result = change(&mut state.limit, count);
+        if was_limited || state.limit.is_some() {
+            // Each looks for a free permit, and for the time of the next try.
+            state.waiting.iter().for_each(|waiter| waiter.waker.wake());
+        }
+        result
     }
 
     fn permit(&self, state: &mut State<T>) -> Permit<'_, T> {
@@ -166,15 +220,11 @@ impl<T> Queue<T> {
         if !state.closed {
             let idle = item.take().map(|item| IdleItem { item, seen: None });
             state.idle.extend(idle);
-            if let Some(waiter) = state.waiting.pop_front() {
-                // The permit passes to the next waiter without being free in between.
-                state.granted += 1;
-                waiter.granted.store(true, Ordering::Release);
-                waiter.waker.wake();
-                return;
-            }
         }
         state.inside -= 1;
+        if !state.waiting.is_empty() {
+            self.grant(&mut state);
+        }
         if state.inside == 0 && state.is_watched {
             self.watchers.wake_all();
         }
@@ -217,9 +267,12 @@ impl<T> Queue<T> {
         (state.count(), count(state.spare()))
     }
 
-    fn ended(&self, error: Error) -> Error {
+    fn ended(&self, state: &State<T>, error: Error) -> Error {
         if error.kind() != ErrorKind::Timeout {
             return error;
+        }
+        if let Some(limit) = &state.limit {
+            return limit.error();
         }
         let all = match self.size {
             1 => "the one connection of the pool is".to_owned(),

@@ -32,9 +32,10 @@ HOST: str = loopback()
 ACCESS = """host all guarded all scram-sha-256
 host all cleartext all password
 hostssl all certified all cert
-host all postgres all trust
+host all postgres,limited all trust
 """
 ROLES = "".join(f"CREATE ROLE {name} LOGIN PASSWORD 'T0psecret';" for name in ("guarded", "cleartext", "certified"))
+ROLES += "CREATE ROLE limited LOGIN CONNECTION LIMIT 1;"
 
 
 class Server:

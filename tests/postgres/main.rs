@@ -6,6 +6,7 @@ mod direct_tls;
 mod first_statement;
 mod hosts;
 mod identity;
+mod limits;
 mod outcomes;
 mod passwords;
 mod pooler;
