@@ -1,7 +1,11 @@
 //! Remembers whether servers accept the user, for all pools of the process that have the same credentials.
 //!
+//! PostgreSQL locks nobody out. A password that it has checked itself is tried again by a call after a pause that doubles up to a
+//! minute, and by a new pool at once. So is a login that was refused for another reason than its password.
+//!
 //! Each Picodata instance counts wrong passwords on its own, and locks the user out for everyone after the fourth
-//! (`auth_login_attempt_max`). Only a login lowers the count, so a refusal is remembered for good:
+//! (`auth_login_attempt_max`). Only a login lowers the count. LDAP, PAM or RADIUS behind PostgreSQL may do the like. So any other
+//! refusal is remembered for good:
 //!
 //! | refusals so far | what may try again |
 //! | --- | --- |
@@ -23,7 +27,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorField, ErrorKind, Result};
 use crate::lock::{Mutex, MutexGuard};
 use crate::net::call::Call;
 use crate::net::single_flight::{SingleFlight, Turn};
@@ -31,7 +35,9 @@ use crate::pool::driver::{Attempt, login_pending};
 use crate::process;
 use crate::system;
 
-/// The time for which calls return the server's error after the first refusal.
+/// The time for which calls return the server's error after the first refusal that cannot lock the user out.
+const FIRST_PAUSE: Duration = Duration::from_secs(5);
+/// The longest such time, and that after any other refusal.
 const PAUSE: Duration = Duration::from_secs(60);
 /// The number of refusals after which a pool stops trying.
 const MAX_REFUSALS_PER_POOL: u32 = 2;
@@ -49,6 +55,10 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How Picodata's refusal of a password begins (`AuthError` in its `pgproto/error.rs`). PostgreSQL's begins with the method.
 const REFUSAL_OF_PICODATA: &str = "authentication failed for user '";
+
+/// The SQLSTATE of a password that the server has checked itself. For LDAP, PAM and RADIUS, PostgreSQL's is 28000 (`auth_failed` in
+/// its `auth.c`).
+const INVALID_PASSWORD: &str = "28P01";
 
 /// A hash of credentials. It has a random key, so that it reveals nothing about a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -83,6 +93,8 @@ struct Refusal {
     count: u32,
     /// The refusals of any credentials since the last login, by a server that locks users out.
     towards_lockout: u32,
+    /// How many of `count` may have brought a lockout nearer, on any server.
+    risky: u32,
     when: Instant,
     error: Error,
 }
@@ -177,7 +189,7 @@ impl Admission {
             return Ok(());
         };
         let is_newer = opened > refusal.when;
-        let may_ask = is_newer || system::elapsed(refusal.when) >= PAUSE;
+        let may_ask = is_newer || system::elapsed(refusal.when) >= refusal.pause();
         match may_ask && !refusal.is_final(is_newer) {
             true => Ok(()),
             false => Err(refusal.told()),
@@ -193,6 +205,7 @@ impl Admission {
             attempt,
             turn: None,
             was_not_sent: false,
+            is_being_checked: false,
         }
     }
 
@@ -204,8 +217,9 @@ impl Admission {
         self.is_refused.store(false, Ordering::Release);
     }
 
-    /// Records that the user was refused. Returns the error for the caller.
-    fn refused(&self, error: Error, credentials: Fingerprint) -> Error {
+    /// Records that the user was refused. Returns the error for the caller. `was_checked` tells that the error is the response to
+    /// a password.
+    fn refused(&self, error: Error, credentials: Fingerprint, was_checked: bool) -> Error {
         let mut state = self.state.lock();
         state.admitted = None;
         // Only the refusals of a server count, and not, for instance, that it would be sent a password in clear text.
@@ -214,12 +228,15 @@ impl Admission {
         let before = state.refused.as_ref();
         let of_same = before.filter(|refusal| refusal.credentials == credentials);
         let count = of_same.map_or(0, |refusal| refusal.count) + u32::from(is_counted);
+        let is_risky = may_lock || is_counted && was_checked && !is_checked_by_postgres(&error);
+        let risky = of_same.map_or(0, |refusal| refusal.risky) + u32::from(is_risky);
         let towards_lockout =
             before.map_or(0, |refusal| refusal.towards_lockout) + u32::from(may_lock);
         let refusal = state.refused.insert(Refusal {
             credentials,
             count,
             towards_lockout,
+            risky,
             when: system::now(),
             error,
         });
@@ -244,6 +261,8 @@ pub(crate) struct PasswordTurn<'a> {
     turn: Option<Turn<'a, ()>>,
     /// Whether the password was not sent, because a server refused it in the meantime.
     was_not_sent: bool,
+    /// Whether the password was sent, and the server has not accepted it.
+    is_being_checked: bool,
 }
 
 impl PasswordTurn<'_> {
@@ -274,6 +293,7 @@ impl PasswordTurn<'_> {
         // Until now, this thread was waiting for another one.
         (self.attempt.begins)();
         let checked = admission.check(self.opened, || self.credentials);
+        self.is_being_checked = checked.is_ok();
         checked.inspect_err(|_| self.was_not_sent = true)
     }
 
@@ -294,6 +314,7 @@ impl PasswordTurn<'_> {
 
     /// Records that the server has accepted the user, and lets the next thread try.
     pub(crate) fn admitted(&mut self) {
+        self.is_being_checked = false;
         self.admission.admitted();
         self.give_back();
     }
@@ -306,7 +327,9 @@ impl PasswordTurn<'_> {
                 Ok(done)
             }
             Err(error) if error.kind() == ErrorKind::Authentication && !self.was_not_sent => {
-                Err(self.admission.refused(error, self.credentials))
+                Err(self
+                    .admission
+                    .refused(error, self.credentials, self.is_being_checked))
             }
             Err(error) => Err(error),
         }
@@ -314,6 +337,15 @@ impl PasswordTurn<'_> {
 }
 
 impl Refusal {
+    /// Returns the time after which a call may try again.
+    fn pause(&self) -> Duration {
+        if self.risky > 0 {
+            return PAUSE;
+        }
+        let factor = 2_u32.saturating_pow(self.count.saturating_sub(1));
+        FIRST_PAUSE.saturating_mul(factor).min(PAUSE)
+    }
+
     /// Reports whether the refusal does not concern these credentials.
     fn lets_try(&self, credentials: Fingerprint) -> bool {
         credentials != self.credentials && self.towards_lockout < MAX_REFUSALS_OVERALL
@@ -326,7 +358,7 @@ impl Refusal {
             true => MAX_REFUSALS_OVERALL,
             false => MAX_REFUSALS_PER_POOL,
         };
-        self.count >= most || self.towards_lockout >= MAX_REFUSALS_OVERALL
+        self.risky >= most || self.towards_lockout >= MAX_REFUSALS_OVERALL
     }
 
     /// Returns the server's error, with a note if it is final.
@@ -338,9 +370,17 @@ impl Refusal {
         error.context(format_args!(
             "refused {} times and not tried again, since the server may lock the user out: open a pool with the right \
              password, or call reset once the server has it",
-            self.count.max(self.towards_lockout)
+            self.risky.max(self.towards_lockout)
         ))
     }
+}
+
+/// Reports whether PostgreSQL has compared a password with its own record. Its text may be translated, but only its errors name a
+/// routine; a proxy may pass on the text alone.
+fn is_checked_by_postgres(error: &Error) -> bool {
+    error.sqlstate() == Some(INVALID_PASSWORD)
+        && (error.field(ErrorField::Routine).is_some()
+            || error.message().contains("password authentication failed"))
 }
 
 /// Takes a lock that is never held for long. Returns `None` if it is: in a forked child, it may belong to a thread
@@ -387,7 +427,7 @@ mod tests {
         let admission = Admission::default();
         let opened = Instant::now() - 3 * PAUSE;
         admission.check(opened, same).unwrap();
-        let error = admission.refused(refusal(), same());
+        let error = admission.refused(refusal(), same(), true);
         assert_eq!(error.message(), "wrong password");
         assert!(
             admission.check(opened, same).is_err() && admission.check_any_refusal(|| None).is_err()
@@ -396,7 +436,7 @@ mod tests {
         wait(&admission, PAUSE);
         admission.check(opened, same).unwrap();
         assert!(admission.check_any_refusal(|| None).is_err());
-        let error = admission.refused(refusal(), same());
+        let error = admission.refused(refusal(), same(), true);
         for error in [error, admission.check(opened, same).unwrap_err()] {
             for part in ["refused 2 times", "reset", "wrong password"] {
                 assert!(error.message().contains(part), "{error}");
@@ -408,15 +448,58 @@ mod tests {
         // The password may have been corrected before a new pool is opened.
         let newer = Instant::now();
         admission.check(newer, same).unwrap();
-        admission.refused(refusal(), same());
+        admission.refused(refusal(), same(), true);
         assert!(
             admission.check(newer, same).is_err() && admission.check(Instant::now(), same).is_err()
         );
         admission.forget();
         admission.check(opened, same).unwrap();
-        admission.refused(refusal(), same());
+        admission.refused(refusal(), same(), true);
         admission.admitted();
         admission.check_any_refusal(|| None).unwrap();
+    }
+
+    #[test]
+    fn a_refusal_that_cannot_lock_the_user_out_is_tried_again_after_a_growing_pause() {
+        let of_postgres = |text: &str, sqlstate: &str| {
+            let error = Error::new(ErrorKind::Authentication, text).with_sqlstate(sqlstate);
+            error.with_field(ErrorField::Routine, "auth_failed")
+        };
+        let of_picodata = Error::new(
+            ErrorKind::Authentication,
+            "authentication failed for user 'app'",
+        );
+        let growing = [5, 10, 20, 40, 60, 60];
+        for (error, was_checked, expected) in [
+            (
+                of_postgres("Passwort-Authentifizierung fehlgeschlagen", "28P01"),
+                true,
+                &growing[..],
+            ),
+            (
+                of_postgres("no pg_hba.conf entry", "28000"),
+                false,
+                &growing,
+            ),
+            (
+                of_postgres("LDAP authentication failed", "28000"),
+                true,
+                &[60],
+            ),
+            (of_picodata.with_sqlstate("28P01"), true, &[60]),
+        ] {
+            let admission = Admission::default();
+            let opened = Instant::now() - 3 * PAUSE;
+            let pause = |_| {
+                admission.refused(error.copy(), same(), was_checked);
+                (1..=24).map(|step| 5 * step).find(|_| {
+                    wait(&admission, FIRST_PAUSE);
+                    admission.check(opened, same).is_ok()
+                })
+            };
+            let pauses: Vec<_> = (0..6).map_while(pause).collect();
+            assert_eq!(pauses, expected, "{error}");
+        }
     }
 
     #[test]
@@ -459,7 +542,7 @@ mod tests {
                 let credentials = Fingerprint::of(password);
                 let is_tried = admission.check(opened, || credentials).is_ok();
                 let error = Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01");
-                admission.refused(error, credentials);
+                admission.refused(error, credentials, true);
                 assert!(admission.check(opened, || credentials).is_err());
                 is_tried
             };
@@ -475,6 +558,7 @@ mod tests {
             admission.refused(
                 Error::new(ErrorKind::Authentication, "none is configured"),
                 same(),
+                false,
             );
             admission.check(opened, same).unwrap();
             // Only a call may try again.
@@ -487,7 +571,7 @@ mod tests {
         let of = |password: &str| Admission::of(("user", password, "10.0.0.1:1"));
         let first = of("a");
         assert!(Arc::ptr_eq(&first, &of("a")) && !Arc::ptr_eq(&first, &of("b")));
-        first.refused(refusal(), same());
+        first.refused(refusal(), same(), true);
         drop(first);
         of("c");
         assert!(of("a").check_any_refusal(|| None).is_err());
