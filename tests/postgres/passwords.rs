@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::common::TempDir;
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
+use crate::common::{TempDir, loopback};
 use quorate::{Config, ErrorKind, Pool};
 
 fn start() -> PostgresCluster {
@@ -46,4 +46,21 @@ fn the_passfile_is_searched_for_the_user_that_the_function_names() {
     let pool = Pool::with_config(config).unwrap();
     let user: String = pool.query_row("SELECT current_user::text", ()).unwrap();
     assert_eq!(user, "green");
+}
+
+#[test]
+fn the_password_of_one_host_is_not_sent_to_another() {
+    let (cluster, directory) = (start(), TempDir::new());
+    let (file, absent) = (directory.path().join("passfile"), loopback());
+    fs::write(&file, format!("{absent}:*:*:blue:one\n")).unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+    for scheme in ["postgres", "picodata"] {
+        let hosts = format!("{absent}:5432,{}", cluster.address());
+        let url = format!(
+            "{scheme}://blue@{hosts}/postgres?passfile={}",
+            file.display()
+        );
+        let error = Pool::open(&url).unwrap().ping().unwrap_err();
+        assert!(error.message().contains("none is configured"), "{error}");
+    }
 }

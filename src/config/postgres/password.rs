@@ -15,8 +15,12 @@ use crate::net::address::bare;
 /// How much of a passfile is read, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 
-/// The directories in which builds of libpq look for a socket by default. `localhost` in a passfile stands for them too.
-const DEFAULT_SOCKETS: [&str; 3] = ["/var/run/postgresql", "/run/postgresql", "/tmp"];
+/// The directory in which the system's libpq looks for a socket by default. `localhost` in a passfile stands for it too. Not for
+/// `/tmp` on Linux, where any user can make a socket.
+const DEFAULT_SOCKETS: &[&str] = match cfg!(target_os = "linux") {
+    true => &["/var/run/postgresql", "/run/postgresql"],
+    false => &["/tmp"],
+};
 
 /// The passwords of one user for one database, by instance.
 #[derive(Debug, Clone, Default)]
@@ -33,7 +37,8 @@ struct Line {
     /// `None` matches any host. The same holds for the port.
     host: Option<String>,
     port: Option<String>,
-    password: Secret,
+    /// `None` if it is empty: the host gets no password, whatever later lines say.
+    password: Option<Secret>,
 }
 
 impl Passwords {
@@ -68,7 +73,7 @@ impl Passwords {
             .lines()
             // A host never begins with a blank or with the byte order mark that some editors write. A
             // password may end with a blank.
-            .map(|line| line.trim_start_matches(is_blank))
+            .map(|line| line.trim_start_matches(is_blank).trim_end_matches('\r'))
             .filter(|line| !line.starts_with('#'))
             .filter_map(|line| Line::parse(line, database, user))
             .collect();
@@ -76,40 +81,30 @@ impl Passwords {
             general: None,
             lines,
         };
-        // The other instances of the cluster have the same users, but no file contains their addresses.
-        passwords.general = hosts.iter().find_map(|host| passwords.of(host)).cloned();
+        // The other instances of a Picodata cluster have the same users, but no file contains their addresses. Any of the hosts
+        // may name them, so they get a password only if each of the hosts could have asked for it itself.
+        let mut of_hosts = hosts.iter().map(|host| passwords.of(host));
+        let first = of_hosts.next().flatten();
+        let shared = first.filter(|_| of_hosts.all(|other| other == first));
+        passwords.general = shared.cloned();
         passwords
     }
 
     /// Returns the password for the instance at `address`, which is `host:port` or the path of a Unix socket.
-    /// An instance that no line matches, because it was learned from the cluster, has the password of the
-    /// first given host that has one.
+    /// An instance that no line matches, because it was learned from the cluster, has the password that all given hosts have.
     pub(crate) fn of(&self, address: &str) -> Option<&Secret> {
         // PostgreSQL's sockets are named after the port, and the file contains their directory.
-        let (host, port) = match address.rsplit_once("/.s.PGSQL.") {
-            Some(parts) => parts,
-            None => address.rsplit_once(':')?,
+        let socket = address.rsplit_once("/.s.PGSQL.");
+        let (host, port) = socket.or_else(|| address.rsplit_once(':'))?;
+        let is_host = |wanted: &str| match socket {
+            Some(_) => wanted == host || wanted == "localhost" && DEFAULT_SOCKETS.contains(&host),
+            None => wanted.eq_ignore_ascii_case(bare(host)),
         };
-        let host = bare(host);
-        let is = |wanted: &Option<String>, given: &str| {
-            wanted
-                .as_ref()
-                .is_none_or(|wanted| wanted.eq_ignore_ascii_case(given))
-        };
-        let on = |host| {
-            self.lines
-                .iter()
-                .find(|line| is(&line.host, host) && is(&line.port, port))
-        };
-        on(host)
-            .or_else(|| {
-                DEFAULT_SOCKETS
-                    .contains(&host)
-                    .then(|| on("localhost"))
-                    .flatten()
-            })
-            .map(|line| &line.password)
-            .or(self.general.as_ref())
+        let line = self.lines.iter().find(|line| {
+            line.host.as_deref().is_none_or(is_host)
+                && line.port.as_deref().is_none_or(|wanted| wanted == port)
+        });
+        line.map_or(&self.general, |line| &line.password).as_ref()
     }
 }
 
@@ -119,12 +114,14 @@ impl Line {
         let mut fields = fields(line);
         let (host, port) = (fields.next()?, fields.next()?);
         let (for_database, for_user) = (fields.next()?, fields.next()?);
-        let password = fields.next().filter(|password| !password.is_empty())?;
+        let password = fields.next()?;
+        // A password that is not UTF-8 cannot be sent.
+        let is_usable = !password.is_empty() && !password.contains(char::REPLACEMENT_CHARACTER);
         let matches = |wanted: Option<String>, given| wanted.is_none_or(|wanted| wanted == given);
         (matches(any(for_database), database) && matches(any(for_user), user)).then(|| Line {
             host: any(host),
             port: any(port),
-            password: Secret::new(unescape(password)),
+            password: is_usable.then(|| Secret::new(unescape(password))),
         })
     }
 }
@@ -173,9 +170,10 @@ fn open(path: &Path) -> io::Result<Result<Zeroizing<String>, &'static str>> {
             "users other than its owner can access it; set its permissions to 0600 or less",
         ));
     }
-    let mut text = Zeroizing::new(String::new());
-    file.take(MAX_FILE).read_to_string(&mut text)?;
-    Ok(Ok(text))
+    let mut bytes = Zeroizing::new(Vec::new());
+    file.take(MAX_FILE).read_to_end(&mut bytes)?;
+    // A comment in another encoding does not spoil the other lines.
+    Ok(Ok(String::from_utf8_lossy(&bytes).into_owned().into()))
 }
 
 #[cfg(test)]
@@ -238,13 +236,19 @@ db5:4327:shop:app:five:ignored\n\
     }
 
     #[test]
-    fn localhost_stands_for_the_default_socket() {
-        let of = |address| password("localhost:5432:*:*:x", address);
-        assert_eq!(
-            of("/var/run/postgresql/.s.PGSQL.5432").as_deref(),
-            Some("x")
-        );
-        assert_eq!(of("/srv/.s.PGSQL.5432"), None);
+    fn localhost_stands_for_the_default_socket_alone() {
+        let text = "localhost:5432:*:*:x\n/SRV:*:*:*:y\n*:*:*:*:z";
+        let of = |directory| password(text, &format!("{directory}/.s.PGSQL.5432")).unwrap();
+        assert_eq!(of(DEFAULT_SOCKETS[0]), "x");
+        assert_eq!((of("/SRV"), of("/srv")), ("y".into(), "z".into()));
+        assert_eq!(of("/tmp") == "x", !cfg!(target_os = "linux"));
+    }
+
+    #[test]
+    fn an_empty_password_keeps_later_lines_from_a_host() {
+        let text = "a:*:*:*:\n*:*:*:*:x";
+        assert_eq!(password(text, "a:1"), None);
+        assert_eq!(password(text, "b:1").as_deref(), Some("x"));
     }
 
     #[test]
@@ -254,12 +258,21 @@ db5:4327:shop:app:five:ignored\n\
     }
 
     #[test]
-    fn instances_without_a_password_use_that_of_a_host() {
-        let hosts = ["db9:1".to_owned(), "db1:4327".to_owned()];
-        let passwords = Passwords::parse(TEXT, "shop", "app", &hosts);
-        let of = |address| passwords.of(address).map(Secret::expose);
-        assert_eq!(of("10.0.0.7:4327"), Some("one"));
-        assert_eq!(of("db5:4327"), Some("five"));
+    fn a_discovered_instance_gets_only_a_password_that_every_host_has() {
+        let of = |hosts: [&str; 2], address| {
+            let passwords = Passwords::parse(TEXT, "shop", "app", &hosts.map(String::from));
+            passwords.of(address).map(|one| one.expose().to_owned())
+        };
+        assert_eq!(of(["db1:1", "db1:2"], "10.0.0.7:4327").unwrap(), "two");
+        assert_eq!(of(["db1:1", "db1:2"], "db5:4327").unwrap(), "five");
+        for hosts in [
+            ["db9:1", "db1:1"],
+            ["db1:1", "db9:1"],
+            ["db1:1", "db5:4327"],
+        ] {
+            assert_eq!(of(hosts, "10.0.0.7:4327"), None);
+            assert_eq!(of(hosts, "db9:1"), None);
+        }
         let given = Passwords::given(Secret::new("given"));
         assert_eq!(given.of("db1:4327").map(Secret::expose), Some("given"));
     }
