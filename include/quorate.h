@@ -2197,6 +2197,7 @@ quorate_status quorate_config_new(const char *url,
  * - `require_auth`: the authentication methods that the server may request: `scram-sha-256`, `md5`, `password`, `none`, separated by commas; with a `!` before each, those that it may not request
  * - `channel_binding` (default disable): whether authentication is bound to its TLS connection, so that an attacker in the middle cannot forward it: `disable`, `prefer`, `require`; Picodata does not support it
  * - `ssl_min_protocol_version`, `ssl_max_protocol_version` (default TLSv1.2, TLSv1.3): the oldest and the newest version of TLS that are used
+ * - `sslcrl`, `sslcrldir`: a file of revocation lists in PEM, and a directory of them that `openssl rehash` has prepared; without either, `~/.postgresql/root.crl` if it exists. Each CA of the chain needs a current list
  * - `sslsni` (default on): whether the host name is sent in plain text when TLS starts
  * - `sslcertmode` (default allow): `disable` never sends the client's certificate
  * - `sslnegotiation` (default postgres): `direct` starts TLS without asking the server first, which saves a round trip; needs PostgreSQL 17
@@ -2204,7 +2205,7 @@ quorate_status quorate_config_new(const char *url,
  * - `sslpassword`, `sslcompression`: accepted without effect: an encrypted key is refused, and nothing is compressed
  * - `target_session_attrs` (default any): the servers on which sessions are opened: `any`, `read-write`, `read-only`, `primary`, `standby`, `prefer-standby`; for Picodata only `any`, see `role`
  * - `load_balance_hosts` (default disable): the order in which the hosts are tried: `disable` (as given), `random`; without effect on Picodata, see `balance`
- * - `client_encoding`, `gssencmode`, `gssdelegation`, `sslcrl`, `sslcrldir`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted with values that ask for nothing, and refused with any other
+ * - `client_encoding`, `gssencmode`, `gssdelegation`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted with values that ask for nothing, and refused with any other
  */
 quorate_status quorate_config_set(const struct quorate_config *config,
                                   const char *option,

@@ -463,7 +463,7 @@ fn with_postgres_session(data: &[u8], run: impl FnOnce(&mut dyn Session)) {
 
 /// Reads bytes as a server's certificate, and as its messages in SCRAM.
 pub fn login(data: &[u8]) {
-    crate::net::tls::certificate::fuzz(data);
+    crate::net::tls::chain::fuzz(data);
     crate::postgres::login::scram::fuzz(data);
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::common::TempDir;
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
-use quorate::{Config, Error, Pool, Result};
+use quorate::{Config, Error, Pool, Result, TlsConfig, TlsMode};
 
 /// A text that nothing else writes, not even as a part of a word.
 const MARKER: &str = "Xq7-Zv9-Kw3";
@@ -142,6 +142,7 @@ fn a_password_is_in_no_error_message_or_debug_text() {
         format!("dqlite://{server}/app?password={MARKER}"),
         format!("host={host} user=scram password='{MARKER}"),
         format!("host={host} user=scram passwort={MARKER}"),
+        format!("host={host} user=scram passfile=*:*:*:*:{MARKER}"),
     ] {
         cases.push(wrong);
     }
@@ -149,5 +150,50 @@ fn a_password_is_in_no_error_message_or_debug_text() {
         let seen = Seen::default();
         use_pool(case, &seen);
         assert!(seen.check(case) > 0, "nothing was seen of {case}");
+    }
+}
+
+#[test]
+fn a_key_in_place_of_its_path_is_not_repeated() {
+    let body = format!(
+        "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg/{}+AAAAAAAAAAAA=",
+        MARKER.replace('-', "")
+    );
+    let pem = format!("-----BEGIN PRIVATE KEY-----\n{body}\n-----END PRIVATE KEY-----\n");
+    let directory = TempDir::new();
+    let own = rcgen::generate_simple_self_signed(["db".to_owned()]).unwrap();
+    let certificate = write(&directory, "certificate", &own.cert.pem());
+    let encoded = format!("LS0tLS1CRUdJTi{body}");
+    for text in [
+        pem.replace('\n', " "),
+        pem.replace('\n', "\\n"),
+        pem,
+        encoded,
+        format!("b'{body}'"),
+        body.clone(),
+    ] {
+        for option in ["sslkey", "sslcert", "sslrootcert"] {
+            let seen = Seen::default();
+            for scheme in ["postgres://app@", "dqlite://"] {
+                let url = format!(
+                    "{scheme}127.0.0.1:1/app?sslmode=require&sslcert={certificate}&sslkey={certificate}"
+                );
+                let mut config = Config::parse(&url).unwrap();
+                if seen.result(config.set(option, &text)).is_some() {
+                    seen.add((&config, config.to_string(), config.get(option).ok()));
+                    assert!(seen.result(Pool::with_config(config)).is_none());
+                }
+            }
+            let mut tls = TlsConfig::new(TlsMode::Require);
+            tls.client_cert_file(&certificate).client_key_file(&text);
+            seen.add(&tls);
+            let error = tls.build().unwrap_err();
+            assert!(
+                error.message().contains("where its path is expected"),
+                "{error}"
+            );
+            seen.error(&error);
+            assert!(!seen.0.lock().unwrap().contains(&body), "{option}");
+        }
     }
 }

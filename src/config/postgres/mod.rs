@@ -31,7 +31,7 @@ pub(crate) use crate::config::postgres::secret::Secret;
 
 use crate::config::{Config, bad};
 use crate::error::Result;
-use crate::net::tls::TlsConfig;
+use crate::net::tls::{RevocationFiles, TlsConfig};
 use crate::topology::{
     BalanceStrategy, Filter, LeastBusy, LowestLatency, RandomChoice, RoleFilter, RoundRobin,
 };
@@ -283,8 +283,9 @@ pub(crate) struct PostgresConfig {
     pub(crate) passfile: Option<PathBuf>,
     /// The passfile in the home directory, used if none was configured.
     pub(crate) default_passfile: Option<PathBuf>,
-    /// The file of CAs in the home directory, used if `sslmode` needs one and none was configured.
+    /// The file of CAs in the home directory, used if `sslmode` can verify and none was configured.
     pub(crate) default_ca: Option<PathBuf>,
+    pub(crate) revocation: RevocationFiles,
     pub(crate) credentials: Option<CredentialsFn>,
     pub(crate) application_name: Option<String>,
     /// The start-up parameter `options`.
@@ -332,6 +333,7 @@ impl Default for PostgresConfig {
             passfile: None,
             default_passfile: None,
             default_ca: None,
+            revocation: RevocationFiles::default(),
             credentials: None,
             application_name: None,
             options: None,
@@ -388,10 +390,11 @@ impl PostgresConfig {
         Ok(())
     }
 
-    /// Returns the TLS options with libpq's rules for the CA's file and for the name of a server.
+    /// Returns the TLS options with libpq's rules for the files in the home directory and for certificates.
     pub(crate) fn tls(&self, given: &TlsConfig) -> TlsConfig {
         let mut tls = given.clone();
-        tls.accepts_common_name = true;
+        tls.follows_libpq = true;
+        tls.revocation = self.revocation.clone();
         if let Some(path) = self
             .default_ca
             .as_ref()

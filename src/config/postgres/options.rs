@@ -1,6 +1,7 @@
 //! The options that only Picodata and PostgreSQL have.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::config::duration::parse_duration;
@@ -70,6 +71,12 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     entry(
         "passfile",
         |c, v| {
+            if v.matches(':').count() >= 4 && !Path::new(v).exists() {
+                // The path is shown, and this would be a password.
+                return Err(Fault::Name(
+                    "is a line of a passfile, where its path is expected",
+                ));
+            }
             c.postgres.passfile = (!v.is_empty()).then_some(name(v)?.into());
             Ok(())
         },
@@ -313,15 +320,15 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
     ]),
     // The password is for an encrypted key, which is refused.
     entry("sslpassword", |_, v| optional(v).map(drop), |_| None),
-    ignored!(
+    entry(
         "sslcrl",
-        [""],
-        "supported: revocation lists are not checked"
+        |c, v| optional(name(v)?).map(|v| c.postgres.revocation.file = v.map(Into::into)),
+        |c| path(c.postgres.revocation.file.as_deref()),
     ),
-    ignored!(
+    entry(
         "sslcrldir",
-        [""],
-        "supported: revocation lists are not checked"
+        |c, v| optional(name(v)?).map(|v| c.postgres.revocation.directory = v.map(Into::into)),
+        |c| path(c.postgres.revocation.directory.as_deref()),
     ),
     entry(
         "requirepeer",

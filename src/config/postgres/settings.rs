@@ -116,6 +116,7 @@ pub(crate) fn resolve(
     config.postgres.scheme = scheme;
     config.postgres.default_passfile = environment.home_file(".pgpass");
     config.postgres.default_ca = environment.home_file(".postgresql/root.crt");
+    config.postgres.revocation.default = environment.home_file(".postgresql/root.crl");
     for setting in settings.iter() {
         // An empty setting counts as not set, as in the environment.
         let skipped = LOCATION_KEYWORDS.contains(&setting.name.as_str())

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use rustls::server::WebPkiClientVerifier;
 use rustls::{ServerConfig, ServerConnection};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -55,22 +54,11 @@ fn server_config(options: &TlsConfig) -> Result<Arc<ServerConfig>> {
             "the ca of the cluster (sslrootcert), as a file of its own",
         ));
     };
-    let trust = given_roots(roots)?;
-    let provider = provider();
-    let usual = WebPkiClientVerifier::builder_with_provider(
-        Arc::clone(&trust.roots),
-        Arc::clone(&provider),
-    )
-    .build()
-    .map_err(|error| {
-        roots
-            .error("ca", "cannot be used to verify clients")
-            .with_source(error)
-    })?;
-    let mut config = ServerConfig::builder_with_provider(provider)
+    let trust = given_roots(roots, options)?;
+    let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(versions(options)?)
         .map_err(|error| Error::new(ErrorKind::Internal, error.to_string()))?
-        .with_client_cert_verifier(Arc::new(ClientVerifier { trust, usual }))
+        .with_client_cert_verifier(Arc::new(ClientVerifier::new(trust)))
         .with_cert_resolver(identity(cert, key, "certificate")?);
     // As on the client side, each connection verifies its peer again.
     config.send_tls13_tickets = 0;

@@ -10,16 +10,17 @@ use std::{fmt, fs};
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVersion};
+use rustls::{ClientConfig, ClientConnection, SupportedProtocolVersion};
 use zeroize::Zeroizing;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::tls::algorithms::{provider, signing_key};
 use crate::net::tls::certificate::PublicKey;
+use crate::net::tls::chain::Trust;
 use crate::net::tls::pem::Source;
 use crate::net::tls::session::TlsSession;
-use crate::net::tls::verifier::{ServerVerifier, Trust};
+use crate::net::tls::verifier::ServerVerifier;
 use crate::net::tls::{Roots, TlsConfig, TlsMode, TlsVersion};
 
 /// Creates the TLS session of each connection. A clone is cheap and shares everything. Any thread may use it.
@@ -107,8 +108,16 @@ fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
     let verifier = ServerVerifier {
         trust: trust(options)?,
         check_name: options.mode() == TlsMode::VerifyFull,
-        accepts_common_name: options.accepts_common_name,
+        // No public CA vouches for a common name.
+        accepts_common_name: options.follows_libpq && !matches!(options.roots, Roots::System),
     };
+    if let (None, Some(option)) = (&verifier.trust, options.revocation.option()) {
+        return Err(config_error(format!(
+            "the option {option} has no effect, since sslmode `{}` verifies no certificate here: set sslmode to \
+             `verify-ca` or `verify-full`, and sslrootcert",
+            options.mode()
+        )));
+    }
     let mut config = client_config(options, verifier)?;
     // Each connection verifies the peer again. The connections of a pool live long, and a server that asks
     // for client certificates without a session id context refuses a resumed session.
@@ -140,35 +149,37 @@ fn trust(options: &TlsConfig) -> Result<Option<Trust>> {
                 ""
             }
         ))),
-        (Roots::System, TlsMode::VerifyFull) => system_roots().map(Some),
+        (Roots::System, TlsMode::VerifyFull) => system_roots(options).map(Some),
         (Roots::System, _) => Err(config_error(format!(
             "sslmode `{mode}` is too weak for sslrootcert=system, because anyone can get a certificate \
                  from a public ca: use `verify-full`"
         ))),
-        (Roots::Pem(source), _) => given_roots(source).map(Some),
+        (Roots::Pem(source), _) => given_roots(source, options).map(Some),
     }
 }
 
-pub(super) fn given_roots(source: &Source) -> Result<Trust> {
-    let own = source.certificates("ca")?;
-    let mut roots = RootCertStore::empty();
-    for (index, cert) in own.iter().enumerate() {
-        roots.add(cert.clone()).map_err(|error| {
-            let problem = format!("has a broken certificate (number {}): {error}", index + 1);
-            source.error("ca", problem).with_source(error)
-        })?;
+pub(super) fn given_roots(source: &Source, options: &TlsConfig) -> Result<Trust> {
+    let mut trust = Trust::new(
+        options.follows_libpq,
+        options.revocation.read(Some(source))?,
+    );
+    for (index, certificate) in source.certificates("ca")?.into_iter().enumerate() {
+        if !trust.add(certificate) {
+            let problem = format!("has a broken certificate (number {})", index + 1);
+            return Err(source.error("ca", problem));
+        }
     }
-    Ok(Trust {
-        roots: Arc::new(roots),
-        own,
-    })
+    Ok(trust)
 }
 
-fn system_roots() -> Result<Trust> {
+fn system_roots(options: &TlsConfig) -> Result<Trust> {
     let (found, cause) = crate::platform::certificates::of_system();
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found);
-    if roots.is_empty() {
+    let mut trust = Trust::new(options.follows_libpq, options.revocation.read(None)?);
+    for certificate in found {
+        // One that cannot be read must not take the others with it.
+        trust.add(certificate);
+    }
+    if trust.subjects().next().is_none() {
         let error = Error::new(
             ErrorKind::Tls,
             "the system has no ca certificates: install them (ca-certificates on Debian), or set \
@@ -179,10 +190,7 @@ fn system_roots() -> Result<Trust> {
             None => error,
         });
     }
-    Ok(Trust {
-        roots: Arc::new(roots),
-        own: Vec::new(),
-    })
+    Ok(trust)
 }
 
 /// TLS 1.2 only, and TLS 1.3 only.
@@ -279,7 +287,7 @@ pub(super) struct ReloadedOnChange<T> {
     options: TlsConfig,
     make: fn(&TlsConfig) -> Result<T>,
     /// The value, and the state of the files from which it was built.
-    current: Mutex<([State; 3], T)>,
+    current: Mutex<(Vec<State>, T)>,
 }
 
 impl<T: Clone> ReloadedOnChange<T> {
@@ -311,13 +319,18 @@ impl<T: Clone> ReloadedOnChange<T> {
     }
 }
 
-fn states(options: &TlsConfig) -> [State; 3] {
-    [
+fn states(options: &TlsConfig) -> Vec<State> {
+    let own = [
         options.ca_path(),
         options.client_cert_path(),
         options.client_key_path(),
-    ]
-    .map(|path| path.and_then(state))
+    ];
+    let lists = options.revocation.paths();
+    let paths = own
+        .into_iter()
+        .flatten()
+        .chain(lists.iter().map(|path| &**path));
+    paths.map(state).collect()
 }
 
 fn state(path: &Path) -> State {

@@ -1,15 +1,44 @@
 //! Converts errors of rustls to errors that say what to change.
 
 use std::error::Error as _;
+use std::fmt;
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
-use rustls::pki_types::{ServerName, UnixTime};
-use rustls::{AlertDescription, CertificateError, PeerIncompatible};
+use rustls::pki_types::ServerName;
+use rustls::{AlertDescription, CertificateError, OtherError, PeerIncompatible};
+use x509_parser::certificate::X509Certificate;
 
 use crate::error::{Error, ErrorKind};
 
+/// Why a certificate of a chain is refused, and the cure, where rustls has no error for it.
+#[derive(Debug)]
+struct Unfit(String);
+
+impl fmt::Display for Unfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unfit {}
+
+/// Returns the refusal of one certificate of a chain. `problem` continues a sentence that begins with the certificate.
+pub(super) fn unfit(
+    certificate: &X509Certificate<'_>,
+    problem: impl fmt::Display,
+) -> CertificateError {
+    // The peer has chosen the name.
+    let name = certificate.subject().to_string();
+    let name: String = name.escape_debug().take(MAX_SUBJECT).collect();
+    let text = format!("the certificate `{name}` {problem}");
+    CertificateError::Other(OtherError(Arc::new(Unfit(text))))
+}
+
 /// The number of a certificate's names that a message shows. A public certificate may have hundreds.
 const MAX_NAMES: usize = 8;
+/// The number of characters of a subject that a message shows.
+const MAX_SUBJECT: usize = 200;
 
 /// Returns the error of a failed session. `name` is the name of the peer, and `has_client_cert` tells whether
 /// the client has a certificate to present.
@@ -63,6 +92,9 @@ pub(super) fn failure_of_client(error: rustls::Error) -> Error {
             "the client presents no certificate: give it one that the ca of the cluster has signed"
                 .to_owned()
         }
+        rustls::Error::InvalidCertificate(CertificateError::Other(cause)) => {
+            format!("the client's certificate is refused: {cause}")
+        }
         rustls::Error::InvalidCertificate(problem) => format!(
             "the client's certificate is refused ({problem}): give it one that the ca of the cluster has signed"
         ),
@@ -101,7 +133,7 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
         }
         CertificateError::ExpiredContext { not_after, .. } => format!(
             "the peer's certificate expired on {}: renew it, or correct this machine's clock",
-            date(*not_after)
+            date(not_after.as_secs().cast_signed())
         ),
         CertificateError::Expired => {
             "the peer's certificate has expired: renew it, or correct this machine's clock".to_owned()
@@ -109,7 +141,7 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
         CertificateError::NotValidYetContext { not_before, .. } => format!(
             "the peer's certificate is not valid before {}: correct this machine's clock, or the peer's when \
              it issues",
-            date(*not_before)
+            date(not_before.as_secs().cast_signed())
         ),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "the peer's certificate is not for servers: issue it with the extended key usage serverAuth"
@@ -122,10 +154,7 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
              p-521, or ed25519"
                 .to_owned()
         }
-        CertificateError::Other(cause) => format!(
-            "the peer's certificate is refused ({cause}): if it is signed by itself, set the ca (sslrootcert) \
-             to it"
-        ),
+        CertificateError::Other(cause) => format!("the peer's certificate is refused: {cause}"),
         _ => format!("the peer's certificate is refused: {problem}"),
     }
 }
@@ -201,12 +230,10 @@ fn names(presented: &[String]) -> String {
     list.join(", ")
 }
 
-fn date(time: UnixTime) -> String {
-    i64::try_from(time.as_secs())
-        .ok()
-        .and_then(|seconds| DateTime::<Utc>::from_timestamp(seconds, 0))
-        .map_or_else(
-            || format!("second {} of the unix clock", time.as_secs()),
-            |time| time.format("%Y-%m-%d %H:%M:%S UTC").to_string(),
-        )
+/// Formats a time in seconds since 1970.
+pub(super) fn date(seconds: i64) -> String {
+    DateTime::<Utc>::from_timestamp(seconds, 0).map_or_else(
+        || format!("second {seconds} of the unix clock"),
+        |time| time.format("%Y-%m-%d %H:%M:%S UTC").to_string(),
+    )
 }

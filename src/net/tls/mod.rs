@@ -10,10 +10,14 @@
 
 mod acceptor;
 mod algorithms;
-pub(crate) mod certificate;
+mod certificate;
+pub(crate) mod chain;
 mod connector;
+mod constraints;
 mod failure;
+mod fitness;
 mod pem;
+mod revocation;
 mod session;
 mod verifier;
 
@@ -31,6 +35,7 @@ pub(crate) use crate::net::tls::acceptor::TlsAcceptor;
 pub(crate) use crate::net::tls::connector::TlsConnector;
 pub(crate) use crate::net::tls::failure::is_own_limit;
 use crate::net::tls::pem::Source;
+pub(crate) use crate::net::tls::revocation::RevocationFiles;
 pub(crate) use crate::net::tls::session::{TlsRead, TlsSession};
 
 /// Whether a connection is encrypted and how the peer is verified: libpq's `sslmode`.
@@ -159,8 +164,10 @@ pub struct TlsConfig {
     pub(crate) sends_name: bool,
     /// Whether the client's certificate is sent, if there is one.
     pub(crate) sends_cert: bool,
-    /// Whether the common name of the peer's certificate may stand in for its alternative names.
-    pub(crate) accepts_common_name: bool,
+    /// Whether libpq's rules apply where they differ from go-dqlite's: a common name may stand in for the alternative names, and a
+    /// chain must reach a root.
+    pub(crate) follows_libpq: bool,
+    pub(crate) revocation: RevocationFiles,
     /// The protocol that the peer must agree to speak (ALPN).
     pub(crate) protocol: Option<&'static str>,
 }
@@ -178,7 +185,8 @@ impl TlsConfig {
             max_version: TlsVersion::V1_3,
             sends_name: true,
             sends_cert: true,
-            accepts_common_name: false,
+            follows_libpq: false,
+            revocation: RevocationFiles::default(),
             protocol: None,
         }
     }
@@ -213,8 +221,9 @@ impl TlsConfig {
 
     /// Sets the file of CA certificates, one or several (`sslrootcert`).
     ///
-    /// Each certificate in it is also trusted as itself: a peer that presents that very certificate is accepted
-    /// within its dates, even if the certificate is marked as a CA, as a self-signed cluster certificate usually is.
+    /// A peer may present a self-signed certificate of this file as its own, even if it is marked as a CA, as the certificate
+    /// that a cluster shares usually is. For PostgreSQL and Picodata, the file must have the root of the chain, as for libpq.
+    /// For dqlite, an intermediate CA is enough, as for go-dqlite.
     ///
     /// The word `system` alone means the certificates of the system, as in libpq, and can only be used with
     /// [`TlsMode::VerifyFull`], also as in libpq. Write `./system` for a file of that name. The system's certificates
@@ -224,7 +233,7 @@ impl TlsConfig {
         self.roots = if path.as_os_str() == "system" {
             Roots::System
         } else {
-            Roots::Pem(Source::File(path))
+            Roots::Pem(Source::file(path))
         };
         self
     }
@@ -237,7 +246,7 @@ impl TlsConfig {
 
     /// Sets the file of the client's certificate, followed by any intermediate certificates (`sslcert`).
     pub fn client_cert_file(&mut self, path: impl Into<PathBuf>) -> &mut Self {
-        self.cert = Some(Source::File(path.into()));
+        self.cert = Some(Source::file(path.into()));
         self
     }
 
@@ -253,7 +262,7 @@ impl TlsConfig {
     /// As in libpq, a file that the group or others can read is refused, except one that belongs to root
     /// and has mode 0640 or less.
     pub fn client_key_file(&mut self, path: impl Into<PathBuf>) -> &mut Self {
-        self.key = Some(Source::File(path.into()));
+        self.key = Some(Source::file(path.into()));
         self
     }
 
@@ -270,9 +279,9 @@ impl TlsConfig {
         self
     }
 
-    /// Reports whether the mode needs a CA, and none is set.
+    /// Reports whether a mode was chosen that verifies with a CA, and none is set.
     pub(crate) fn lacks_ca(&self) -> bool {
-        let verifies = matches!(self.mode(), TlsMode::VerifyCa | TlsMode::VerifyFull);
+        let verifies = self.mode.is_some_and(TlsMode::is_always_encrypted);
         verifies && matches!(self.roots, Roots::Unset)
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use rustix::fs::OFlags;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
 use crate::error::{Error, ErrorKind, Result};
 
@@ -22,9 +22,18 @@ const MAX_FILE: u64 = 16 << 20;
 pub(super) enum Source {
     File(PathBuf),
     Bytes(Arc<[u8]>),
+    /// The content of a file was given in place of its path. It may be a key, so it is not kept.
+    Misplaced,
 }
 
 impl Source {
+    pub(super) fn file(path: PathBuf) -> Self {
+        match is_content(&path) {
+            true => Source::Misplaced,
+            false => Source::File(path),
+        }
+    }
+
     pub(super) fn bytes(pem: impl AsRef<[u8]>) -> Self {
         Source::Bytes(pem.as_ref().into())
     }
@@ -32,7 +41,7 @@ impl Source {
     pub(super) fn path(&self) -> Option<&Path> {
         match self {
             Source::File(path) => Some(path),
-            Source::Bytes(_) => None,
+            Source::Bytes(_) | Source::Misplaced => None,
         }
     }
 
@@ -50,6 +59,16 @@ impl Source {
             ));
         }
         Ok(certs)
+    }
+
+    /// Reads the revocation lists, of which there may be none.
+    pub(super) fn revocation_lists(
+        &self,
+        what: &str,
+    ) -> Result<Vec<CertificateRevocationListDer<'static>>> {
+        CertificateRevocationListDer::pem_slice_iter(&self.read(what, |_| Ok(()))?)
+            .collect::<Result<_, _>>()
+            .map_err(|_| self.broken(what))
     }
 
     /// Reads the first private key.
@@ -76,7 +95,7 @@ impl Source {
     pub(super) fn error(&self, what: &str, problem: impl fmt::Display) -> Error {
         let place = match self {
             Source::File(path) => format!("{what} file `{}`", path.display()),
-            Source::Bytes(_) => what.to_owned(),
+            Source::Bytes(_) | Source::Misplaced => what.to_owned(),
         };
         Error::new(ErrorKind::Tls, format!("{place} {problem}"))
     }
@@ -92,7 +111,11 @@ impl Source {
 
     fn read(&self, what: &str, check: impl Fn(&File) -> Result<(), String>) -> Result<Arc<[u8]>> {
         match self {
-            Source::Bytes(bytes) => Ok(Arc::clone(bytes)),
+            Source::Bytes(bytes) => Ok(without_marks(bytes)),
+            Source::Misplaced => Err(self.error(
+                what,
+                "is given as the content of a file, where its path is expected: write it to a file, and give the path",
+            )),
             Source::File(path) => {
                 let file = open(path).map_err(|error| {
                     self.error(what, format_args!("cannot be opened: {error}"))
@@ -106,7 +129,7 @@ impl Source {
                     self.error(what, format_args!("cannot be read: {error}"))
                         .with_source(error)
                 })?;
-                Ok(pem.into())
+                Ok(without_marks(&pem))
             }
         }
     }
@@ -117,8 +140,32 @@ impl fmt::Debug for Source {
         match self {
             Source::File(path) => f.debug_tuple("File").field(path).finish(),
             Source::Bytes(bytes) => write!(f, "Bytes({} bytes)", bytes.len()),
+            Source::Misplaced => f.write_str("Misplaced"),
         }
     }
+}
+
+/// Reports whether a path is rather what the file would contain: PEM, whatever has become of its line breaks, PEM in base64 as
+/// Kubernetes stores it, or the base64 of DER alone. A file that exists may have any name.
+fn is_content(path: &Path) -> bool {
+    let text = path.to_string_lossy();
+    let is_base64 =
+        |char: char| char.is_ascii_alphanumeric() || char.is_whitespace() || "+/=\\".contains(char);
+    // DER begins with a sequence, which is `M` in base64. The shortest key, one of Ed25519, has 64 characters.
+    let mut unquoted = text.split(['"', '\'']).map(str::trim);
+    let is_der = unquoted
+        .any(|part| part.starts_with('M') && part.len() >= 64 && part.chars().all(is_base64));
+    let is_pem = ["-----", "PRIVATE KEY", "LS0tLS1"]
+        .iter()
+        .any(|part| text.contains(part));
+    (is_der || is_pem) && !path.exists()
+}
+
+/// Removes the byte order marks that some editors write, also where files were joined. The section after one would be skipped.
+fn without_marks(pem: &[u8]) -> Arc<[u8]> {
+    let lines = pem.split_inclusive(|byte| *byte == b'\n');
+    let lines = lines.map(|line| line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line));
+    lines.collect::<Vec<_>>().concat().into()
 }
 
 /// Opens a file without blocking, so that a named pipe is rejected later instead of waited for.

@@ -1,69 +1,25 @@
 //! Verifies the peer: the chain and the name of its certificate, and that it holds the key.
 
-use std::sync::Arc;
-
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::crypto::verify_tls13_signature_with_raw_key;
-use rustls::pki_types::{
-    AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName,
-    SignatureVerificationAlgorithm, UnixTime,
-};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerMisbehaved,
-    RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved,
+    SignatureScheme,
 };
+use x509_parser::certificate::X509Certificate;
+use x509_parser::x509::X509Version;
 
 use crate::net::tls::algorithms::SIGNATURES;
-use crate::net::tls::certificate::{
-    PublicKey, Upgraded, common_name, has_name_constraints, matches,
-};
+use crate::net::tls::certificate::{PublicKey, common_name, extension, matches};
+use crate::net::tls::chain::Trust;
+use crate::net::tls::fitness::Purpose;
 
 /// Ed448, and RSA with a key that is only for PSS (RFC 8446, section 4.2.3). This library cannot verify them.
 const UNVERIFIED_SCHEMES: [u16; 4] = [0x0808, 0x0809, 0x080a, 0x080b];
-
-/// The certificates in which a chain may end.
-#[derive(Debug)]
-pub(super) struct Trust {
-    pub(super) roots: Arc<RootCertStore>,
-    /// Certificates that a peer may present as its own, because they were configured individually.
-    pub(super) own: Vec<CertificateDer<'static>>,
-}
-
-impl Trust {
-    /// Returns the verdict on a chain, with an exception for a certificate that was configured individually.
-    ///
-    /// webpki rejects a peer's certificate that is marked as a CA. `openssl req -x509` marks the self-signed certificate that
-    /// small clusters share in this way, and OpenSSL and Go accept it if it is itself trusted. This error has no variant of its
-    /// own; the errors about dates, which are checked earlier, have one.
-    fn or_own(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        verdict: Result<(), Error>,
-    ) -> Result<(), Error> {
-        match verdict {
-            Err(Error::InvalidCertificate(CertificateError::Other(_)))
-                if self.own.iter().any(|own| own == end_entity) =>
-            {
-                Ok(())
-            }
-            other => other,
-        }
-    }
-
-    /// Reports whether a common name can be believed: webpki applies the name constraints of a CA to alternative names alone,
-    /// and no public CA vouches for a common name.
-    fn covers_common_names(&self, intermediates: &[CertificateDer<'_>]) -> bool {
-        let mut issuers = self
-            .own
-            .iter()
-            .map(|one| &**one)
-            .chain(intermediates.iter().map(|one| &**one));
-        !self.own.is_empty() && !issuers.any(has_name_constraints)
-    }
-}
 
 /// Verifies a server as the mode requires.
 #[derive(Debug)]
@@ -95,23 +51,13 @@ impl ServerCertVerifier for ServerVerifier {
         let Some(trust) = &self.trust else {
             return Ok(ServerCertVerified::assertion());
         };
-        let upgraded = Upgraded::of(end_entity);
-        let readable = upgraded.as_ref().map_or(end_entity, |one| &one.certificate);
-        let parsed = ParsedCertificate::try_from(readable)?;
-        let verdict = with_algorithms(upgraded.as_ref(), |algorithms| {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &trust.roots,
-                intermediates,
-                now,
-                algorithms,
-            )
-        });
-        trust.or_own(end_entity, verdict)?;
-        if self.check_name {
-            verify_server_name(&parsed, name).or_else(|error| {
-                let applies = self.accepts_common_name && trust.covers_common_names(intermediates);
-                let found = applies.then(|| common_name(end_entity, name)).flatten();
+        let chain = trust.verify(end_entity, intermediates, Purpose::Server, now)?;
+        if let Some((own, issuers)) = chain.split_first().filter(|_| self.check_name) {
+            // Name constraints do not cover every common name, such as one with a star.
+            let is_limited = |ca: &X509Certificate<'_>| extension!(ca, NameConstraints).is_some();
+            let applies = self.accepts_common_name && !issuers.iter().any(is_limited);
+            check_alternative_names(own, name).or_else(|error| {
+                let found = applies.then(|| common_name(own, name)).flatten();
                 check_common_name(found, name, error)
             })?;
         }
@@ -151,6 +97,18 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
+fn check_alternative_names(own: &X509Certificate<'_>, name: &ServerName<'_>) -> Result<(), Error> {
+    if own.version() == X509Version::V1 {
+        let (expected, presented) = (name.to_owned(), Vec::new());
+        return Err(CertificateError::NotValidForNameContext {
+            expected,
+            presented,
+        }
+        .into());
+    }
+    verify_server_name(&ParsedCertificate::try_from(&own.as_raw().into())?, name)
+}
+
 /// Compares the common name, if one applies, after the alternative names have failed with `error`.
 fn check_common_name(
     found: Option<String>,
@@ -172,17 +130,23 @@ fn check_common_name(
     Err(error)
 }
 
-/// Verifies a client as rustls does. Also accepts version 1, and a certificate that was itself configured as trusted: one that all
-/// nodes share.
+/// Verifies the client of a node.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    pub(super) trust: Trust,
-    pub(super) usual: Arc<dyn ClientCertVerifier>,
+    trust: Trust,
+    subjects: Vec<DistinguishedName>,
+}
+
+impl ClientVerifier {
+    pub(super) fn new(trust: Trust) -> Self {
+        let subjects = trust.subjects().map(|name| name.to_vec().into()).collect();
+        ClientVerifier { trust, subjects }
+    }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -191,21 +155,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match Upgraded::of(end_entity) {
-            None => {
-                let verdict = self
-                    .usual
-                    .verify_client_cert(end_entity, intermediates, now);
-                self.trust.or_own(end_entity, verdict.map(drop))?;
-            }
-            Some(upgraded) => with_algorithms(Some(&upgraded), |algorithms| {
-                let (roots, usage) = (&self.trust.roots.roots, webpki::KeyUsage::client_auth());
-                webpki::EndEntityCert::try_from(&upgraded.certificate)?
-                    .verify_for_usage(algorithms, roots, intermediates, now, usage, None, None)
-                    .map(drop)
-            })
-            .map_err(|error| CertificateError::Other(OtherError(Arc::new(error))))?,
-        }
+        self.trust
+            .verify(end_entity, intermediates, Purpose::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -258,56 +209,4 @@ fn verify_tls13(
 ) -> Result<HandshakeSignatureValid, Error> {
     let key = PublicKey::of(certificate).ok_or(CertificateError::BadEncoding)?;
     verify_tls13_signature_with_raw_key(message, &key.info.into(), signed, &SIGNATURES)
-}
-
-/// Calls `verify` with the algorithms for a chain. For the content of an upgraded certificate, they verify what was really signed.
-/// So webpki makes all checks of the chain, for version 1 too.
-fn with_algorithms<T>(
-    upgraded: Option<&Upgraded<'_>>,
-    verify: impl FnOnce(&[&dyn SignatureVerificationAlgorithm]) -> T,
-) -> T {
-    let Some(upgraded) = upgraded else {
-        return verify(SIGNATURES.all);
-    };
-    let all = SIGNATURES.all.iter();
-    let all: Vec<_> = all
-        .map(|&algorithm| OfOriginal {
-            algorithm,
-            upgraded,
-        })
-        .collect();
-    let all: Vec<_> = all
-        .iter()
-        .map(|one| one as &dyn SignatureVerificationAlgorithm)
-        .collect();
-    verify(&all)
-}
-
-#[derive(Debug)]
-struct OfOriginal<'a> {
-    algorithm: &'static dyn SignatureVerificationAlgorithm,
-    upgraded: &'a Upgraded<'a>,
-}
-
-impl SignatureVerificationAlgorithm for OfOriginal<'_> {
-    fn verify_signature(
-        &self,
-        key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        let message = match message == self.upgraded.content {
-            true => self.upgraded.signed,
-            false => message,
-        };
-        self.algorithm.verify_signature(key, message, signature)
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.algorithm.public_key_alg_id()
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.algorithm.signature_alg_id()
-    }
 }

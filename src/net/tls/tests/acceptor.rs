@@ -23,7 +23,7 @@ fn pass(from: &mut TlsSession, to: &mut TlsSession) -> Result<bool> {
 
 /// Completes a handshake and sends a word to the server. On failure,
 /// returns the error of each end.
-fn greet(server: &TlsAcceptor, client: &TlsConnector) -> Result<(), [Option<Error>; 2]> {
+pub(super) fn greet(server: &TlsAcceptor, client: &TlsConnector) -> Result<(), [Option<Error>; 2]> {
     let mut client = client.session("db.example").unwrap();
     let mut server = server.session().unwrap();
     client.write_plain(b"ping").unwrap();
@@ -42,7 +42,7 @@ fn greet(server: &TlsAcceptor, client: &TlsConnector) -> Result<(), [Option<Erro
     Ok(())
 }
 
-fn options(ca: &str, identity: Option<&Identity>) -> TlsConfig {
+pub(super) fn options(ca: &str, identity: Option<&Identity>) -> TlsConfig {
     let mut config = TlsConfig::new(TlsMode::VerifyCa);
     config.ca_pem(ca);
     if let Some(identity) = identity {

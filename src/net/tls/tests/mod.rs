@@ -1,4 +1,5 @@
 mod acceptor;
+mod chains;
 mod config;
 mod identity;
 mod stream;
