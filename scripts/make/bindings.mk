@@ -6,7 +6,7 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-check python-test python-test-on python-suite python-bench wheel
+.PHONY: python-check python-test python-test-on python-suite python-bench test-logins wheel
 
 python-check:
 	@scripts/install-deps.sh python
@@ -38,6 +38,13 @@ python-suite:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	$(PYTHON) bindings/python/tests/sqlalchemy_suite/run.py
+
+# Generated chains of certificates and passfiles beside psql; python-test has the first 150 seeds.
+test-logins: export QUORATE_LOGIN_SEEDS ?= 0-5000
+test-logins:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_generated_logins.py
 
 python-bench:
 	@scripts/install-deps.sh python
