@@ -29,14 +29,15 @@ class Proxy:
     def reset(self) -> None:
         self.cut()
         self.rule: tuple[str, bytes] | None = None
+        self.skip = 0
         self.triggered = False
         self.requests = bytearray()
 
-    def arm(self, action: str, text: str) -> None:
-        """Cause one fault, at the next request that contains the text."""
+    def arm(self, action: str, text: str, skip: int = 0) -> None:
+        """Cause one fault, at the next request that contains the text, after `skip` such requests have passed."""
         if action not in ACTIONS:
             raise ValueError(f"{action} is none of {', '.join(ACTIONS)}")
-        self.triggered, self.rule = False, (action, text.encode())
+        self.triggered, self.skip, self.rule = False, skip, (action, text.encode())
 
     def cut(self) -> None:
         with self.lock:
@@ -76,7 +77,9 @@ class Proxy:
             with self.lock:
                 self.requests += data
                 rule = self.rule if self.rule and self.rule[1] in data else None
-                if rule:
+                if rule and self.skip:
+                    rule, self.skip = None, self.skip - 1
+                elif rule:
                     self.rule = None
             if rule:
                 self.fail(rule[0], data, client, server)

@@ -1,0 +1,317 @@
+"""Runs a program with some features, and records what each step returns and leaves."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import warnings
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+import quorate
+from databases import HOST, Dqlite, Place, Postgres, State
+from features import MANY, RECEIPTS, value_of
+from program import OTHER, POOL, Batch, Call, Program, Rows, Statement, Step, Together, Whole, short, unmarked
+from proxy import Proxy
+
+# Programs return connections with open transactions on purpose.
+warnings.simplefilter("ignore", quorate.UncommittedWarning)
+PROXY_PORT = 7432
+# A write that changes nothing.
+IDLE_WRITE = "DELETE FROM pace"
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A result, or the kind, code and outcome of an error."""
+
+    result: str = ""
+    kind: str = ""
+    code: str = ""
+    outcome: str = ""
+    message: str = field(default="", compare=False)
+
+    def __str__(self) -> str:
+        return f"{self.outcome} {self.kind} {self.code}: {self.message}" if self.kind else short(self.result)
+
+    @property
+    def is_refusal(self) -> bool:
+        return self.outcome in ("REJECTED", "NOT_SENT")
+
+
+@dataclass(frozen=True)
+class Record:
+    answers: tuple[Answer, ...]
+    state: State
+    """What is committed after the step."""
+    remains: State = ()
+    """What the step has changed although it was refused."""
+
+
+@dataclass
+class Trace:
+    records: list[Record] = field(default_factory=list)
+    damage: list[str] = field(default_factory=list)
+    counts: Counter[str] = field(default_factory=Counter)
+
+
+def failure(error: quorate.Error) -> Answer:
+    return Answer("", error.kind, str(error.sqlstate or error.code or ""), error.outcome.name, str(error))
+
+
+def answer(action: Callable[..., object], *arguments: object) -> Answer:
+    try:
+        return Answer(repr(action(*arguments)))
+    except quorate.Error as error:
+        return failure(error)
+
+
+def changes(before: State, after: State) -> State:
+    old, new = Counter(before), Counter(after)
+    return (*(f"- {line}" for line in (old - new).elements()), *(f"+ {line}" for line in (new - old).elements()))
+
+
+class Executor:
+    """Has the servers, which it starts when they are first needed."""
+
+    def __init__(self, start: Callable[[str], Dqlite | Postgres]) -> None:
+        self.server = start
+        self.proxy = Proxy(HOST, PROXY_PORT, "", rename=False)
+
+    def run(self, program: Program, is_plain: bool, patience: float, orders: dict[int, tuple[int, ...]]) -> Trace:
+        """`patience` is how long a lock is waited for. `orders` has the order of a step's writes in the plain run."""
+        features, server, trace = () if is_plain else program.features, self.server(program.database), Trace()
+        with server.place(program, features, patience) as place:
+            with closing(Execution(program, features, server, place, self.proxy, trace.counts)) as execution:
+                trace.records = [execution.record(step, orders.get(number)) for number, step in enumerate(program.steps)]
+            # Closing a pool is a step too.
+            trace.records.append(Record((), place.state()))
+            trace.damage = place.damage()
+        return trace
+
+
+class Execution:
+    def __init__(
+        self,
+        program: Program,
+        features: tuple[str, ...],
+        server: Dqlite | Postgres,
+        place: Place,
+        proxy: Proxy,
+        counts: Counter[str],
+    ) -> None:
+        self.program, self.features, self.server, self.place = program, features, server, place
+        self.proxy, self.counts = proxy, counts
+        self.options = place.options | {name: unmarked(value) for name, value in program.options if name != "preset"}
+        self.other = quorate.Pool(place.url, **self.options)
+        if program.database == "dqlite":
+            self.options["group_commit"] = "off"
+        self.options.update(one.split("=") for one in features if not one.startswith(("rows", "pgbouncer")))
+        self.loses = RECEIPTS in features and any(isinstance(one, Statement) and one.loses is not None for one in program.steps)
+        proxy.server = place.address
+        self.pool = quorate.Pool(place.url, dial=self.dial if self.loses else None, **self.options)
+        # Without a reset, the plain way to give each user a clean session is a new one.
+        self.renews_sessions = not features and value_of(program.features, "session_reset") is not None
+        self.held: dict[str, quorate.Connection] = {}
+        if any(isinstance(step, Together) for step in program.steps):
+            self.other.exec("CREATE TABLE pace (n)")
+        self.state = place.state()
+
+    def close(self) -> None:
+        for connection in self.held.values():
+            connection.close()
+        self.pool.close()
+        self.other.close()
+        self.proxy.reset()
+
+    def dial(self, _address: str, timeout: float | None) -> socket.socket:
+        return socket.create_connection((HOST, PROXY_PORT), timeout)
+
+    def connection(self, name: str) -> quorate.Connection:
+        if name not in self.held:
+            self.held[name] = self.pool.connection(autocommit=True)
+        return self.held[name]
+
+    def uncommitted(self, on: str) -> State | None:
+        """Return what an open transaction sees. On PostgreSQL an error fails it, and the commit shows what remains."""
+        if isinstance(self.server, Dqlite) and on in self.held and self.held[on].in_transaction:
+            # The error is that of a transaction which the server has ended.
+            with suppress(quorate.Error):
+                return self.server.state(lambda sql: self.held[on].execute(sql).fetchall())
+        return None
+
+    def can_look(self, answers: tuple[Answer, ...]) -> bool:
+        """An open transaction may lock a table of PostgreSQL. One of dqlite may have ended with an error."""
+        is_open = any(connection.in_transaction for connection in self.held.values())
+        return not is_open or (isinstance(self.server, Dqlite) and any(one.kind for one in answers))
+
+    def record(self, step: Step, order: tuple[int, ...] | None) -> Record:
+        only_reads = isinstance(step, Statement) and step.only_reads
+        inside = self.uncommitted(step.on) if isinstance(step, (Statement, Rows)) and not only_reads else None
+        before = self.state
+        has_savepoint = isinstance(step, Rows) and step.on in self.held and self.held[step.on].in_transaction
+        if has_savepoint:
+            answer(self.held[step.on].execute, "SAVEPOINT before_rows")
+        answers = self.answers(step, order)
+        if has_savepoint and answers[0].kind:
+            self.undo_rows(self.held[step.on], answers[0])
+        if self.can_look(answers):
+            self.state = self.place.state()
+        remains: State = ()
+        if all(one.is_refusal for one in answers) and not isinstance(step, Whole):
+            remains = changes(before, self.state)
+            if inside is not None and (after := self.uncommitted(step.on)) is not None:
+                remains += changes(inside, after)
+        if self.renews_sessions and not self.held:
+            self.pool.reset()
+        self.counts.update("errors" if one.kind else "results" for one in answers)
+        return Record(answers, self.state, remains)
+
+    def undo_rows(self, connection: quorate.Connection, error: Answer) -> None:
+        """Go on in a transaction without the rows that have failed. A refusal of all of them is taken at its word."""
+        if not (value_of(self.features, "rows") and error.is_refusal) or answer(connection.execute, "SELECT 1").kind:
+            answer(connection.execute, "ROLLBACK TO before_rows")
+
+    def answers(self, step: Step, order: tuple[int, ...] | None) -> tuple[Answer, ...]:
+        if isinstance(step, Statement) and self.loses and step.loses is not None:
+            self.proxy.arm("lose-reply", "", step.loses)
+            found = answer(self.statement, step)
+            self.counts["lost answers"] += self.proxy.triggered
+            self.proxy.rule = None
+            return (found,)
+        if isinstance(step, Statement):
+            return (answer(self.statement, step),)
+        if isinstance(step, Call):
+            return (answer(self.call, step),)
+        if isinstance(step, Batch):
+            return self.batch(step)
+        if isinstance(step, Rows):
+            return (answer(self.rows, step),)
+        if isinstance(step, Whole):
+            return (answer(getattr(self, step.action)),)
+        if value_of(self.features, "group_commit"):
+            return self.together(step.writes)
+        by_index = {index: answer(self.write, step.writes[index]) for index in order or range(len(step.writes))}
+        return tuple(by_index[index] for index in sorted(by_index))
+
+    def statement(self, step: Statement, connection: quorate.Connection | None = None) -> object:
+        sql = unmarked(step.sql)
+        if step.on in (POOL, OTHER):
+            pool = self.pool if step.on == POOL else self.other
+            if step.call == "query":
+                return pool.query(sql, step.values).fetchall()
+            if step.call == "query_row":
+                return pool.query_row(sql, step.values)
+            return self.counted(step, *pool.exec(sql, step.values))
+        cursor = (connection or self.connection(step.on)).execute(sql, step.values)
+        return cursor.fetchall() if cursor.description else self.counted(step, cursor.rowcount, cursor.lastrowid)
+
+    @staticmethod
+    def counted(step: Statement, count: int, last_id: int | None) -> object:
+        return {"count": count, "id": last_id} if step.sets_id and count > 0 else {"count": count}
+
+    def call(self, step: Call) -> None:
+        if step.method == "begin":
+            self.connection(step.on).begin(*step.values)
+        elif step.on in self.held:
+            connection = self.held.pop(step.on) if step.method == "close" else self.held[step.on]
+            getattr(connection, step.method)()
+
+    def batch(self, step: Batch) -> tuple[Answer, ...]:
+        try:
+            results = self.pool.send_batch([(unmarked(write.sql), write.values) for write in step.writes])
+        except quorate.Error as error:
+            return (failure(error),) * len(step.writes)
+
+        def converted(write: Statement, result: Any) -> Answer:
+            if isinstance(result, quorate.Error):
+                return failure(result)
+            return Answer(repr(result if isinstance(result, list) else self.counted(write, *result)))
+
+        return tuple(map(converted, step.writes, results))
+
+    def write(self, step: Statement, before: Callable[[], None] = lambda: None) -> object:
+        """Run one of the writes of Together, on a connection of its own if it needs one."""
+        with ExitStack() as stack:
+            try:
+                connection = None if step.on == POOL else stack.enter_context(closing(self.pool.connection(autocommit=True)))
+            finally:
+                before()
+            return self.statement(step, connection)
+
+    def together(self, writes: tuple[Statement, ...]) -> tuple[Answer, ...]:
+        """The writes gather while a transaction has the lock. Two idle ones come first: one runs alone, and one is company."""
+        everyone = [Statement(IDLE_WRITE), Statement(IDLE_WRITE), *writes]
+        before, futures = self.pool.stats(), []
+        with ThreadPoolExecutor(len(everyone)) as threads, closing(self.pool.connection(autocommit=True)) as holder:
+            # If a transaction of the program has the lock, that does as well.
+            answer(holder.begin, "immediate")
+            for write in everyone:
+                started = threading.Event()
+                futures.append(threads.submit(answer, self.write, write, started.set))
+                started.wait()
+            holder.rollback()
+        after = self.pool.stats()
+        groups, grouped = after["groups"] - before["groups"], after["grouped_writes"] - before["grouped_writes"]
+        self.counts["steps with writes at the same time"] += 1
+        self.counts["of them with a shared commit"] += grouped > groups
+        return tuple(future.result() for future in futures[2:])
+
+    def rows(self, step: Rows) -> int:
+        connection, sql, how = self.connection(step.on), unmarked(step.sql), value_of(self.features, "rows")
+        if MANY in self.features:
+            return connection.executemany(sql, step.rows).rowcount
+        if how:
+            cursor = connection.cursor()
+            with cursor.copy(f"COPY {step.target} FROM STDIN (FORMAT {how.removeprefix('copy-')})") as copy:
+                for row in step.rows:
+                    copy.write_row(row)
+            return cursor.rowcount
+        if step.target:
+            # One statement, as COPY is: its foreign keys are checked at its end.
+            more = sql.rpartition(" VALUES")[2]
+            values = [value for row in step.rows for value in row]
+            return connection.execute(sql + f",{more}" * (len(step.rows) - 1), values).rowcount
+        return self.singly(connection, sql, step)
+
+    @staticmethod
+    def singly(connection: quorate.Connection, sql: str, step: Rows) -> int:
+        def count(cursor: quorate.Cursor) -> int:
+            return len(cursor.fetchall()) if cursor.description else cursor.rowcount
+
+        if connection.in_transaction or len(step.rows) == 1:
+            return sum(count(connection.execute(sql, row)) for row in step.rows)
+        connection.begin()
+        try:
+            total = sum(count(connection.execute(sql, row)) for row in step.rows)
+            connection.commit()
+        except quorate.Error as error:
+            connection.rollback()
+            if error.outcome == quorate.Outcome.UNKNOWN:
+                error.outcome = quorate.Outcome.REJECTED
+            raise
+        return total
+
+    def copied(self, fill: Callable[[quorate.Connection, quorate.Connection], object]) -> State:
+        assert isinstance(self.server, Dqlite)
+        with ExitStack() as stack:
+            pools = self.pool, stack.enter_context(quorate.Pool(f"{self.place.url}-copy", **self.options))
+            source, target = (stack.enter_context(closing(pool.connection(autocommit=True))) for pool in pools)
+            fill(source, target)
+            return self.server.state(lambda sql: target.execute(sql).fetchall())
+
+    def reload(self) -> State:
+        return self.copied(lambda source, target: target.executescript("\n".join(source.iterdump())))
+
+    def restore(self) -> State:
+        return self.copied(lambda source, target: source.backup(target))
+
+    def drop(self) -> None:
+        names: list[Any] = self.pool.query("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY rowid DESC").fetchall()
+        for (name,) in names:
+            if not name.startswith(("sqlite_", "words_", "x_")):
+                self.pool.exec(f"DROP TABLE {name}")

@@ -1,0 +1,112 @@
+"""Runs generated programs with features on and off, and compares the runs. README.md describes it."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import sys
+import tempfile
+from collections import Counter
+from contextlib import ExitStack
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
+# After PYTHONPATH, which may name another build's package.
+sys.path += [str(ROOT / folder) for folder in ("bindings/python/src", "bindings/testing", "tests/conformance")]
+
+from databases import Dqlite, Postgres  # noqa: E402
+from dqlite_grammar import DqliteGrammar  # noqa: E402
+from execution import Executor  # noqa: E402
+from features import turns  # noqa: E402
+from judge import SHORT_WAIT, Difference, Judge  # noqa: E402
+from postgres_grammar import PostgresGrammar  # noqa: E402
+from program import Program  # noqa: E402
+from reducer import reduced  # noqa: E402
+
+TURNS = turns()
+# The servers sync each commit, which proves nothing here.
+MEMORY = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
+
+
+def generated(seed: int) -> Program:
+    database, features = TURNS[seed % len(TURNS)]
+    return (DqliteGrammar if database == "dqlite" else PostgresGrammar)(seed, features).program()
+
+
+def smallest(judge: Judge, program: Program, difference: Difference) -> tuple[Program, Difference]:
+    last = difference
+
+    def shows(smaller: Program) -> bool:
+        nonlocal last
+        found = judge.difference(smaller, SHORT_WAIT, Counter())
+        if found is None or found.sort != difference.sort:
+            return False
+        last = found
+        return True
+
+    start = replace(program, steps=program.steps[: difference.step + 1])
+    return reduced(start if shows(start) else program, shows), last
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=0, help="the seed of the first program; each next one has the next seed")
+    parser.add_argument("--programs", type=int, default=len(TURNS), help=f"how many; {len(TURNS)} have each feature and pair")
+    parser.add_argument("--only", action="append", default=[], help="leave out programs without this database or feature")
+    parser.add_argument("--reduce", type=int, default=5, help="how many sorts of differences are reduced")
+    parser.add_argument("--show", action="store_true", help="print each program before it runs")
+    return parser.parse_args()
+
+
+def main() -> int:
+    given, passed = arguments(), 0
+    # The servers' files are removed then too.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    seeds: dict[str, list[int]] = {}
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-equivalence-", dir=MEMORY)))
+        # PostgreSQL runs as another user if this process runs as root.
+        directory.chmod(0o755)
+
+        @cache
+        def server(database: str) -> Dqlite | Postgres:
+            started = Dqlite(directory) if database == "dqlite" else Postgres(directory)
+            stack.callback(started.end)
+            return started
+
+        judge = Judge(Executor(server))
+        for seed in range(given.seed, given.seed + given.programs):
+            program = generated(seed)
+            if not all(word in f"{program.database} {program.features}" for word in given.only):
+                continue
+            if given.show:
+                print(f"# seed {seed}\n{program}", flush=True)
+            difference = judge.confirmed(program)
+            if difference is None:
+                passed += 1
+                continue
+            same = seeds.setdefault(f"{program.database}: {difference.sort}", [])
+            same.append(seed)
+            if len(same) == 1:
+                print(f"\nFAILED: --seed {seed} --programs 1", flush=True)
+                if len(seeds) <= given.reduce:
+                    program, difference = smallest(judge, program, difference)
+                    print(program)
+                print(difference, flush=True)
+
+    print()
+    for sort, same in seeds.items():
+        print(f"{len(same):6} failed: {sort}; seeds {' '.join(map(str, same[:8]))}")
+    for name, count in sorted(judge.counts.items()):
+        print(f"{count:6} {name}")
+    failed = sum(map(len, seeds.values()))
+    print(f"{passed} passed, {failed} failed")
+    return 1 if failed or not passed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
