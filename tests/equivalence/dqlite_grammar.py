@@ -38,6 +38,7 @@ FAILING = (
 
 class DqliteGrammar(Grammar):
     database = "dqlite"
+    table_of_receipts = "{} WITHOUT ROWID"
 
     def make_schema(self) -> None:
         self.tables: list[str] = []
@@ -60,6 +61,9 @@ class DqliteGrammar(Grammar):
             self.virtual_table()
         if self.chance(0.15):
             self.options["on_connect"] = f"PRAGMA {self.pick('recursive_triggers = on', 'foreign_keys = off')}"
+        self.can_be_full = "on_connect" not in self.options and self.chance(0.15)
+        if self.can_be_full:
+            self.options["on_connect"] = "PRAGMA max_page_count = 200"
         if self.chance(0.2):
             self.options["statement_cache"] = self.pick("0", "2")
 
@@ -114,6 +118,7 @@ class DqliteGrammar(Grammar):
             f"INSERT INTO log SELECT 'source', {self.pick(*FAILING)} FROM source s WHERE n <= {row}.a; ",
             f"SELECT RAISE({raised}) WHERE {row}.a = {self.number()}; ",
             f"UPDATE {self.real_table()} SET a = a + 1 WHERE id = {row}.id - 1; ",
+            "INSERT INTO log VALUES ('one', 1); INSERT INTO log VALUES (changes(), last_insert_rowid()); ",
             f"INSERT INTO words VALUES ({row}.b); ",
         )
 
@@ -157,11 +162,15 @@ class DqliteGrammar(Grammar):
 
     def write(self) -> Statement:
         rules = (4, self.insert), (2, self.replace_row), (3, self.insert_select), (3, self.update), (1, self.delete)
-        write = self.weighted(*rules)
+        write = self.weighted(*rules, (2 * self.can_be_full, self.too_large))
         if self.chance(0.04):
             return replace(write, sql=f"{write.sql} RETURNING id, a", call="query")
         prefix = self.maybe(0.08, "/* a comment */ ", "WITH one AS (SELECT 1) ", "\n  ")
         return replace(write, sql=prefix + write.sql + self.maybe(0.05, ";", " -- a comment"))
+
+    def too_large(self) -> Statement:
+        rows = self.pick("VALUES ('large', zeroblob(1000000))", "SELECT 'large', zeroblob((n = 3) * 1000000) FROM source")
+        return Statement(f"INSERT INTO log {rows}")
 
     def insert(self) -> Statement:
         table, count = self.pick(*self.tables), self.pick(1, 1, 1, 2, 3)
@@ -249,11 +258,16 @@ class DqliteGrammar(Grammar):
         return [
             (25 * self.has("group_commit"), self.together),
             (0.5 + 4 * self.has("session_reset"), self.session),
-            (0.5, lambda: [Statement(f"{self.update_by_text()}; {self.update_by_text()}")]),
+            (0.5 * ("group_commit=on" not in self.features), self.last_id),
+            (0.5, lambda: [Statement(f"{self.without_values()}; {self.without_values()}")]),
             (0.5, lambda: [*self.savepoint("a", 0), Call("a", "commit"), Call("a", "close")]),
         ]
 
-    def update_by_text(self) -> str:
+    def last_id(self) -> list[Step]:
+        ask = Statement("SELECT last_insert_rowid()", on="a", only_reads=True)
+        return [Statement("INSERT INTO log VALUES ('id', 1)", on="a"), ask]
+
+    def without_values(self) -> str:
         return self.pick(self.insert_select, self.delete)().sql
 
     def together(self) -> list[Step]:
@@ -273,7 +287,10 @@ class DqliteGrammar(Grammar):
             f"CREATE TABLE temp.{table} (id, a, b, c)",
             f"CREATE TEMP TRIGGER own BEFORE INSERT ON {table} BEGIN SELECT RAISE(IGNORE); END",
         )
-        return [Statement(change, on="a"), *self.statements("a"), Call("a", "close"), self.write()]
+        use = self.statements("a")
+        if "group_commit=on" in self.features:
+            use.append(Together((replace(self.write(), on="a", call="exec"), replace(self.write(), call="exec"))))
+        return [Statement(change, on="a"), *use, Call("a", "close"), self.write()]
 
     def last_steps(self) -> list[Step]:
         return [Whole(self.pick("reload", "restore", "drop"))] * self.chance(0.3)

@@ -6,21 +6,39 @@ import socket
 import threading
 import warnings
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 import quorate
 from databases import HOST, Dqlite, Place, Postgres, State
-from features import MANY, RECEIPTS, value_of
-from program import OTHER, POOL, Batch, Call, Program, Rows, Statement, Step, Together, Whole, short, unmarked
+from features import MANY, RECEIPTS, Features, value_of
+from program import (
+    MANUAL,
+    OTHER,
+    POOL,
+    Batch,
+    Call,
+    Program,
+    Retried,
+    Rows,
+    Statement,
+    Step,
+    Together,
+    Values,
+    Whole,
+    lost_request,
+    short,
+    unmarked,
+)
 from proxy import Proxy
 
 # Programs return connections with open transactions on purpose.
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
 PROXY_PORT = 7432
+SHARED, LOST = "steps whose writes shared a commit", "lost answers"
 # A write that changes nothing.
 IDLE_WRITE = "DELETE FROM pace"
 
@@ -59,6 +77,10 @@ class Trace:
     counts: Counter[str] = field(default_factory=Counter)
 
 
+Order = tuple[int, ...]
+Ends = Callable[[int, Record], bool]
+
+
 def failure(error: quorate.Error) -> Answer:
     return Answer("", error.kind, str(error.sqlstate or error.code or ""), error.outcome.name, str(error))
 
@@ -68,6 +90,13 @@ def answer(action: Callable[..., object], *arguments: object) -> Answer:
         return Answer(repr(action(*arguments)))
     except quorate.Error as error:
         return failure(error)
+
+
+def refilled(rows: tuple[Values, ...]) -> Iterator[list[Any]]:
+    """Give all rows in one list, as a reader with a buffer does."""
+    buffer: list[Any] = []
+    for buffer[:] in rows:
+        yield buffer
 
 
 def changes(before: State, after: State) -> State:
@@ -82,12 +111,22 @@ class Executor:
         self.server = start
         self.proxy = Proxy(HOST, PROXY_PORT, "", rename=False)
 
-    def run(self, program: Program, is_plain: bool, patience: float, orders: dict[int, tuple[int, ...]]) -> Trace:
-        """`patience` is how long a lock is waited for. `orders` has the order of a step's writes in the plain run."""
-        features, server, trace = () if is_plain else program.features, self.server(program.database), Trace()
+    def run(self, program: Program, patience: float) -> Trace:
+        """`patience` is how long a lock is waited for."""
+        return self.trace(program, program.features, patience, {}, lambda _number, _record: False)
+
+    def run_plainly(self, program: Program, patience: float, orders: dict[int, Order], ends: Ends) -> Trace:
+        """`orders` has the order of the writes of each Together, by its number."""
+        return self.trace(program, (), patience, orders, ends)
+
+    def trace(self, program: Program, features: Features, patience: float, orders: dict[int, Order], ends: Ends) -> Trace:
+        server, trace = self.server(program.database), Trace()
         with server.place(program, features, patience) as place:
             with closing(Execution(program, features, server, place, self.proxy, trace.counts)) as execution:
-                trace.records = [execution.record(step, orders.get(number)) for number, step in enumerate(program.steps)]
+                for number, step in enumerate(program.steps):
+                    trace.records.append(execution.record(step, orders.get(number, ())))
+                    if ends(number, trace.records[-1]):
+                        return trace
             # Closing a pool is a step too.
             trace.records.append(Record((), place.state()))
             trace.damage = place.damage()
@@ -98,7 +137,7 @@ class Execution:
     def __init__(
         self,
         program: Program,
-        features: tuple[str, ...],
+        features: Features,
         server: Dqlite | Postgres,
         place: Place,
         proxy: Proxy,
@@ -111,7 +150,7 @@ class Execution:
         if program.database == "dqlite":
             self.options["group_commit"] = "off"
         self.options.update(one.split("=") for one in features if not one.startswith(("rows", "pgbouncer")))
-        self.loses = RECEIPTS in features and any(isinstance(one, Statement) and one.loses is not None for one in program.steps)
+        self.loses = RECEIPTS in features and any(lost_request(step) is not None for step in program.steps)
         proxy.server = place.address
         self.pool = quorate.Pool(place.url, dial=self.dial if self.loses else None, **self.options)
         # Without a reset, the plain way to give each user a clean session is a new one.
@@ -133,7 +172,7 @@ class Execution:
 
     def connection(self, name: str) -> quorate.Connection:
         if name not in self.held:
-            self.held[name] = self.pool.connection(autocommit=True)
+            self.held[name] = self.pool.connection(autocommit=name != MANUAL)
         return self.held[name]
 
     def uncommitted(self, on: str) -> State | None:
@@ -149,14 +188,15 @@ class Execution:
         is_open = any(connection.in_transaction for connection in self.held.values())
         return not is_open or (isinstance(self.server, Dqlite) and any(one.kind for one in answers))
 
-    def record(self, step: Step, order: tuple[int, ...] | None) -> Record:
+    def record(self, step: Step, order: Order) -> Record:
         only_reads = isinstance(step, Statement) and step.only_reads
         inside = self.uncommitted(step.on) if isinstance(step, (Statement, Rows)) and not only_reads else None
         before = self.state
         has_savepoint = isinstance(step, Rows) and step.on in self.held and self.held[step.on].in_transaction
         if has_savepoint:
             answer(self.held[step.on].execute, "SAVEPOINT before_rows")
-        answers = self.answers(step, order)
+        with self.losing(lost_request(step)):
+            answers = self.answers(step, order)
         if has_savepoint and answers[0].kind:
             self.undo_rows(self.held[step.on], answers[0])
         if self.can_look(answers):
@@ -171,18 +211,24 @@ class Execution:
         self.counts.update("errors" if one.kind else "results" for one in answers)
         return Record(answers, self.state, remains)
 
+    @contextmanager
+    def losing(self, request: int | None) -> Iterator[None]:
+        if request is None or not self.loses:
+            yield
+            return
+        self.proxy.arm("lose-reply", "", request)
+        yield
+        self.proxy.rule = None
+        self.counts[LOST] += self.proxy.triggered
+
     def undo_rows(self, connection: quorate.Connection, error: Answer) -> None:
         """Go on in a transaction without the rows that have failed. A refusal of all of them is taken at its word."""
         if not (value_of(self.features, "rows") and error.is_refusal) or answer(connection.execute, "SELECT 1").kind:
             answer(connection.execute, "ROLLBACK TO before_rows")
 
-    def answers(self, step: Step, order: tuple[int, ...] | None) -> tuple[Answer, ...]:
-        if isinstance(step, Statement) and self.loses and step.loses is not None:
-            self.proxy.arm("lose-reply", "", step.loses)
-            found = answer(self.statement, step)
-            self.counts["lost answers"] += self.proxy.triggered
-            self.proxy.rule = None
-            return (found,)
+    def answers(self, step: Step, order: Order) -> tuple[Answer, ...]:
+        if isinstance(step, Retried):
+            return (answer(self.pool.run_transaction, lambda connection: self.all_of(step.writes, connection)),)
         if isinstance(step, Statement):
             return (answer(self.statement, step),)
         if isinstance(step, Call):
@@ -195,12 +241,12 @@ class Execution:
             return (answer(getattr(self, step.action)),)
         if value_of(self.features, "group_commit"):
             return self.together(step.writes)
-        by_index = {index: answer(self.write, step.writes[index]) for index in order or range(len(step.writes))}
+        by_index = {index: answer(self.write, step.writes[index]) for index in order}
         return tuple(by_index[index] for index in sorted(by_index))
 
     def statement(self, step: Statement, connection: quorate.Connection | None = None) -> object:
         sql = unmarked(step.sql)
-        if step.on in (POOL, OTHER):
+        if connection is None and step.on in (POOL, OTHER):
             pool = self.pool if step.on == POOL else self.other
             if step.call == "query":
                 return pool.query(sql, step.values).fetchall()
@@ -209,6 +255,9 @@ class Execution:
             return self.counted(step, *pool.exec(sql, step.values))
         cursor = (connection or self.connection(step.on)).execute(sql, step.values)
         return cursor.fetchall() if cursor.description else self.counted(step, cursor.rowcount, cursor.lastrowid)
+
+    def all_of(self, statements: tuple[Statement, ...], connection: quorate.Connection) -> list[object]:
+        return [self.statement(statement, connection) for statement in statements]
 
     @staticmethod
     def counted(step: Statement, count: int, last_id: int | None) -> object:
@@ -238,7 +287,8 @@ class Execution:
         """Run one of the writes of Together, on a connection of its own if it needs one."""
         with ExitStack() as stack:
             try:
-                connection = None if step.on == POOL else stack.enter_context(closing(self.pool.connection(autocommit=True)))
+                is_new = step.on != POOL and step.on not in self.held
+                connection = stack.enter_context(closing(self.pool.connection(autocommit=True))) if is_new else None
             finally:
                 before()
             return self.statement(step, connection)
@@ -258,13 +308,13 @@ class Execution:
         after = self.pool.stats()
         groups, grouped = after["groups"] - before["groups"], after["grouped_writes"] - before["grouped_writes"]
         self.counts["steps with writes at the same time"] += 1
-        self.counts["of them with a shared commit"] += grouped > groups
+        self.counts[SHARED] += grouped > groups
         return tuple(future.result() for future in futures[2:])
 
     def rows(self, step: Rows) -> int:
         connection, sql, how = self.connection(step.on), unmarked(step.sql), value_of(self.features, "rows")
         if MANY in self.features:
-            return connection.executemany(sql, step.rows).rowcount
+            return connection.executemany(sql, refilled(step.rows) if len(step.rows) == 5 else step.rows).rowcount
         if how:
             cursor = connection.cursor()
             with cursor.copy(f"COPY {step.target} FROM STDIN (FORMAT {how.removeprefix('copy-')})") as copy:

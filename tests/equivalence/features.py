@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import combinations
 
+Features = tuple[str, ...]
+
 RECEIPTS = "exactly_once=on"
 MANY = "rows=many"
 SHARED_SESSIONS = "pgbouncer=transaction"
@@ -26,14 +28,14 @@ FEATURES = {
 EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2}, "postgres": {RECEIPTS: 6}}
 
 
-def value_of(features: tuple[str, ...], subject: str) -> str | None:
+def value_of(features: Features, subject: str) -> str | None:
     """Return the value of a subject, or None if it is off."""
     return dict(feature.split("=") for feature in features).get(subject)
 
 
-def turns() -> list[tuple[str, tuple[str, ...]]]:
+def turns() -> list[tuple[str, Features]]:
     """Return a database and its features for each program of a round: each feature alone, and each pair."""
-    found: list[tuple[str, tuple[str, ...]]] = []
+    found: list[tuple[str, Features]] = []
     for database, features in FEATURES.items():
         for feature in features:
             found += [(database, (feature,))] * (1 + EXTRA_TURNS[database].get(feature, 0))

@@ -8,15 +8,22 @@ from random import Random
 from typing import TypeVar
 
 from features import RECEIPTS, value_of
-from program import POOL, Batch, Call, Program, Rows, Statement, Step, optional
+from program import MANUAL, POOL, Batch, Call, Program, Retried, Rows, Statement, Step, optional
 
 T = TypeVar("T")
+# As in docs/exactly-once.md of version 0.2.
+RECEIPTS_TABLE = (
+    "CREATE TABLE quorate_receipts (id bigint PRIMARY KEY, number bigint NOT NULL, results text NOT NULL, "
+    "is_open integer NOT NULL, used bigint NOT NULL)"
+)
 
 
 class Grammar:
     """Makes one program. No step waits for a lock that a later one releases."""
 
     database: str
+    table_of_receipts: str
+    """How an administrator creates it, with a place for the CREATE TABLE."""
 
     def __init__(self, seed: int, features: tuple[str, ...]) -> None:
         self.random, self.features = Random(seed), features
@@ -72,6 +79,8 @@ class Grammar:
 
     def program(self) -> Program:
         self.make_schema()
+        if RECEIPTS in self.features and self.chance(0.25):
+            self.setup.append(self.table_of_receipts.format(RECEIPTS_TABLE))
         steps: list[Step] = []
         for _ in self.times(3, 7):
             steps += self.weighted(
@@ -81,6 +90,8 @@ class Grammar:
                 (1.5, lambda: self.held("a", self.statements("a"))),
                 (4, lambda: self.held("a", self.transaction("a"))),
                 (1, lambda: self.held("a", self.reader("a"))),
+                (1.5, self.without_autocommit),
+                (0.5 + 1.5 * self.can_lose_answers, lambda: [self.retried()]),
                 (0.7, lambda: [Batch(tuple(self.pick(self.write, self.write, self.read)() for _ in self.times(2, 4)))]),
                 (0.5, lambda: [self.change_of_schema()]),
                 (8 * self.has("rows"), lambda: self.held("a", [self.rows("a")])),
@@ -95,6 +106,15 @@ class Grammar:
 
     def lost_answer(self) -> Statement:
         return replace(self.write(), call="exec", loses=self.pick(0, 1, 1, 2, 2, 3))
+
+    def retried(self) -> Retried:
+        loses = self.random.randrange(6) if self.can_lose_answers else None
+        return Retried(tuple(self.write() for _ in self.times(1, 2)), loses=loses)
+
+    def without_autocommit(self) -> list[Step]:
+        only_reads = self.chance(0.4)
+        steps = [replace(self.read(), on=MANUAL)] if only_reads else self.statements(MANUAL)
+        return [*steps, Call(MANUAL, self.pick("commit", "commit", "rollback"), (), only_reads), Call(MANUAL, "close")]
 
     def held(self, on: str, steps: list[Step]) -> list[Step]:
         return [*steps, Call(on, "close")] if self.chance(0.7) else steps

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from itertools import permutations
 
 import documented
-from execution import Answer, Executor, Record, Trace, changes
-from features import value_of
+from execution import Answer, Executor, Order, Record, Trace, changes
 from program import Call, Program, Statement, Step, Together, short
 
 # How long a lock is waited for, in seconds. Programs meet none, so only a fault or a busy machine makes them wait.
@@ -58,26 +57,37 @@ class Judge:
         return found
 
     def difference(self, program: Program, patience: float, counts: Counter[str]) -> Difference | None:
-        featured = self.executor.run(program, False, patience, {})
+        featured = self.executor.run(program, patience)
         counts.update(featured.counts)
         if featured.damage:
             return Difference("integrity_check fails", len(program.steps), "\n".join(featured.damage))
-        orders: dict[int, tuple[int, ...]] = {}
-        found = self.compare(program, featured, self.executor.run(program, True, patience, orders), counts)
-        # Writes that were made at the same time may have run in any order.
-        while found and found.step not in orders and value_of(program.features, "group_commit"):
-            number = found.step
-            step = program.steps[number] if number < len(program.steps) else None
-            if not isinstance(step, Together):
-                break
-            orders[number], *others = permutations(range(len(step.writes)))
-            for order in others:
-                orders[number] = order
-                other = self.compare(program, featured, self.executor.run(program, True, patience, orders), counts)
-                if other is None or other.step > number:
-                    found = other
-                    break
-        return found
+        return self.compare(program, featured, self.plain_run(program, patience, featured), counts)
+
+    def plain_run(self, program: Program, patience: float, featured: Trace) -> Trace:
+        """Writes that were made at the same time may have run in any order. Look for one with their answers and tables."""
+        orders: dict[int, Order] = {}
+        untried: dict[int, list[Order]] = {}
+        for number, step in enumerate(program.steps):
+            if isinstance(step, Together):
+                orders[number], *untried[number] = permutations(range(len(step.writes)))
+
+        def is_wrong(number: int, record: Record) -> bool:
+            return number in orders and record != featured.records[number]
+
+        best = None
+        while True:
+            plain = self.executor.run_plainly(program, patience, orders, is_wrong)
+            best = plain if best is None or len(plain.records) > len(best.records) else best
+            number = len(plain.records) - 1
+            if not is_wrong(number, plain.records[number]):
+                return plain
+            ours, theirs, order = featured.records[number].answers, plain.records[number].answers, orders[number]
+            # An order that begins like this one, up to its first wrong answer, has that answer too.
+            length = next((place + 1 for place, index in enumerate(order) if ours[index] != theirs[index]), len(order))
+            untried[number] = [other for other in untried[number] if other[:length] != order[:length]]
+            if not untried[number]:
+                return best
+            orders[number] = untried[number].pop(0)
 
     def compare(self, program: Program, featured: Trace, plain: Trace, counts: Counter[str]) -> Difference | None:
         """Return the first difference."""

@@ -40,6 +40,7 @@ COLUMNS = "(id, a, b, c, v)"
 
 class PostgresGrammar(Grammar):
     database = "postgres"
+    table_of_receipts = "{}; GRANT SELECT, INSERT, UPDATE, DELETE ON quorate_receipts TO member, owner"
 
     def make_schema(self) -> None:
         self.types: dict[str, Type] = {}
@@ -59,6 +60,11 @@ class PostgresGrammar(Grammar):
         self.function("twice(n int) RETURNS int IMMUTABLE", "RETURN n * 2;")
         self.function("note(n int) RETURNS int", "IF n > 2 THEN INSERT INTO public.log VALUES ('note', n); END IF; RETURN n;")
         self.function("change(sql text) RETURNS int", "EXECUTE sql; RETURN 1;")
+        self.setup += [
+            "CREATE VIEW noting AS SELECT public.note(3)",
+            "CREATE PROCEDURE twice_noted(commits bool) LANGUAGE plpgsql AS "
+            "$$ BEGIN PERFORM public.note(3); IF commits THEN COMMIT; END IF; PERFORM public.note(4); END $$",
+        ]
         self.rights()
         self.choose_options()
 
@@ -228,7 +234,41 @@ class PostgresGrammar(Grammar):
             (0.3, lambda: [Statement(f"VACUUM {self.any_table()}")]),
             (0.5, lambda: [Statement(f"{self.change_of_schema().sql}; DELETE FROM {self.any_table()}{self.where()}")]),
             (0.5, self.block),
+            (1 + 2 * self.has("exactly_once"), lambda: [self.on_pool(self.unusual())]),
+            (1 + 2 * self.has("exactly_once"), lambda: self.held("a", self.unusual_transaction("a"))),
         ]
+
+    def unusual(self) -> Statement:
+        """Return a statement whose first word does not tell whether it writes."""
+        table = self.any_table()
+        sql = self.pick(
+            "SELECT * FROM public.noting",
+            f"CALL public.twice_noted({self.pick('true', 'false')})",
+            f"SELECT id FROM {table} ORDER BY id FOR {self.pick('UPDATE', 'SHARE')}",
+            f"MERGE INTO {table} USING (VALUES (2)) s (n) ON id = n WHEN MATCHED THEN UPDATE SET a = {self.failing('a')}",
+            f"EXPLAIN (ANALYZE, COSTS off, TIMING off, SUMMARY off) INSERT INTO log VALUES ('explain', {self.failing('2')})",
+            "NOTIFY unheard",
+            "SELECT pg_current_xact_id() IS NULL",
+            f"COMMENT ON TABLE {table} IS 'a comment'",
+            "VALUES (public.note(3))",
+        )
+        return Statement(sql, call="query")
+
+    def unusual_transaction(self, on: str) -> list[Step]:
+        def plain(*texts: str) -> list[Step]:
+            return [Statement(sql, on=on) for sql in texts]
+
+        middle = self.pick(
+            [replace(self.unusual(), on=on)],
+            plain("SET TRANSACTION READ ONLY"),
+            plain("SET LOCAL {} = {}".format(*self.pick(*SETTINGS))),
+            plain(f"{self.pick('COMMIT', 'ROLLBACK')} AND CHAIN"),
+            plain(f"LOCK {self.any_table()}"),
+            plain("CREATE TEMP TABLE brief (n int) ON COMMIT DROP", "INSERT INTO brief VALUES (1)"),
+            plain("DECLARE open CURSOR FOR SELECT public.note(3)", "FETCH open"),
+        )
+        first, last = (self.statements(on)[:1] * self.chance(0.6) for _ in range(2))
+        return self.within(on, False, [*first, *middle, *last])
 
     def block(self) -> list[Step]:
         commit = self.maybe(0.3, "COMMIT; ")
@@ -250,6 +290,8 @@ class PostgresGrammar(Grammar):
             "SET SESSION AUTHORIZATION member",
             "SELECT pg_advisory_lock_shared(1)",
             "LISTEN channel",
+            "DEALLOCATE ALL",
+            "DISCARD TEMP",
             "DECLARE kept CURSOR WITH HOLD FOR SELECT 1",
         )
         # `explicit` does not see what a function does (docs/postgres.md).

@@ -11,6 +11,10 @@ OPTIONAL = re.compile("\x02([^\x03]*)\x03")
 POOL = "pool"
 # A second pool on the same address, without any feature.
 OTHER = "other"
+# A connection of that pool.
+STRANGER = "stranger"
+# A connection without autocommit, on which a statement begins a transaction.
+MANUAL = "manual"
 
 Values = tuple[Any, ...]
 
@@ -25,7 +29,7 @@ def unmarked(text: str) -> str:
 
 @dataclass(frozen=True)
 class Statement:
-    """`on` is POOL, OTHER or the name of a connection with autocommit, which its first step checks out."""
+    """`on` is POOL, OTHER or the name of a connection, which its first step checks out."""
 
     sql: str
     values: Values = ()
@@ -56,6 +60,15 @@ class Batch:
 
 
 @dataclass(frozen=True)
+class Retried:
+    """A transaction that the pool runs again if it is lost. An error of a statement rolls it back."""
+
+    writes: tuple[Statement, ...]
+    on: str = POOL
+    loses: int | None = None
+
+
+@dataclass(frozen=True)
 class Together:
     """Writes that are made at the same time, each by its own thread."""
 
@@ -75,13 +88,15 @@ class Rows:
 
 @dataclass(frozen=True)
 class Whole:
-    """What tools do with a whole database of dqlite: `reload` its dump, `restore` its backup, or `drop` all tables."""
+    """What tools do with a whole database of dqlite: `reload` its dump, `restore` its backup, or `drop` all tables.
+
+    `reopen` is for any database: the program closes its pool and opens a new one."""
 
     action: str
     on: str = POOL
 
 
-Step = Union[Statement, Call, Batch, Together, Rows, Whole]
+Step = Union[Statement, Call, Batch, Retried, Together, Rows, Whole]
 
 
 @dataclass(frozen=True)
@@ -102,15 +117,19 @@ class Program:
         return "\n".join(lines + [f"{number}: {shown(step)}" for number, step in enumerate(self.steps)])
 
 
+def lost_request(step: Step) -> int | None:
+    return step.loses if isinstance(step, (Statement, Retried)) else None
+
+
 def shown(step: Step) -> str:
+    loss = "" if lost_request(step) is None else f"  # the answer to its request {lost_request(step)} is lost"
     if isinstance(step, Statement):
         values = f", {short(step.values)}" if step.values else ""
-        loss = "" if step.loses is None else f"  # the answer to its request {step.loses} is lost"
         return f"{step.on}.{step.call}({unmarked(step.sql)!r}{values}){loss}"
     if isinstance(step, Call):
         return f"{step.on}.{step.method}({', '.join(map(repr, step.values))})"
-    if isinstance(step, (Batch, Together)):
-        return "\n       ".join([f"{type(step).__name__.lower()}:", *map(shown, step.writes)])
+    if isinstance(step, (Batch, Retried, Together)):
+        return "\n       ".join([f"{type(step).__name__.lower()}:{loss}", *map(shown, step.writes)])
     if isinstance(step, Rows):
         return f"{step.on}.rows({unmarked(step.sql)!r}, {short(step.rows)})  # {len(step.rows)} rows"
     return f"{step.action}()"

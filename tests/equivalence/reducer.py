@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
-from program import OPTIONAL, Batch, Program, Rows, Statement, Step, Together
+from program import OPTIONAL, Batch, Program, Retried, Rows, Statement, Step, Together
 
 T = TypeVar("T")
 Test = Callable[[T], bool]
@@ -51,12 +51,12 @@ def with_each(whole: T, name: str, simpler: Callable[..., object], shows: Test[T
 
 
 def simpler_step(step: Step, shows: Test[Step]) -> Step:
-    if isinstance(step, (Batch, Together)):
+    if isinstance(step, (Statement, Retried)) and step.loses is not None and shows(replace(step, loses=None)):
+        step = replace(step, loses=None)
+    if isinstance(step, (Batch, Retried, Together)):
         return with_each(with_fewer(step, "writes", 1, shows), "writes", simpler_step, shows)
     if isinstance(step, Rows):
         step = with_fewer(step, "rows", 1, shows)
-    if isinstance(step, Statement) and step.loses is not None and shows(replace(step, loses=None)):
-        step = replace(step, loses=None)
     if isinstance(step, (Statement, Rows)):
         return replace(step, sql=simpler_text(step.sql, lambda sql: shows(replace(step, sql=sql))))
     return step

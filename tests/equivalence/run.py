@@ -20,7 +20,7 @@ sys.path += [str(ROOT / folder) for folder in ("bindings/python/src", "bindings/
 
 from databases import Dqlite, Postgres  # noqa: E402
 from dqlite_grammar import DqliteGrammar  # noqa: E402
-from execution import Executor  # noqa: E402
+from execution import LOST, SHARED, Executor  # noqa: E402
 from features import turns  # noqa: E402
 from judge import SHORT_WAIT, Difference, Judge  # noqa: E402
 from postgres_grammar import PostgresGrammar  # noqa: E402
@@ -103,6 +103,11 @@ def main() -> int:
         print(f"{len(same):6} failed: {sort}; seeds {' '.join(map(str, same[:8]))}")
     for name, count in sorted(judge.counts.items()):
         print(f"{count:6} {name}")
+    # A run in which the features were not at work has shown nothing.
+    for name in (SHARED, LOST):
+        if given.programs >= len(TURNS) and judge.counts.get(name) == 0:
+            print(f"FAILED: there were no {name}")
+            seeds[name] = [given.seed]
     failed = sum(map(len, seeds.values()))
     print(f"{passed} passed, {failed} failed")
     return 1 if failed or not passed else 0
