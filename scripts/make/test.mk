@@ -6,7 +6,7 @@
 #     test-programs - rust-test - debian-13-quick - picodata-recordings -
 #                   |     - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
 #                   |                                                    +- python-test -+
-#                   +- test-libraries - go-check - check - conformance-lint
+#                   +- test-libraries - go-check - check - conformance-lint - equivalence-quick
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
@@ -14,7 +14,7 @@ RUST_TEST_THREADS ?= $(shell nproc)
 STAGES ?= 3
 
 .PHONY: test quick rust-test c-test test-programs test-libraries debian-13-quick test-debian-13 test-engines test-damage
-.PHONY: test-portable portable-quick
+.PHONY: test-portable portable-quick equivalence equivalence-quick
 
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
@@ -23,7 +23,7 @@ test: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
 test: export CARGO_PROFILE_RELEASE_DEBUG = false
 test: install-deps
 	@rm -rf target/stages
-	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
+	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/equivalence-quick; status=$$?; \
 		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
 stage/rust-test stage/test-libraries: stage/test-programs
@@ -37,10 +37,11 @@ stage/go-test: stage/ffi-test stage/python-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
+stage/equivalence-quick: stage/conformance-lint stage/faults-quick
 
 stage/debian-13-quick stage/picodata-recordings stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
-stage/ffi-test: HOW = logged
+stage/ffi-test stage/equivalence-quick: HOW = logged
 stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
@@ -101,6 +102,14 @@ test-engines:
 	@scripts/install-deps.sh engines
 	cargo test --all-features --test dqlite -- $(FIGURES)
 	scripts/test-on-debian-13.sh $(FIGURES)
+
+# Generated programs with a feature on and off: tests/equivalence/README.md.
+equivalence: PROGRAMS ?= 3000
+equivalence-quick: PROGRAMS ?= 138
+equivalence equivalence-quick:
+	@scripts/install-deps.sh rust
+	$(DEBUG_BUILD)
+	python3 tests/equivalence/run.py --programs $(PROGRAMS) $(if $(SEED),--seed $(SEED))
 
 c-test: ffi-test
 

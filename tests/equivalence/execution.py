@@ -19,6 +19,7 @@ from program import (
     MANUAL,
     OTHER,
     POOL,
+    STRANGER,
     Batch,
     Call,
     Program,
@@ -152,7 +153,7 @@ class Execution:
         self.options.update(one.split("=") for one in features if not one.startswith(("rows", "pgbouncer")))
         self.loses = RECEIPTS in features and any(lost_request(step) is not None for step in program.steps)
         proxy.server = place.address
-        self.pool = quorate.Pool(place.url, dial=self.dial if self.loses else None, **self.options)
+        self.pool = self.open()
         # Without a reset, the plain way to give each user a clean session is a new one.
         self.renews_sessions = not features and value_of(program.features, "session_reset") is not None
         self.held: dict[str, quorate.Connection] = {}
@@ -160,10 +161,20 @@ class Execution:
             self.other.exec("CREATE TABLE pace (n)")
         self.state = place.state()
 
-    def close(self) -> None:
-        for connection in self.held.values():
-            connection.close()
+    def open(self) -> quorate.Pool:
+        return quorate.Pool(self.place.url, dial=self.dial if self.loses else None, **self.options)
+
+    def close_pool(self) -> None:
+        while self.held:
+            self.held.popitem()[1].close()
         self.pool.close()
+
+    def reopen(self) -> None:
+        self.close_pool()
+        self.pool = self.open()
+
+    def close(self) -> None:
+        self.close_pool()
         self.other.close()
         self.proxy.reset()
 
@@ -172,7 +183,7 @@ class Execution:
 
     def connection(self, name: str) -> quorate.Connection:
         if name not in self.held:
-            self.held[name] = self.pool.connection(autocommit=name != MANUAL)
+            self.held[name] = (self.other if name == STRANGER else self.pool).connection(autocommit=name != MANUAL)
         return self.held[name]
 
     def uncommitted(self, on: str) -> State | None:

@@ -8,7 +8,7 @@ from random import Random
 from typing import TypeVar
 
 from features import RECEIPTS, value_of
-from program import MANUAL, POOL, Batch, Call, Program, Retried, Rows, Statement, Step, optional
+from program import MANUAL, POOL, STRANGER, Batch, Call, Program, Retried, Rows, Statement, Step, Whole, optional
 
 T = TypeVar("T")
 # As in docs/exactly-once.md of version 0.2.
@@ -90,6 +90,8 @@ class Grammar:
                 (1.5, lambda: self.held("a", self.statements("a"))),
                 (4, lambda: self.held("a", self.transaction("a"))),
                 (1, lambda: self.held("a", self.reader("a"))),
+                (1.5, self.beside_stranger),
+                (0.5, lambda: [Whole("reopen")]),
                 (1.5, self.without_autocommit),
                 (0.5 + 1.5 * self.can_lose_answers, lambda: [self.retried()]),
                 (0.7, lambda: [Batch(tuple(self.pick(self.write, self.write, self.read)() for _ in self.times(2, 4)))]),
@@ -106,6 +108,12 @@ class Grammar:
 
     def lost_answer(self) -> Statement:
         return replace(self.write(), call="exec", loses=self.pick(0, 1, 1, 2, 2, 3))
+
+    def beside_stranger(self) -> list[Step]:
+        """Read while another pool writes."""
+        reads = self.pick([*self.reader("b"), Call("b", "close")], [self.on_pool(self.read())])
+        writer = self.within(STRANGER, False, [replace(self.write(), on=STRANGER), *reads])
+        return [*[Whole("reopen")] * self.chance(0.3), *writer, Call(STRANGER, "close")]
 
     def retried(self) -> Retried:
         loses = self.random.randrange(6) if self.can_lose_answers else None

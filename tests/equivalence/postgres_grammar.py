@@ -12,7 +12,7 @@ from postgres_values import BINARY_TYPES, TEXT_TYPES, Type
 from program import OTHER, POOL, Call, Rows, Statement, Step, Values, optional
 
 # Errors that a driver may take for its own, for those of a lost connection, or for a reason to try again.
-STATES = ("P0001", "23505", "25P02", "25P02", "25006", "25001", "42P01", "42501", "26000", "0A000", "22012", "3F000", "XX000")
+STATES = ("P0001", "23505", "25P02", "25P02", "25P02", "25006", "25001", "42P01", "42501", "26000", "0A000", "22012", "XX000")
 SETTINGS = (
     ("search_path", "tenant, public"),
     ("search_path", "tenant"),

@@ -46,7 +46,6 @@ BINARY_TYPES = (
     Type("boolean", (True, False, "t", "false", "yes", "OFF", " true "), (0, 1, 2, "x", "", "tr")),
     Type("bytea", (b"", b"\0\xff\\", b"\\x41", "\\x41", "plain"), ("\\x4", "a\\\\b", "a\\001", 1)),
     Type("date", (date(2026, 2, 28), date(1, 1, 1), "2026-02-03"), ("2026-02-30", 1, *MOMENTS[:2]), ("02/03/2026", "epoch")),
-    Type("time", (time(0), time(23, 59, 59, 999_999), "03:04:05"), ("25:00:00", MOMENTS[1], 1), ("3:04 pm",)),
     Type("timestamp", (*MOMENTS, *LOCAL_MOMENTS[:3]), ("x", 1), LOCAL_MOMENTS),
     Type("timestamp(0)", (*MOMENTS, *LOCAL_MOMENTS[:3]), ("x", 1), LOCAL_MOMENTS),
     Type("timestamptz", MOMENTS, ("x", 1), LOCAL_MOMENTS),
@@ -58,6 +57,7 @@ TEXT_TYPES = (
     Type("integer[]", ([], [1, None], "{1,2}", [[1], [2]]), (["x"], [1.5], 1, "[1,2]")),
     Type("text[]", ([], list(TEXTS), ["NULL", None, "{}"], "{a,b}"), ([1], "x")),
     Type("interval", (timedelta(days=-1, seconds=5), "1 mon", "P1D"), ("x", 1)),
+    Type("time", (time(0), time(23, 59, 59, 999_999), "03:04:05", "3:04 pm"), ("25:00:00", MOMENTS[1], 1)),
     Type("mood", ("sad", "glad"), ("mad", 1)),
     Type("inet", ("10.0.0.1", "::1/64"), ("x",)),
 )
