@@ -303,6 +303,13 @@ rust)
     need_component fmt rustfmt
     need_component clippy clippy
     ;;
+equivalence)
+    need_compiler
+    need_libdqlite
+    need_postgres
+    need_pgbouncer
+    has python3 || need python3 python3-minimal
+    ;;
 engines)
     need_compiler
     need_libdqlite
@@ -334,7 +341,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|engines|all" >&2
+    echo "usage: $0 demo|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|all" >&2
     exit 2
     ;;
 esac

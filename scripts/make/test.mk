@@ -107,7 +107,7 @@ test-engines:
 equivalence: PROGRAMS ?= 3000
 equivalence-quick: PROGRAMS ?= 138
 equivalence equivalence-quick:
-	@scripts/install-deps.sh rust
+	@scripts/install-deps.sh equivalence
 	$(DEBUG_BUILD)
 	python3 tests/equivalence/run.py --programs $(PROGRAMS) $(if $(SEED),--seed $(SEED))
 

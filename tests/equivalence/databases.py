@@ -22,7 +22,12 @@ from program import Program, unmarked
 HOST: str = loopback()
 # The definitions and the rows of all tables but that of the receipts, one line each.
 State = tuple[str, ...]
-Query = Callable[[str], list[Any]]
+DEFINITIONS = (
+    "SELECT type, name, sql FROM main.sqlite_master "
+    "WHERE tbl_name NOT GLOB 'quorate_*' AND tbl_name NOT GLOB 'words_*' AND tbl_name NOT GLOB 'x_*' ORDER BY name"
+)
+# The query for the rows of all tables, by their names and definitions.
+ROW_QUERIES: dict[tuple[tuple[str, str], ...], str] = {}
 
 
 @dataclass
@@ -43,6 +48,20 @@ def run_setup(pool: quorate.Pool, program: Program) -> None:
             raise result
 
 
+def dqlite_state(connection: quorate.Connection) -> State:
+    """The shadow tables of virtual ones are left out, since their layout follows the commits."""
+    schema = connection.execute(DEFINITIONS).fetchall()
+    tables = tuple((name, sql) for kind, name, sql in schema if kind == "table")
+    if tables not in ROW_QUERIES:
+        parts = ["SELECT 'user_version ' || user_version FROM pragma_user_version"]
+        for name, sql in tables:
+            columns = [column for (column,) in connection.execute(f"SELECT name FROM pragma_table_info('{name}', 'main')")]
+            values = " || ', ' || ".join(f"quote({one})" for one in ["rowid"] * ("WITHOUT" not in sql) + columns)
+            parts.append(f"SELECT '{name}: ' || {values} FROM main.{name}")
+        ROW_QUERIES[tables] = " UNION ALL ".join(parts)
+    return tuple(sorted([sql for _, _, sql in schema if sql] + [line for (line,) in connection.execute(ROW_QUERIES[tables])]))
+
+
 class Dqlite:
     # A node keeps all databases in memory, and cannot delete one.
     DATABASES_OF_NODE = 200
@@ -50,7 +69,6 @@ class Dqlite:
     def __init__(self, directory: Path) -> None:
         self.directory, self.count = directory, 0
         self.nodes: DqliteNodes | None = None
-        self.queries: dict[tuple[Any, ...], str] = {}
 
     def end(self) -> None:
         if self.nodes:
@@ -59,7 +77,7 @@ class Dqlite:
     def address(self) -> str:
         if self.nodes is None or self.count % self.DATABASES_OF_NODE == 0 or self.nodes.running(0).poll() is not None:
             self.end()
-            self.queries.clear()
+            ROW_QUERIES.clear()
             folder = self.directory / f"dqlite-{self.count}"
             folder.mkdir()
             self.nodes = DqliteNodes(folder, HOST, 1)
@@ -71,7 +89,7 @@ class Dqlite:
         address = self.address()
         self.count += 1
         url = f"dqlite://{address}/d{self.count}"
-        with quorate.Pool(url, group_commit="off") as pool:
+        with quorate.Pool(url, group_commit="off") as pool, pool.connection(autocommit=True) as observer:
             run_setup(pool, program)
 
             def damage() -> list[str]:
@@ -81,21 +99,7 @@ class Dqlite:
 
             # A write waits for its group for half of `busy_timeout`.
             options = {"busy_timeout": max(patience, 2) if value_of(features, "group_commit") else patience}
-            yield Place(url, address, options, lambda: self.state(lambda sql: list(pool.query(sql))), damage)
-
-    def state(self, query: Query) -> State:
-        """The shadow tables of virtual ones are left out, since their layout follows the commits."""
-        own = "name NOT GLOB 'quorate_*' AND name NOT GLOB 'words_*' AND name NOT GLOB 'x_*' AND tbl_name NOT GLOB 'quorate_*'"
-        schema = tuple(query(f"SELECT type, name, sql FROM main.sqlite_master WHERE {own} ORDER BY name"))
-        if schema not in self.queries:
-            parts = ["SELECT 'user_version ' || user_version FROM pragma_user_version"]
-            for kind, name, sql in schema:
-                if kind == "table":
-                    columns = [column for (column,) in query(f"SELECT name FROM pragma_table_info('{name}', 'main')")]
-                    values = " || ', ' || ".join(f"quote({one})" for one in ["rowid"] * ("WITHOUT" not in sql) + columns)
-                    parts.append(f"SELECT '{name}: ' || {values} FROM main.{name}")
-            self.queries[schema] = " UNION ALL ".join(parts)
-        return tuple(sorted([sql for _, _, sql in schema if sql] + [line for (line,) in query(self.queries[schema])]))
+            yield Place(url, address, options, lambda: dqlite_state(observer), damage)
 
 
 OBSERVER = """

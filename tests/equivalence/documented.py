@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from execution import Answer
+from calls import Answer
 from features import RECEIPTS
 from program import Call, Program, Rows, Statement, Step
 

@@ -41,8 +41,8 @@ class Grammar:
         return optional(self.pick(*texts)) if self.chance(probability) else ""
 
     def weighted(self, *choices: tuple[float, Callable[[], T]]) -> T:
-        weights, rules = zip(*choices)
-        return self.random.choices(rules, weights)[0]()
+        _, rule = self.random.choices(choices, [weight for weight, _ in choices])[0]
+        return rule()
 
     def times(self, least: int, most: int) -> range:
         return range(self.random.randint(least, most))
@@ -111,7 +111,7 @@ class Grammar:
 
     def beside_stranger(self) -> list[Step]:
         """Read while another pool writes."""
-        reads = self.pick([*self.reader("b"), Call("b", "close")], [self.on_pool(self.read())])
+        reads: list[Step] = [*self.reader("b"), Call("b", "close")] if self.chance(0.6) else [self.on_pool(self.read())]
         writer = self.within(STRANGER, False, [replace(self.write(), on=STRANGER), *reads])
         return [*[Whole("reopen")] * self.chance(0.3), *writer, Call(STRANGER, "close")]
 
@@ -139,7 +139,7 @@ class Grammar:
             return [Call(on, "begin", (mode,) if mode else (), only_reads), *body, Call(on, end, (), only_reads)]
         word = self.pick("COMMIT", "END", "commit;", "COMMIT TRANSACTION") if end == "commit" else "ROLLBACK"
         # A COMMIT that fails may leave the transaction open.
-        last = [Statement(word, on=on, only_reads=only_reads), Call(on, "rollback")]
+        last: list[Step] = [Statement(word, on=on, only_reads=only_reads), Call(on, "rollback")]
         return [Statement(f"BEGIN {mode}".strip(), on=on, only_reads=True), *body, *last]
 
     def reader(self, on: str) -> list[Step]:

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from itertools import permutations
 
 import documented
-from execution import Answer, Executor, Order, Record, Trace, changes
+from calls import Answer, Order
+from execution import Executor, Record, Trace, changes
 from program import Call, Program, Statement, Step, Together, short
 
 # How long a lock is waited for, in seconds. Programs meet none, so only a fault or a busy machine makes them wait.

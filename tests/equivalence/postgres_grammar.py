@@ -258,7 +258,7 @@ class PostgresGrammar(Grammar):
         def plain(*texts: str) -> list[Step]:
             return [Statement(sql, on=on) for sql in texts]
 
-        middle = self.pick(
+        middle: list[Step] = self.pick(
             [replace(self.unusual(), on=on)],
             plain("SET TRANSACTION READ ONLY"),
             plain("SET LOCAL {} = {}".format(*self.pick(*SETTINGS))),

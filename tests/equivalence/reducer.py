@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from program import OPTIONAL, Batch, Program, Retried, Rows, Statement, Step, Together
 
-T = TypeVar("T")
+T = TypeVar("T", bound=Any)
 Test = Callable[[T], bool]
 
 

@@ -18,9 +18,10 @@ os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"
 # After PYTHONPATH, which may name another build's package.
 sys.path += [str(ROOT / folder) for folder in ("bindings/python/src", "bindings/testing", "tests/conformance")]
 
+from calls import SHARED  # noqa: E402
 from databases import Dqlite, Postgres  # noqa: E402
 from dqlite_grammar import DqliteGrammar  # noqa: E402
-from execution import LOST, SHARED, Executor  # noqa: E402
+from execution import LOST, Executor  # noqa: E402
 from features import turns  # noqa: E402
 from judge import SHORT_WAIT, Difference, Judge  # noqa: E402
 from postgres_grammar import PostgresGrammar  # noqa: E402
