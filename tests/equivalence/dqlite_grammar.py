@@ -44,8 +44,10 @@ class DqliteGrammar(Grammar):
         self.tables: list[str] = []
         self.with_rowid: list[str] = []
         self.names = 0
-        # Most clauses keep a write out of a group, so some schemas have few.
-        self.density = self.pick(0.3, 1.0, 1.0, 1.6)
+        # Programs differ in what they are made of, since one clause or statement can hide the fault of another.
+        self.density, self.strictness = self.pick(0.2, 0.2, 1.0, 1.6), self.pick(0.0, 0.5, 1.0)
+        rules = (4, self.insert), (3, self.replace_row), (3, self.insert_select), (3, self.update), (1, self.delete)
+        self.writes = [(weight * self.pick(0.2, 1, 5), rule) for weight, rule in rules]
         bad = self.pick(1, 2, 3, 4, 4)
         rows = ", ".join(f"({n}, {', '.join(pair[n == bad] for pair in SOURCE.values())})" for n in range(1, 5))
         self.setup += [f"CREATE TABLE source (n INTEGER PRIMARY KEY, {', '.join(SOURCE)})", f"INSERT INTO source VALUES {rows}"]
@@ -79,9 +81,10 @@ class DqliteGrammar(Grammar):
         deferred = self.pick("", "", " DEFERRABLE INITIALLY DEFERRED")
         reference = self.clause(0.3, f" REFERENCES {self.pick(name, *self.tables)} (id){action}{deferred}")
         a = f"a INT{self.constraint(0.2, ' NOT NULL')}{self.clause(0.2, ' CHECK (a < 6)')}{self.clause(0.1, ' DEFAULT 3')}"
-        b = f"b TEXT{self.constraint(0.5, ' UNIQUE')}{self.clause(0.1, ' COLLATE NOCASE')}"
+        unique = self.constraint(0.6 / self.density, " UNIQUE")
+        b = f"b TEXT{unique}{self.clause(0.1, ' COLLATE NOCASE')}"
         generated = self.clause(0.1, ", d INT AS (a * 2) STORED", ", d INT AS (abs(a))", ", d TEXT AS (json(c)) STORED")
-        kinds = [kind for kind, probability in (("STRICT", 0.45), ("WITHOUT ROWID", 0.15)) if self.chance(probability)]
+        kinds = [kind for kind, probability in (("STRICT", self.strictness), ("WITHOUT ROWID", 0.15)) if self.chance(probability)]
         has_rowid = "WITHOUT ROWID" not in kinds
         key = self.clause(0.25, " AUTOINCREMENT" if has_rowid else " DESC", f" ON CONFLICT {self.pick(*CONFLICTS)}")
         columns = f"id INTEGER PRIMARY KEY{key}, {a}, {b}, c INT{reference}{generated}{self.constraint(0.1, ', UNIQUE (a, c)')}"
@@ -161,8 +164,7 @@ class DqliteGrammar(Grammar):
         return self.maybe(0.6, f" WHERE id = {number}", f" WHERE id <= {number}", f" WHERE a > {number - 3}", " WHERE b < 'v3'")
 
     def write(self) -> Statement:
-        rules = (4, self.insert), (2, self.replace_row), (3, self.insert_select), (3, self.update), (1, self.delete)
-        write = self.weighted(*rules, (2 * self.can_be_full, self.too_large))
+        write = self.weighted(*self.writes, (3 * self.can_be_full, self.too_large))
         if self.chance(0.04):
             return replace(write, sql=f"{write.sql} RETURNING id, a", call="query")
         prefix = self.maybe(0.08, "/* a comment */ ", "WITH one AS (SELECT 1) ", "\n  ")
@@ -180,7 +182,7 @@ class DqliteGrammar(Grammar):
         return Statement(sql, values, sets_id=table in self.with_rowid and not upsert)
 
     def replace_row(self) -> Statement:
-        table, key = self.pick(*self.tables), self.pick(1, 1, 2, 3)
+        table, key = self.pick(*self.tables), self.pick(1, 1, 1, 2, 5)
         sql = f"{self.pick('REPLACE', 'INSERT OR REPLACE')} INTO {table} (id, a, b, c) VALUES (?, ?, ?, ?)"
         return Statement(sql, (key, *self.row(0.5)[1:]), sets_id=table in self.with_rowid)
 

@@ -17,6 +17,7 @@ from program import (
     Rows,
     Statement,
     Step,
+    Together,
     Whole,
     lost_request,
 )
@@ -75,11 +76,14 @@ class Executor:
             with closing(Execution(program, features, place, self.proxy, trace.counts)) as execution:
                 for number, step in enumerate(program.steps):
                     trace.records.append(execution.record(step, orders.get(number, ())))
+                    # A later write may mend an index.
+                    if features and isinstance(step, Together):
+                        trace.damage += place.damage()
                     if ends(number, trace.records[-1]):
                         return trace
             # Closing a pool is a step too.
             trace.records.append(Record((), place.state()))
-            trace.damage = place.damage()
+            trace.damage += place.damage()
         return trace
 
 
@@ -106,6 +110,9 @@ class Execution:
         if transaction and isinstance(step, Rows):
             answer(transaction.execute, "SAVEPOINT before_rows")
         with self.losing(lost_request(step)):
+            answers = self.calls.answers(step, order)
+        if self.proxy.triggered and lost_request(step) is not None and answers[0].kind == "connect":
+            # The answer was one to a login, so the statement was not sent.
             answers = self.calls.answers(step, order)
         if transaction and isinstance(step, Rows) and answers[0].kind:
             self.undo_rows(transaction, answers[0])
