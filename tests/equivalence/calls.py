@@ -192,7 +192,7 @@ class Calls:
                 started = threading.Event()
                 futures.append(threads.submit(answer, self.write, write, started.set))
                 started.wait()
-            holder.rollback()
+            answer(holder.rollback)
         after = self.pool.stats()
         groups, grouped = after["groups"] - before["groups"], after["grouped_writes"] - before["grouped_writes"]
         self.counts["steps with writes at the same time"] += 1

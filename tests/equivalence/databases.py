@@ -197,7 +197,7 @@ class Postgres:
         """Start a PgBouncer for one run, so that no session of an earlier one is in it."""
         users, file = self.directory / "users", self.directory / "pgbouncer.ini"
         users.write_text("".join(f'"{name}" ""\n' for name in ("postgres", "owner", "member", "reader")))
-        query = "connect_query='SET {} = {}'".format(*preset.replace("6MB", "6144").split("=")) if preset else ""
+        query = "connect_query='SET {} = {}'".format(*preset.split("=")) if preset else ""
         port = self.servers.port(0)
         file.write_text(POOLER.format(host=HOST, port=port, own_port=POOLER_PORT, connect_query=query, users=users, mode=mode))
         command = self.servers.command("/usr/sbin/pgbouncer", "--quiet", file)

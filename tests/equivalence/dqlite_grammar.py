@@ -10,7 +10,7 @@ from features import value_of
 from grammar import Grammar
 from program import POOL, Call, Rows, Statement, Step, Together, Values, Whole, optional
 
-CONFLICTS = ("ABORT", "FAIL", "IGNORE", "IGNORE", "REPLACE", "REPLACE", "ROLLBACK")
+CONFLICTS = ("ABORT", "IGNORE", "IGNORE", "REPLACE", "REPLACE", "ROLLBACK")
 LARGEST = 2**63 - 1
 # The columns of the table `source`, each with a good and a bad value for the expressions that read it.
 SOURCE = {
@@ -44,6 +44,10 @@ class DqliteGrammar(Grammar):
         self.tables: list[str] = []
         self.with_rowid: list[str] = []
         self.names = 0
+        # A write that fails with FAIL has no receipt (docs/exactly-once.md).
+        self.can_lose_answers &= self.chance(0.7)
+        self.fail = "ABORT" if self.can_lose_answers else "FAIL"
+        self.conflicts = (*CONFLICTS, self.fail)
         # Programs differ in what they are made of, since one clause or statement can hide the fault of another.
         self.density, self.strictness = self.pick(0.2, 0.2, 1.0, 1.6), self.pick(0.0, 0.5, 1.0)
         rules = (4, self.insert), (3, self.replace_row), (3, self.insert_select), (3, self.update), (1, self.delete)
@@ -73,7 +77,7 @@ class DqliteGrammar(Grammar):
         return self.maybe(probability * self.density, *texts)
 
     def constraint(self, probability: float, text: str) -> str:
-        conflict = f" ON CONFLICT {self.pick(*CONFLICTS)}" if self.chance(0.2 * self.density) else ""
+        conflict = f" ON CONFLICT {self.pick(*self.conflicts)}" if self.chance(0.2 * self.density) else ""
         return self.clause(probability, text + conflict)
 
     def table(self, name: str) -> None:
@@ -84,9 +88,9 @@ class DqliteGrammar(Grammar):
         unique = self.constraint(0.6 / self.density, " UNIQUE")
         b = f"b TEXT{unique}{self.clause(0.1, ' COLLATE NOCASE')}"
         generated = self.clause(0.1, ", d INT AS (a * 2) STORED", ", d INT AS (abs(a))", ", d TEXT AS (json(c)) STORED")
-        kinds = [kind for kind, probability in (("STRICT", self.strictness), ("WITHOUT ROWID", 0.15)) if self.chance(probability)]
+        kinds = ["STRICT"] * self.chance(self.strictness) + ["WITHOUT ROWID"] * self.chance(0.15)
         has_rowid = "WITHOUT ROWID" not in kinds
-        key = self.clause(0.25, " AUTOINCREMENT" if has_rowid else " DESC", f" ON CONFLICT {self.pick(*CONFLICTS)}")
+        key = self.clause(0.25, " AUTOINCREMENT" if has_rowid else " DESC", f" ON CONFLICT {self.pick(*self.conflicts)}")
         columns = f"id INTEGER PRIMARY KEY{key}, {a}, {b}, c INT{reference}{generated}{self.constraint(0.1, ', UNIQUE (a, c)')}"
         self.setup.append(f"CREATE TABLE {name} ({columns}) {', '.join(kinds)}".strip())
         rows = ", ".join(f"({n}, {n}, 'v{n}')" for n in range(1, self.pick(2, 4, 5)))
@@ -114,7 +118,7 @@ class DqliteGrammar(Grammar):
         return f"CREATE TRIGGER {head}{self.maybe(0.2, f' WHEN {row}.id > 2')} BEGIN {body}END"
 
     def action(self, row: str) -> str:
-        raised = self.pick("ABORT, 'no'", "ABORT, 'no'", "FAIL, 'no'", "ROLLBACK, 'no'", "IGNORE")
+        raised = self.pick("ABORT, 'no'", "ABORT, 'no'", f"{self.fail}, 'no'", "ROLLBACK, 'no'", "IGNORE")
         return self.pick(
             f"INSERT INTO log VALUES ('row', {row}.id); ",
             f"INSERT INTO log SELECT 'each', value FROM json_each({row}.{self.pick('a', 'b')}); ",
@@ -157,7 +161,7 @@ class DqliteGrammar(Grammar):
         return tuple(self.value(column, mistakes * (1 if column == "a" else 0.3)) for column in ("id", "a", "b", "c"))
 
     def conflict(self) -> str:
-        return self.maybe(0.4, *(f" OR {word}" for word in (*CONFLICTS, "REPLACE")))
+        return self.maybe(0.4, *(f" OR {word}" for word in (*self.conflicts, "REPLACE")))
 
     def where(self) -> str:
         number = self.number()
@@ -275,7 +279,8 @@ class DqliteGrammar(Grammar):
     def together(self) -> list[Step]:
         is_held = value_of(self.features, "group_commit") == "on"
         places = [f"thread{n}" if is_held and self.chance(0.7) else POOL for n in self.times(2, 4)]
-        return [Together(tuple(replace(self.write(), on=on, call="exec") for on in places))]
+        writes = tuple(replace(self.write(), on=on, call="exec") for on in places)
+        return [Together(writes, loses=self.lost_request(2, 12))]
 
     def session(self) -> list[Step]:
         """Change a session, use it, and return it. The next user must not notice."""

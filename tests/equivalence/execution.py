@@ -51,6 +51,13 @@ def changes(before: State, after: State) -> State:
     return (*(f"- {line}" for line in (old - new).elements()), *(f"+ {line}" for line in (new - old).elements()))
 
 
+def is_left_to_program(step: Step, error: Answer) -> bool:
+    """Return whether the program has to try again after a loss: the driver keeps no rows, and repeats no first login."""
+    if isinstance(step, Together) or not error.is_refusal:
+        return False
+    return error.kind == "connect" or (isinstance(step, Rows) and error.kind == "disconnected")
+
+
 def dial_proxy(_address: str, timeout: float | None) -> socket.socket:
     return socket.create_connection((HOST, PROXY_PORT), timeout)
 
@@ -111,8 +118,7 @@ class Execution:
             answer(transaction.execute, "SAVEPOINT before_rows")
         with self.losing(lost_request(step)):
             answers = self.calls.answers(step, order)
-        if self.proxy.triggered and lost_request(step) is not None and answers[0].kind == "connect":
-            # The answer was one to a login, so the statement was not sent.
+        if self.proxy.triggered and lost_request(step) is not None and is_left_to_program(step, answers[0]):
             answers = self.calls.answers(step, order)
         if transaction and isinstance(step, Rows) and answers[0].kind:
             self.undo_rows(transaction, answers[0])

@@ -96,7 +96,7 @@ class Grammar:
                 (0.5 + 1.5 * self.can_lose_answers, lambda: [self.retried()]),
                 (0.7, lambda: [Batch(tuple(self.pick(self.write, self.write, self.read)() for _ in self.times(2, 4)))]),
                 (0.5, lambda: [self.change_of_schema()]),
-                (8 * self.has("rows"), lambda: self.held("a", [self.rows("a")])),
+                (8 * self.has("rows"), lambda: self.held("a", [replace(self.rows("a"), loses=self.lost_request(0, 4))])),
                 *self.own_rules(),
             )
         steps += [Call("a", "close"), *self.last_steps()]
@@ -105,6 +105,9 @@ class Grammar:
     def on_pool(self, statement: Statement) -> Statement:
         is_query = statement.call == "query"
         return replace(statement, call=self.pick("query", "query_row", "exec")) if is_query else statement
+
+    def lost_request(self, first: int, last: int) -> int | None:
+        return self.random.randint(first, last) if self.can_lose_answers and self.chance(0.6) else None
 
     def lost_answer(self) -> Statement:
         return replace(self.write(), call="exec", loses=self.pick(0, 1, 1, 2, 2, 3))
@@ -116,8 +119,7 @@ class Grammar:
         return [*[Whole("reopen")] * self.chance(0.3), *writer, Call(STRANGER, "close")]
 
     def retried(self) -> Retried:
-        loses = self.random.randrange(6) if self.can_lose_answers else None
-        return Retried(tuple(self.write() for _ in self.times(1, 2)), loses=loses)
+        return Retried(tuple(self.write() for _ in self.times(1, 2)), loses=self.lost_request(0, 5))
 
     def without_autocommit(self) -> list[Step]:
         only_reads = self.chance(0.4)

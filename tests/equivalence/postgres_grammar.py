@@ -9,7 +9,7 @@ from typing import Any
 from features import SHARED_SESSIONS, value_of
 from grammar import Grammar
 from postgres_values import BINARY_TYPES, TEXT_TYPES, Type
-from program import OTHER, POOL, Call, Rows, Statement, Step, Values, optional
+from program import OTHER, POOL, Batch, Call, Rows, Statement, Step, Values
 
 # Errors that a driver may take for its own, for those of a lost connection, or for a reason to try again.
 STATES = ("P0001", "23505", "25P02", "25P02", "25P02", "25006", "25001", "42P01", "42501", "26000", "0A000", "22012", "XX000")
@@ -33,6 +33,7 @@ SESSION = (
 )
 OBJECTS = (
     "SELECT (SELECT count(*) FROM pg_listening_channels()), (SELECT count(*) FROM pg_cursors WHERE is_holdable), "
+    "(SELECT count(*) FROM pg_prepared_statements WHERE from_sql), "
     "(SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid())"
 )
 COLUMNS = "(id, a, b, c, v)"
@@ -61,6 +62,7 @@ class PostgresGrammar(Grammar):
         self.function("note(n int) RETURNS int", "IF n > 2 THEN INSERT INTO public.log VALUES ('note', n); END IF; RETURN n;")
         self.function("change(sql text) RETURNS int", "EXECUTE sql; RETURN 1;")
         self.setup += [
+            "CREATE TABLE changes (sql text CHECK (public.change(sql) = 1))",
             "CREATE VIEW noting AS SELECT public.note(3)",
             "CREATE PROCEDURE twice_noted(commits bool) LANGUAGE plpgsql AS "
             "$$ BEGIN PERFORM public.note(3); IF commits THEN COMMIT; END IF; PERFORM public.note(4); END $$",
@@ -127,14 +129,16 @@ class PostgresGrammar(Grammar):
             self.setup.append(f"ALTER TABLE {table} ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON {table} USING (a <> 2)")
 
     def choose_options(self) -> None:
+        user = "postgres"
         if self.chance(0.35):
-            self.options["user"] = self.pick("owner", "owner", "reader", "reader", "member")
+            user = self.options["user"] = self.pick("owner", "owner", "reader", "reader", "member")
         if self.chance(0.7 if self.has("pgbouncer") else 0.2):
             self.options["startup_parameters"] = self.pick("TimeZone=Asia/Tokyo", "TimeZone=Asia/Tokyo DateStyle=ISO,DMY")
         if self.shares_sessions:
             self.options["statement_cache"] = "0"
             if self.chance(0.5):
-                self.options["preset"] = self.pick("search_path=tenant,public", "role=owner", "work_mem=6MB")
+                role = {"postgres": "owner", "owner": "member"}.get(user, user)
+                self.options["preset"] = self.pick("search_path=tenant", f"role={role}", f"role={role}", "work_mem=6144")
             return
         if self.chance(0.2):
             self.options["statement_cache"] = self.pick("0", "2")
@@ -278,30 +282,44 @@ class PostgresGrammar(Grammar):
     def look(self, on: str) -> Statement:
         return Statement(self.pick(SESSION, SESSION, OBJECTS), on=on, call="query", only_reads=True)
 
-    def session(self) -> list[Step]:
-        """Change a session, use it, and return it. The next user must not notice."""
+    def change_of_session(self) -> str:
         name, value = self.pick(*SETTINGS)
-        table = self.any_table()
-        sql = self.pick(
-            *[f"SET {self.maybe(0.2, 'SESSION ')}{name} {self.pick('=', 'TO')} {value}"] * 6,
-            f"SELECT set_config('{name}', '{value.strip(chr(39))}', false)",
-            f"CREATE TEMP TABLE {table} (LIKE public.{table})",
-            f"SELECT * INTO TEMP {table} FROM public.{table}",
-            "SET SESSION AUTHORIZATION member",
+        table, text = self.any_table(), "'" + value.strip("'") + "'"
+        temporary = self.pick(f"TEMP TABLE {table}", f"GLOBAL TEMPORARY TABLE {table}", f"TABLE pg_temp.{table}")
+        return self.pick(
+            *[f"SET {self.maybe(0.2, 'SESSION ')}{name} {self.pick('=', 'TO')} {value}"] * 7,
+            f"SELECT {self.maybe(0.3, 'pg_catalog.')}set_config('{name}', {text}, false)",
+            f"UPDATE pg_settings SET setting = {text} WHERE name = '{name}'",
+            f"SET {self.pick('TIME ZONE 2', 'ROLE member', 'SESSION AUTHORIZATION member')}",
+            "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
+            f"CREATE {temporary} (LIKE public.{table})",
+            f"EXPLAIN (ANALYZE, COSTS off, TIMING off, SUMMARY off) CREATE {temporary} AS SELECT 1 AS id",
+            f"CREATE TEMP VIEW {table} AS SELECT * FROM public.{table} WHERE id > 1",
             "SELECT pg_advisory_lock_shared(1)",
             "LISTEN channel",
-            "DEALLOCATE ALL",
-            "DISCARD TEMP",
             "DECLARE kept CURSOR WITH HOLD FOR SELECT 1",
+            "PREPARE kept AS SELECT 1",
+            self.pick("DEALLOCATE ALL", "DISCARD TEMP"),
         )
-        # `explicit` does not see what a function does (docs/postgres.md).
-        if value_of(self.features, "session_reset") != "explicit" and "INTO" not in sql and self.chance(0.3):
-            sql = f"SELECT public.change($q${sql}$q$)"
-        change: list[Step] = [Statement(optional("/* a comment */ " * self.chance(0.1)) + sql, on="a")]
-        if self.chance(0.2):
-            change = self.within("a", False, change)
-        use = self.pick(self.statements, self.transaction)("a")
-        return [*change, *use, self.look("a"), Call("a", "close"), self.pick(self.look(POOL), self.look(POOL), self.write())]
+
+    def session(self) -> list[Step]:
+        """Change a session, use it, and return it. The next user must not notice."""
+        sql, reset = self.change_of_session(), value_of(self.features, "session_reset")
+        # What each value of `session_reset` sees is in docs/postgres.md. No reset undoes the PREPARE of a function.
+        if not sql.startswith(("PREPARE", "DEALLOCATE")):
+            sql = self.pick(
+                *[sql] * 4,
+                f"DO $do$ BEGIN EXECUTE $q${sql}$q$; END $do$",
+                *[f"SELECT public.change($q${sql}$q$)"] * 2 * (reset != "explicit"),
+                *[f"INSERT INTO public.changes VALUES ($q${sql}$q$)"] * 3 * (reset == "always"),
+            )
+        first = Statement(self.maybe(0.1, "/* a comment */ ") + sql, on="a")
+        change = self.within("a", False, [first]) if self.chance(0.2) else [first]
+        use = [*change, *self.pick(self.statements, self.transaction)("a"), self.look("a"), Call("a", "close")]
+        on_pool = replace(first, on=POOL)
+        others: list[Step] = [on_pool, Batch((on_pool,)), Statement(f"{first.sql}; SELECT 1 / {self.pick(0, 1)}")]
+        after = self.pick(self.look(POOL), self.look(POOL), self.write())
+        return [*use, after] if self.chance(0.7) else [self.pick(*others), after]
 
     def last_steps(self) -> list[Step]:
         steps: list[Step] = [self.look(POOL)]

@@ -74,6 +74,7 @@ class Together:
 
     writes: tuple[Statement, ...]
     on: str = POOL
+    loses: int | None = None
 
 
 @dataclass(frozen=True)
@@ -84,6 +85,7 @@ class Rows:
     rows: tuple[Values, ...]
     on: str
     target: str = ""
+    loses: int | None = None
 
 
 @dataclass(frozen=True)
@@ -118,7 +120,7 @@ class Program:
 
 
 def lost_request(step: Step) -> int | None:
-    return step.loses if isinstance(step, (Statement, Retried)) else None
+    return step.loses if isinstance(step, (Statement, Retried, Together, Rows)) else None
 
 
 def shown(step: Step) -> str:
@@ -131,7 +133,7 @@ def shown(step: Step) -> str:
     if isinstance(step, (Batch, Retried, Together)):
         return "\n       ".join([f"{type(step).__name__.lower()}:{loss}", *map(shown, step.writes)])
     if isinstance(step, Rows):
-        return f"{step.on}.rows({unmarked(step.sql)!r}, {short(step.rows)})  # {len(step.rows)} rows"
+        return f"{step.on}.rows({unmarked(step.sql)!r}, {short(step.rows)})  # {len(step.rows)} rows{loss}"
     return f"{step.action}()"
 
 

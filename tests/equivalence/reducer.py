@@ -51,7 +51,7 @@ def with_each(whole: T, name: str, simpler: Callable[..., object], shows: Test[T
 
 
 def simpler_step(step: Step, shows: Test[Step]) -> Step:
-    if isinstance(step, (Statement, Retried)) and step.loses is not None and shows(replace(step, loses=None)):
+    if isinstance(step, (Statement, Retried, Together, Rows)) and step.loses is not None and shows(replace(step, loses=None)):
         step = replace(step, loses=None)
     if isinstance(step, (Batch, Retried, Together)):
         return with_each(with_fewer(step, "writes", 1, shows), "writes", simpler_step, shows)
