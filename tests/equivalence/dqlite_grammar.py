@@ -87,7 +87,7 @@ class DqliteGrammar(Grammar):
         a = f"a INT{self.constraint(0.2, ' NOT NULL')}{self.clause(0.2, ' CHECK (a < 6)')}{self.clause(0.1, ' DEFAULT 3')}"
         unique = self.constraint(0.6 / self.density, " UNIQUE")
         b = f"b TEXT{unique}{self.clause(0.1, ' COLLATE NOCASE')}"
-        generated = self.clause(0.1, ", d INT AS (a * 2) STORED", ", d INT AS (abs(a))", ", d TEXT AS (json(c)) STORED")
+        generated = self.clause(0.1, ", d ANY AS (a * 2) STORED", ", d ANY AS (abs(a))", ", d ANY AS (json(c)) STORED")
         kinds = ["STRICT"] * self.chance(self.strictness) + ["WITHOUT ROWID"] * self.chance(0.15)
         has_rowid = "WITHOUT ROWID" not in kinds
         key = self.clause(0.25, " AUTOINCREMENT" if has_rowid else " DESC", f" ON CONFLICT {self.pick(*self.conflicts)}")
@@ -287,7 +287,6 @@ class DqliteGrammar(Grammar):
         table = self.real_table()
         change = self.pick(
             "PRAGMA foreign_keys = off",
-            "PRAGMA ignore_check_constraints = on",
             "PRAGMA recursive_triggers = on",
             "PRAGMA query_only = on",
             f"CREATE TEMP TABLE {table} (id, a, b, c)",

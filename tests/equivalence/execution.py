@@ -13,6 +13,7 @@ from calls import Answer, Calls, Order, answer
 from databases import HOST, Dqlite, Place, Postgres, State, dqlite_state
 from features import RECEIPTS, Features, value_of
 from program import (
+    Call,
     Program,
     Rows,
     Statement,
@@ -25,6 +26,8 @@ from proxy import Proxy
 
 PROXY_PORT = 7432
 LOST = "lost answers"
+# SQLITE_CONSTRAINT_DATATYPE
+WRONG_TYPE = "3091"
 
 
 @dataclass(frozen=True)
@@ -122,6 +125,9 @@ class Execution:
             answers = self.calls.answers(step, order)
         if transaction and isinstance(step, Rows) and answers[0].kind:
             self.undo_rows(transaction, answers[0])
+        if (answers[0].outcome, answers[0].code) == ("UNKNOWN", WRONG_TYPE) and isinstance(step, Statement):
+            # docs/dqlite.md says to roll back: SQLite may have deleted the index entries of a row that stays.
+            answer(self.calls.call, Call(step.on, "rollback"))
         if self.can_look(step, answers):
             self.state = self.place.state()
         remains: State = ()

@@ -61,7 +61,7 @@ class Judge:
         featured = self.executor.run(program, patience)
         counts.update(featured.counts)
         if featured.damage:
-            return Difference("integrity_check fails", len(program.steps), "\n".join(featured.damage))
+            return Difference("integrity_check fails", len(program.steps), "\n".join(dict.fromkeys(featured.damage)))
         return self.compare(program, featured, self.plain_run(program, patience, featured), counts)
 
     def plain_run(self, program: Program, patience: float, featured: Trace) -> Trace:
