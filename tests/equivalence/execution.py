@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -10,8 +9,9 @@ from dataclasses import dataclass, field
 
 import quorate
 from calls import Answer, Calls, Order, answer
-from databases import HOST, Dqlite, Place, Postgres, State, dqlite_state
+from databases import Dqlite, Place, Postgres, State, dqlite_state
 from features import RECEIPTS, Features, value_of
+from losses import LosingProxy
 from program import (
     Call,
     Program,
@@ -22,9 +22,7 @@ from program import (
     Whole,
     lost_request,
 )
-from proxy import Proxy
 
-PROXY_PORT = 7432
 LOST = "lost answers"
 # SQLITE_CONSTRAINT_DATATYPE
 WRONG_TYPE = "3091"
@@ -61,16 +59,12 @@ def is_left_to_program(step: Step, error: Answer) -> bool:
     return error.kind == "connect" or (isinstance(step, Rows) and error.kind == "disconnected")
 
 
-def dial_proxy(_address: str, timeout: float | None) -> socket.socket:
-    return socket.create_connection((HOST, PROXY_PORT), timeout)
-
-
 class Executor:
     """Has the servers, which it starts when they are first needed."""
 
     def __init__(self, start: Callable[[str], Dqlite | Postgres]) -> None:
         self.server = start
-        self.proxy = Proxy(HOST, PROXY_PORT, "", rename=False)
+        self.proxy = LosingProxy()
 
     def run(self, program: Program, patience: float) -> Trace:
         """`patience` is how long a lock is waited for."""
@@ -98,12 +92,12 @@ class Executor:
 
 
 class Execution:
-    def __init__(self, program: Program, features: Features, place: Place, proxy: Proxy, counts: Counter[str]) -> None:
+    def __init__(self, program: Program, features: Features, place: Place, proxy: LosingProxy, counts: Counter[str]) -> None:
         self.is_dqlite, self.features = program.database == "dqlite", features
         self.place, self.proxy, self.counts = place, proxy, counts
         self.loses = RECEIPTS in features and any(lost_request(step) is not None for step in program.steps)
         proxy.server = place.address
-        self.calls = Calls(program, features, place, dial_proxy if self.loses else None, counts)
+        self.calls = Calls(program, features, place, proxy.dial if self.loses else None, counts)
         # Without a reset, the plain way to give each user a clean session is a new one.
         self.renews_sessions = not features and value_of(program.features, "session_reset") is not None
         self.state = place.state()
@@ -164,6 +158,8 @@ class Execution:
         self.proxy.arm("lose-reply", "", request)
         yield
         self.proxy.rule = None
+        # The answer may be one that nobody waits for, such as that to a reset. Its loss must not reach a later step.
+        self.calls.pool.reset()
         self.counts[LOST] += self.proxy.triggered
 
     def undo_rows(self, connection: quorate.Connection, error: Answer) -> None:

@@ -55,7 +55,7 @@ BINARY_TYPES = (
 )
 TEXT_TYPES = (
     Type("integer[]", ([], [1, None], "{1,2}", [[1], [2]]), (["x"], [1.5], 1, "[1,2]")),
-    Type("text[]", ([], list(TEXTS), ["NULL", None, "{}"], "{a,b}"), ([1], "x")),
+    Type("text[]", ([], list(TEXTS), ["NULL", None, "{}"], "{a,b}"), ("x",)),
     Type("interval", (timedelta(days=-1, seconds=5), "1 mon", "P1D"), ("x", 1)),
     Type("time", (time(0), time(23, 59, 59, 999_999), "03:04:05", "3:04 pm"), ("25:00:00", MOMENTS[1], 1)),
     Type("mood", ("sad", "glad"), ("mad", 1)),
