@@ -204,7 +204,7 @@ class PostgresGrammar(Grammar):
             self.weighted(
                 (1, self.index),
                 (1, lambda: f"ALTER TABLE {table} ADD COLUMN {self.name('e')} int DEFAULT 1{check}"),
-                (1, lambda: f"ALTER TABLE {table} ALTER a TYPE bigint"),
+                (1, lambda: f"ALTER TABLE {table} ALTER c TYPE bigint"),
                 (1, lambda: f"CREATE TABLE {self.name('n')} AS SELECT {self.failing('id')} AS a FROM {table}"),
                 (1, lambda: f"TRUNCATE {table} CASCADE"),
                 (1, lambda: "DROP SCHEMA tenant CASCADE"),

@@ -8,7 +8,7 @@ import signal
 import sys
 import tempfile
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -68,7 +68,9 @@ def main() -> int:
     # The servers' files are removed then too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     seeds: dict[str, list[int]] = {}
-    with ExitStack() as stack:
+    has_ended = False
+    # Ctrl-C ends the run with the figures so far.
+    with suppress(KeyboardInterrupt), ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-equivalence-", dir=MEMORY)))
         # PostgreSQL runs as another user if this process runs as root.
         directory.chmod(0o755)
@@ -98,6 +100,7 @@ def main() -> int:
                     program, difference = smallest(judge, program, difference)
                     print(program)
                 print(difference, flush=True)
+        has_ended = True
 
     print()
     for sort, same in seeds.items():
@@ -111,7 +114,7 @@ def main() -> int:
             seeds[name] = [given.seed]
     failed = sum(map(len, seeds.values()))
     print(f"{passed} passed, {failed} failed")
-    return 1 if failed or not passed else 0
+    return 1 if failed or not passed or not has_ended else 0
 
 
 if __name__ == "__main__":
