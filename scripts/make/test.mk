@@ -4,9 +4,9 @@
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
 #     test-programs - rust-test - debian-13-quick - picodata-recordings -
-#                   |     - conformance - portable-quick - faults-quick -+- ffi-test ----+- go-test
-#                   |                                                    +- python-test -+
-#                   +- test-libraries - go-check - check - conformance-lint - equivalence-quick
+#                   |     - conformance - portable-quick - faults-quick -+- ffi-test - equivalence-quick -+- go-test
+#                   |                                                    +- python-test ------------------+
+#                   +- test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
@@ -23,7 +23,7 @@ test: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
 test: export CARGO_PROFILE_RELEASE_DEBUG = false
 test: install-deps
 	@rm -rf target/stages
-	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/equivalence-quick; status=$$?; \
+	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
 		echo; cat target/stages/times; echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
 stage/rust-test stage/test-libraries: stage/test-programs
@@ -33,11 +33,11 @@ stage/conformance: stage/picodata-recordings
 stage/portable-quick: stage/conformance
 stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
-stage/go-test: stage/ffi-test stage/python-test stage/go-check
+stage/equivalence-quick: stage/ffi-test
+stage/go-test: stage/equivalence-quick stage/python-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
-stage/equivalence-quick: stage/conformance-lint stage/faults-quick
 
 stage/debian-13-quick stage/picodata-recordings stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
