@@ -28,7 +28,7 @@ help:
 	@echo "make test-portable  the tests of Rust and the conformance suite, with the calls that the library makes on macOS"
 	@echo "make test-picodata PICODATA=PATH  recordings, conformance, all languages and the fault campaign on real Picodata clusters"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
-	@echo "make equivalence   generated programs with a feature on and off, compared; PROGRAMS and SEED choose them"
+	@echo "make equivalence   generated programs with a feature on and off, compared in results and tables"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
 	@echo "make test-released   the tests of the last release, against today's library and bindings"

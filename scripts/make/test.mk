@@ -104,12 +104,12 @@ test-engines:
 	scripts/test-on-debian-13.sh $(FIGURES)
 
 # Generated programs with a feature on and off: tests/equivalence/README.md.
-equivalence: PROGRAMS ?= 3000
-equivalence-quick: PROGRAMS ?= 138
+equivalence: EQUIVALENCE ?= --programs 3000
+equivalence-quick: EQUIVALENCE = --programs 138
 equivalence equivalence-quick:
 	@scripts/install-deps.sh equivalence
 	$(DEBUG_BUILD)
-	python3 tests/equivalence/run.py --programs $(PROGRAMS) $(if $(SEED),--seed $(SEED))
+	python3 tests/equivalence/run.py $(EQUIVALENCE)
 
 c-test: ffi-test
 
