@@ -97,7 +97,7 @@ if [ ! -e "$built" ]; then
 
     # Debian's suite will not keep this version, so the source that the LGPL asks for goes with the library.
     cp "$sources"/package/* "$new/licenses/source"
-    cp "$here"/* "$new/licenses/source/engine"
+    cp "$here"/* "$here/../scripts/debian-apt.sh" "$new/licenses/source/engine"
     [ ! -d "$linked" ] || cp -R "$linked" "$new/licenses/source"
     cat "$here/NOTICE" "$sources/components" >"$new/licenses/README"
     cp "$sources/dqlite/LICENSE" "$new/licenses/dqlite"

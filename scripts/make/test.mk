@@ -3,9 +3,10 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance -
-#                                                             |   - portable-quick - faults-quick -+- ffi-test ----+- go-test
-#     engine -------------------------------------------------+                                    +- python-test -+
+#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance - portable-quick - faults-quick
+#     engine -------------------------------------------------+
+#     faults-quick, test-libraries -+- ffi-test - equivalence-quick -+- go-test
+#                                   +- python-test ------------------+
 #     test-programs, engine - test-libraries - go-check - check - conformance-lint
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
@@ -14,7 +15,7 @@ RUST_TEST_THREADS ?= $(shell nproc)
 STAGES ?= 3
 
 .PHONY: test quick rust-test c-test test-programs test-libraries old-engine-quick test-old-engine test-debian-13 test-engines test-damage
-.PHONY: test-portable portable-quick
+.PHONY: test-portable portable-quick equivalence equivalence-quick
 
 # The tests do without the optimisations that take most of a release build.
 test: export CARGO_PROFILE_RELEASE_LTO = off
@@ -35,14 +36,15 @@ stage/conformance: stage/rust-test
 stage/portable-quick: stage/conformance
 stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
-stage/go-test: stage/ffi-test stage/python-test stage/go-check
+stage/equivalence-quick: stage/ffi-test
+stage/go-test: stage/equivalence-quick stage/python-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
 stage/old-engine-quick stage/picodata-recordings stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
-stage/ffi-test: HOW = logged
+stage/ffi-test stage/equivalence-quick: HOW = logged
 stage/engine stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
@@ -110,6 +112,14 @@ test-engines: engine
 	cargo test --all-features --test dqlite -- $(FIGURES)
 	QUORATE_LIBDQLITE=libdqlite.so.0 cargo test --all-features --test dqlite -- $(FIGURES)
 	scripts/test-on-debian-13.sh $(FIGURES)
+
+# Generated programs with a feature on and off: tests/equivalence/README.md.
+equivalence: EQUIVALENCE ?= --programs 3000
+equivalence-quick: EQUIVALENCE = --programs 138
+equivalence equivalence-quick:
+	@scripts/install-deps.sh equivalence
+	$(DEBUG_BUILD)
+	python3 tests/equivalence/run.py $(EQUIVALENCE)
 
 c-test: ffi-test
 
