@@ -103,6 +103,8 @@ pub(crate) struct DqliteSession {
     /// The result of the last statement without rows that was run by a query or a batch step.
     written: ExecResult,
     steps: VecDeque<Step>,
+    /// The statements of the batch that are sent when those are answered.
+    unsent_steps: VecDeque<(BatchItem, Kind)>,
     /// The number of answers to FINALIZE that arrive before the awaited answer.
     finalizing: usize,
     /// Whether a statement may have left state behind in the session since its checkout.
@@ -194,6 +196,7 @@ impl DqliteSession {
             reading: Reading::default(),
             written: ExecResult::default(),
             steps: VecDeque::new(),
+            unsent_steps: VecDeque::new(),
             finalizing: 0,
             has_session_state: false,
             reads_pyformat: false,
@@ -335,7 +338,7 @@ impl Session for DqliteSession {
     }
 
     fn idle(&mut self) -> Idle {
-        if self.reading.is_open() || !self.steps.is_empty() {
+        if self.reading.is_open() || !self.steps.is_empty() || !self.unsent_steps.is_empty() {
             return Idle::UnexpectedData;
         }
         self.channel.idle()

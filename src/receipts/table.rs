@@ -99,7 +99,12 @@ impl Table {
         let created = session.exec(&Table::create(dialect), ParamsRef::Positional(&[]), call);
         match (Table::find(session, dialect, VISIBLE, call), created) {
             (Ok(mut found), _) if !found.is_empty() => Ok(found.pop()),
-            (_, Err(error)) | (Err(error), _) => Err(error),
+            (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error),
+            // Whichever tells of a lost connection counts.
+            (Err(second), Err(first)) => Err(match first.kind() {
+                ErrorKind::Database => second,
+                _ => first,
+            }),
             _ => Err(Error::new(
                 ErrorKind::Busy,
                 format!("the table {NAME} was dropped meanwhile"),

@@ -131,17 +131,21 @@ fn a_failed_write_of_a_batch_leaves_tables_and_indexes_as_they_were() {
     db.exec(schema, ()).unwrap();
     let mut connection = db.acquire().unwrap();
     let replace = "INSERT OR REPLACE INTO u VALUES (1, 'x', 'a')";
-    assert_eq!(
-        in_batch(&mut connection, replace).outcome(),
-        Outcome::Rejected
-    );
-    let integrity: String = db.query_row("PRAGMA integrity_check", ()).unwrap();
-    assert_eq!(integrity, "ok");
+    // The later two change how the savepoint of a write ends.
+    for table in [
+        "CREATE TABLE plain (a)",
+        "CREATE TABLE lenient (a UNIQUE ON CONFLICT FAIL)",
+        "DROP TABLE lenient; CREATE VIRTUAL TABLE f USING fts5(a)",
+    ] {
+        connection.exec(table, ()).unwrap();
+        let error = in_batch(&mut connection, replace);
+        assert_eq!(error.outcome(), Outcome::Rejected, "{table}: {error}");
+        let integrity: String = db.query_row("PRAGMA integrity_check", ()).unwrap();
+        assert_eq!(integrity, "ok", "{table}");
+    }
     connection.exec("BEGIN", ()).unwrap();
-    assert_eq!(
-        connection.exec(replace, ()).unwrap_err().outcome(),
-        Outcome::Unknown
-    );
+    let error = connection.exec(replace, ()).unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Unknown);
 }
 
 #[test]
@@ -159,6 +163,14 @@ fn full_text_search_does_not_change_the_number_of_changed_rows() {
     db.exec(search, ()).unwrap();
     for sql in ["UPDATE t SET a = a", "INSERT INTO f SELECT a FROM t"] {
         assert_eq!(connection.execute(sql, ()).unwrap(), 3, "{sql}");
+        let mut batch = Batch::new();
+        for _ in 0..2 {
+            batch.queue(sql, ()).unwrap();
+        }
+        let mut results = connection.send_batch(&batch).unwrap();
+        for _ in 0..2 {
+            assert_eq!(results.exec().unwrap().rows_affected, 3, "{sql}");
+        }
     }
 }
 

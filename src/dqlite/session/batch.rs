@@ -1,5 +1,8 @@
 //! Batches of a session: many requests in one write, and their answers in order.
+//!
+//! If the savepoint of a write must wait for its answer, so do the statements behind it. The batch is then sent in parts.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
@@ -51,11 +54,48 @@ impl DqliteSession {
         if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
             self.send_settings(call)?;
         }
-        let savepoints = self.savepoints_of(&kinds, call)?;
-        // Nothing of the batch has been requested yet, so nothing may have arrived.
+        let savepoints = self.savepoints_of(kinds.iter().copied(), call)?;
+        let (part, rest) = kinds.split_at(savepoints.len());
+        if !rest.is_empty() {
+            // A fault in any statement keeps all from being sent.
+            let start = self.channel.stream.queued();
+            let queued = self.queue_batch(&kinds, vec![None; kinds.len()]);
+            self.channel.unqueue(start);
+            self.steps.clear();
+            queued?;
+        }
+        self.send_part(part, savepoints)?;
+        let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
+        self.unsent_steps = rest.iter().map(owned).collect();
+        Ok(())
+    }
+
+    /// Sends the next part of a batch. After an error, its first statement is dropped.
+    #[cold]
+    fn send_next_part(&mut self, call: &Call<'_>) -> Result<()> {
+        let mut unsent = std::mem::take(&mut self.unsent_steps);
+        let mut send = |unsent: &VecDeque<(BatchItem, Kind)>| {
+            call.check()?;
+            let kinds = || unsent.iter().map(|(item, kind)| (item, *kind));
+            let savepoints = self.savepoints_of(kinds(), call)?;
+            let part: Vec<_> = kinds().take(savepoints.len()).collect();
+            self.send_part(&part, savepoints).map(|()| part.len())
+        };
+        let sent = send(&unsent);
+        unsent.drain(..*sent.as_ref().unwrap_or(&1));
+        self.unsent_steps = unsent;
+        sent.map(drop)
+    }
+
+    fn send_part(
+        &mut self,
+        kinds: &[(&BatchItem, Kind)],
+        savepoints: Vec<Option<Savepoint>>,
+    ) -> Result<()> {
+        // Nothing of it has been requested yet, so nothing may have arrived.
         self.check_usable()?;
         let start = self.channel.stream.queued();
-        if let Err(error) = self.queue_batch(&kinds, savepoints) {
+        if let Err(error) = self.queue_batch(kinds, savepoints) {
             self.channel.unqueue(start);
             self.steps.clear();
             return Err(error);
@@ -74,14 +114,15 @@ impl DqliteSession {
         }
     }
 
-    /// Returns the savepoint around each statement that needs one: a write that the server may commit by itself.
-    fn savepoints_of(
+    /// Returns the savepoint around each statement that needs one: a write that the server may commit by itself. Ends
+    /// with the last statement that can be sent now.
+    fn savepoints_of<'a>(
         &mut self,
-        items: &[(&BatchItem, Kind)],
+        items: impl Iterator<Item = (&'a BatchItem, Kind)>,
         call: &Call<'_>,
     ) -> Result<Vec<Option<Savepoint>>> {
         let mut autocommits = self.may_autocommit();
-        let mut savepoints = Vec::with_capacity(items.len());
+        let mut savepoints = Vec::new();
         let mut has_other_schema = false;
         for (item, kind) in items {
             let is_needed = autocommits && kind.may_fail_partly && self.needs_savepoints(call)?;
@@ -89,7 +130,11 @@ impl DqliteSession {
                 true => self.schema_traits(call)?,
                 false => SchemaTraits::UNKNOWN,
             };
-            savepoints.push(is_needed.then(|| Savepoint::in_batch(&item.sql, *kind, traits)));
+            let savepoint = is_needed.then(|| Savepoint::in_batch(&item.sql, kind, traits));
+            savepoints.push(savepoint);
+            if savepoint.is_some_and(Savepoint::awaits_answer) {
+                break;
+            }
             has_other_schema |= kind.changes_schema;
             match kind.effect {
                 // A BEGIN that takes the lock may be refused, and the next statements run nevertheless.
@@ -112,6 +157,12 @@ impl DqliteSession {
 
     /// Receives the answer to the next statement.
     pub(super) fn next_answer(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
+        if self.steps.is_empty()
+            && !self.unsent_steps.is_empty()
+            && let Err(error) = self.send_next_part(call)
+        {
+            return Some(Err(error));
+        }
         let step = self.steps.pop_front()?;
         self.may_have_written = step.kind.may_write;
         let taken = self.take_step(&step, call);

@@ -25,8 +25,6 @@ use crate::sql::{self, Dialect, Effect};
 const SAVEPOINT: &str = "SAVEPOINT quorate_write";
 const RELEASE: &str = "RELEASE quorate_write";
 const ROLLBACK_TO: &str = "ROLLBACK TO quorate_write";
-/// Fails without an effect if the savepoint was released.
-const UNDO: &str = "ROLLBACK TO quorate_write; RELEASE quorate_write";
 /// A statement that the versions which need the savepoint refuse to prepare, and no earlier one does. It is never run.
 /// The fault itself cannot be tried without harm.
 const REFUSED_SINCE_1_18_2: &str = "ATTACH 'quorate' AS quorate";
@@ -54,8 +52,6 @@ enum Release {
     /// Like `Joined`, in a batch, whose next statement does not wait for a decision of the driver. A rollback to the
     /// savepoint and another RELEASE follow as requests, and fail if the write has succeeded.
     JoinedOrUndone,
-    /// In a batch, as the next request: that commits what a failed write has kept.
-    Pipelined,
 }
 
 /// What the schema has that a joined RELEASE does not go with.
@@ -90,8 +86,13 @@ impl Savepoint {
             Release::Joined if !schema.has_fail && !has_fail() => {
                 Savepoint::new(kind, Release::JoinedOrUndone)
             }
-            _ => Savepoint::new(kind, Release::Pipelined),
+            _ => Savepoint::new(kind, Release::Later),
         }
+    }
+
+    /// Reports whether no other statement may be sent before the write is answered.
+    pub(super) fn awaits_answer(self) -> bool {
+        self.release == Release::Later
     }
 
     fn new(kind: Kind, release: Release) -> Self {
@@ -195,14 +196,9 @@ impl DqliteSession {
                 })?,
                 _ => self.channel.queue(statement)?,
             };
-            let after: &[&str] = match savepoint.release {
-                // RELEASE fails for a deferred foreign key, and leaves the transaction open.
-                Release::Pipelined => &[RELEASE, UNDO],
-                Release::JoinedOrUndone => &[ROLLBACK_TO, RELEASE],
-                Release::Joined | Release::Later => &[],
-            };
-            for sql in after {
-                self.channel.queue(&request(sql))?;
+            if savepoint.release == Release::JoinedOrUndone {
+                self.channel.queue(&request(ROLLBACK_TO))?;
+                self.channel.queue(&request(RELEASE))?;
             }
             Ok(end)
         };
@@ -258,34 +254,25 @@ impl DqliteSession {
     ) -> Result<()> {
         // Without the savepoint, the server has run the write as it runs any other.
         let is_set = savepoint.is_set == Some(true);
-        let mut released = Ok(());
-        let is_pipelined = matches!(
-            savepoint.release,
-            Release::Pipelined | Release::JoinedOrUndone
-        );
+        let is_pipelined = savepoint.release == Release::JoinedOrUndone;
         let mut is_undone = false;
         if is_pipelined {
             self.channel.stream.expect(ResponsePattern::Many);
-            let first = self.receive_result(call);
-            let second = self.receive_result(call);
-            self.break_unless_ended(&second);
-            match savepoint.release {
-                Release::Pipelined => released = first,
-                _ => is_undone = first.is_ok(),
-            }
+            is_undone = self.receive_result(call).is_ok();
+            let released = self.receive_result(call);
+            self.break_unless_ended(&released);
         }
         let is_open = is_set && !is_pipelined;
         let Some(error) = failure else {
             return match is_open {
                 true => self.release(call),
-                false => released.or_else(|error| if is_set { Err(error) } else { Ok(()) }),
+                false => Ok(()),
             };
         };
         if is_undone {
             return Err(error);
         }
-        let is_joined = matches!(savepoint.release, Release::Joined | Release::JoinedOrUndone);
-        if !is_set && is_joined && error.code() == Some(SQLITE_ERROR) {
+        if !is_set && !savepoint.awaits_answer() && error.code() == Some(SQLITE_ERROR) {
             // This may be the error of RELEASE, after the write.
             return Err(error.with_outcome(Outcome::Unknown));
         }
