@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind};
 use crate::logging::Logger;
 use crate::net::deadline::Deadline;
-use crate::pool::node_pool::{NodePool, OpeningPermit};
+use crate::pool::queue::Queue;
 
 /// The first and the longest pause between attempts. Each refusal is a line in the server's log.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
@@ -57,8 +57,8 @@ impl ServerLimit {
 }
 
 /// Records that a connection was opened. `most` is the pool's own limit.
-pub(super) fn opened(endpoint: &NodePool, most: u32) {
-    endpoint.queue.change_limit(|known, count| {
+pub(super) fn opened<T>(queue: &Queue<T>, most: u32) {
+    queue.change_limit(|known, count| {
         if let Some(limit) = known.as_mut().filter(|limit| count > limit.held) {
             (limit.held, limit.pause) = (count, FIRST_PAUSE);
             limit.next_try = Deadline::after(Duration::ZERO);
@@ -67,18 +67,17 @@ pub(super) fn opened(endpoint: &NodePool, most: u32) {
     });
 }
 
-/// Records that no connection could be opened, and frees its permit. Returns the error for the caller, who is to wait if
+/// Records that no connection could be opened, while its permit still counts. Returns the error for the caller, who is to wait if
 /// [`is_waited_out`] says so.
-pub(super) fn failed(place: OpeningPermit, error: Error, logger: &Logger) -> Error {
-    let endpoint = &place.endpoint;
+pub(super) fn failed<T>(queue: &Queue<T>, address: &str, error: Error, logger: &Logger) -> Error {
     let Some(refusal) = refusal(&error) else {
         if !matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::Timeout) {
             // The next server that responds may be another one.
-            endpoint.queue.change_limit(|known, _| *known = None);
+            queue.change_limit(|known, _| *known = None);
         }
         return error;
     };
-    let (is_first, waited) = endpoint.queue.change_limit(|known, count| {
+    let (is_first, waited) = queue.change_limit(|known, count| {
         let held = count.saturating_sub(1);
         let before = known.take();
         let has_none_again = held == 0 && before.as_ref().is_some_and(|limit| limit.held == 0);
@@ -103,7 +102,7 @@ pub(super) fn failed(place: OpeningPermit, error: Error, logger: &Logger) -> Err
         (before.is_none(), (!has_none_again).then(|| limit.error()))
     });
     if is_first {
-        let (address, text) = (&endpoint.address, refusal.message());
+        let text = refusal.message();
         logger.warn(format_args!(
             "{address}: {text}; calls wait for the connections that the pool has: lower pool_max_conns, or raise the server's limit"
         ));

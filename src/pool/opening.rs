@@ -271,11 +271,9 @@ impl PoolInner {
             .backend
             .connect(address, attempt, call)
             .inspect_err(|_| self.counters.connect_failures.add(1));
-        let session = match session {
-            Ok(session) => session,
-            Err(error) => return Err(limit::failed(place, error, &self.config.logger)),
-        };
-        limit::opened(&place.endpoint, self.config.pool.max_conns);
+        let (queue, logger) = (&place.endpoint.queue, &self.config.logger);
+        let session = session.map_err(|error| limit::failed(queue, address, error, logger))?;
+        limit::opened(queue, self.config.pool.max_conns);
         self.cluster.responded(address);
         self.prepare(place, session, call)
     }

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from calls import Answer
 from features import RECEIPTS
-from program import Batch, Call, Program, Rows, Statement, Step
+from program import Call, Program, Rows, Statement, Step
 
 
 class Rule(NamedTuple):
@@ -33,18 +33,9 @@ def no_right_to_receipts(program: Program, step: Step, ours: Answer, plain: Answ
     return RECEIPTS in program.features and ours.kind == "config" and ours.is_refusal and not only_reads
 
 
-def kept_by_a_batch(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
-    """From dqlite 1.18.2 on, a write of a batch outside of a transaction may keep rows when it fails, and says so
-    (docs/dqlite.md, "Writes that fail"). With a receipt it is undone."""
-    is_doubted = plain.outcome == "UNKNOWN" and "SQLite may keep what the statement wrote" in plain.message
-    is_undone = RECEIPTS in program.features and ours.is_refusal and (ours.kind, ours.code) == (plain.kind, plain.code)
-    return isinstance(step, Batch) and is_doubted and is_undone
-
-
 RULES = (
     Rule("the error of many rows", error_of_rows, ends_comparison=False),
     Rule("no right to the table of receipts", no_right_to_receipts, ends_comparison=True),
-    Rule("rows that a failed write of a batch keeps", kept_by_a_batch, ends_comparison=True),
 )
 
 
