@@ -162,6 +162,10 @@ mod tests {
                 if name == "bin" || name == "thread.rs" || name.contains("test") {
                     continue;
                 }
+                // Only threads of a node start these, which inherit their mask.
+                if name == "embedded/node/patches/linked/threads.c" {
+                    continue;
+                }
                 if path.is_dir() {
                     folders.push(path);
                     continue;
