@@ -57,7 +57,7 @@ class Suite:
         for limit in LIMITS if is_timed else LIMITS[:1]:
             meeting, running = Meeting(server, len(failures)), {}
             for language in failures:
-                variables = self.variables(server, proxies[language], limit)
+                variables = self.variables(server, proxies[language], limit) | {"language": language}
                 trial = Trial(self.runners[language], proxies[language], meeting, variables)
                 running[language] = self.threads.submit(trial.run, steps)
             failures = {language: why for language, result in running.items() if (why := result.result())}

@@ -32,10 +32,13 @@ HOST: str = loopback()
 ACCESS = """host all guarded all scram-sha-256
 host all cleartext all password
 hostssl all certified all cert
-host all postgres,limited all trust
+host all postgres,+limited all trust
 """
 ROLES = "".join(f"CREATE ROLE {name} LOGIN PASSWORD 'T0psecret';" for name in ("guarded", "cleartext", "certified"))
-ROLES += "CREATE ROLE limited LOGIN CONNECTION LIMIT 1;"
+# The languages run a case at the same time, so each has a role with a limit of its own.
+ROLES += "CREATE ROLE limited;" + "".join(
+    f"CREATE ROLE limited_{name} LOGIN CONNECTION LIMIT 1 IN ROLE limited;" for name in ("rust", "c", "go", "python")
+)
 
 
 class Server:
