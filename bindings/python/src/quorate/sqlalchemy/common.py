@@ -42,9 +42,9 @@ class OverQuorate:
         """Return the driver's connection. SQLAlchemy's pool may pass a proxy for it."""
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
 
-    def get_table_names(self, connection: Any, schema: str | None = None, **options: Any) -> list[str]:
+    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
         """Return the tables without the driver's own, which Alembic and `drop_all` would drop."""
-        names: list[str] = super().get_table_names(connection, schema, **options)  # type: ignore[misc]
+        names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
         return [name for name in names if name != RECEIPTS_TABLE]
 
     def create_connect_args(self, url: URL) -> Any:
