@@ -95,7 +95,8 @@ impl Openings {
     }
 
     /// Delivers the result of an attempt: a connection to the caller that has waited longest, an error to `own`, the
-    /// caller that the attempt was started for. Returns the result if no caller waits for it.
+    /// caller that the attempt was started for. If `own` has got the connection of another attempt, the error goes to a
+    /// caller for whom no attempt is left. Returns the result if no caller waits for it.
     fn deliver(&self, own: &Arc<Waiter>, done: Result<Lease>) -> Option<Result<Lease>> {
         let mut state = self.state.lock();
         state.under_way -= 1;
@@ -104,7 +105,12 @@ impl Openings {
         }
         let index = match &done {
             Ok(_) => (!state.waiting.is_empty()).then_some(0),
-            Err(_) => state.waiting.iter().position(|one| Arc::ptr_eq(one, own)),
+            Err(_) => {
+                let waiting = &state.waiting;
+                let too_many = waiting.len() > state.under_way as usize;
+                let own = waiting.iter().position(|one| Arc::ptr_eq(one, own));
+                own.or_else(|| too_many.then(|| waiting.len() - 1))
+            }
         };
         let Some(index) = index else {
             return Some(done);
@@ -360,6 +366,19 @@ fn shown(sql: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_caller_waits_for_an_attempt_that_has_served_another() {
+        let openings = Openings::default();
+        let [first, second] = [(); 2].map(|()| openings.enter());
+        // What `deliver` leaves once the attempt of the second caller has given the first one a connection.
+        let mut state = openings.state.lock();
+        (state.under_way, state.waiting) = (1, vec![Arc::clone(&second)]);
+        drop(state);
+        let refusal = Error::new(ErrorKind::Connect, "too many connections");
+        assert!(openings.deliver(&first, Err(refusal)).is_none());
+        assert!(matches!(second.progress.lock().done, Some(Err(_))));
+    }
 
     #[test]
     fn a_statement_is_named_without_its_value() {
