@@ -10,8 +10,7 @@ from weakref import WeakSet
 from quorate._errors import Error, OperationalError, invoke
 from quorate._interrupt import run_in_thread
 from quorate._library import library, milliseconds
-from quorate._owner import ConnectionHandle, PoolHandle
-from quorate.connection import Connection
+from quorate._owner import ConnectionHandle, Owner, PoolHandle
 from quorate.pool import Pool
 from quorate.stats import read_stats
 
@@ -27,7 +26,7 @@ class DirectoryPool(Pool):
         self._options = options
         # A signal handler may use the pool while its thread holds the lock.
         self._lock = threading.RLock()
-        self._connections: WeakSet[Connection] = WeakSet()
+        self._connections: WeakSet[Owner] = WeakSet()
         self._opened: PoolHandle | None = None
         super().__init__(url, **options)
 
@@ -57,12 +56,12 @@ class DirectoryPool(Pool):
                 self._opened = None
         return super()._acquire(timeout)
 
-    def _connection_opens(self, connection: Connection) -> None:
+    def _connection_opens(self, connection: Owner) -> None:
         if not self.inherited:
             with self._lock:
                 self._connections.add(connection)
 
-    def _connection_closed(self, connection: Connection) -> None:
+    def _connection_closed(self, connection: Owner) -> None:
         if self.inherited:
             return
         with self._lock:

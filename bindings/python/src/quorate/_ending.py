@@ -23,7 +23,7 @@ _RETURN_TIMEOUT = 2000
 _HELD_BACK = 1.0
 
 
-class _Closable(Protocol):
+class Closable(Protocol):
     def _close_early(self) -> None: ...
 
 
@@ -38,9 +38,9 @@ class End:
         self.destroy = DestroyFn(self._release)
         """The function with which the library releases each of them."""
         self._numbers = itertools.count()
-        self._open: WeakValueDictionary[int, _Closable] = WeakValueDictionary()
+        self._open: WeakValueDictionary[int, Closable] = WeakValueDictionary()
 
-    def close_at_exit(self, one: _Closable) -> None:
+    def close_at_exit(self, one: Closable) -> None:
         """Close an object at the end, with its method `_close_early`, unless it no longer exists by then."""
         self._open[next(self._numbers)] = one
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from ctypes import byref
 from itertools import chain, islice
 from pickle import dumps
-from typing import TYPE_CHECKING, Any, Union
+from typing import Any, Union
 
 from quorate import _declarations as c
 from quorate._batch import Batch
@@ -16,11 +16,9 @@ from quorate._errors import Error, Outcome, mark_unknown
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._row_outcomes import first_written
+from quorate._session import Session
 from quorate._statements import read
 from quorate._values import Parameters, as_given
-
-if TYPE_CHECKING:
-    from quorate.connection import Connection
 
 # How many statements are sent to dqlite at once. Other databases have the option `rows_in_flight`.
 BATCH = 256
@@ -36,7 +34,7 @@ class Many:
     """Runs a statement with each set of parameters. Outside of a transaction they form one, if the database has
     transactions."""
 
-    def __init__(self, connection: Connection, operation: str) -> None:
+    def __init__(self, connection: Session, operation: str) -> None:
         self.connection = connection
         self.operation = operation
         self._all = c.Many(separately=not connection.pool.has_transactions)

@@ -5,19 +5,19 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from contextlib import AbstractContextManager
+from typing import TypeVar
 
 from quorate import _declarations as c
 from quorate._errors import Error, mark_unknown, status_of
 from quorate._library import check_timeout, library
+from quorate._session import Session
 
-if TYPE_CHECKING:
-    from quorate.connection import Connection
-
+S = TypeVar("S", bound=Session)
 T = TypeVar("T")
 
 
-def run(open_connection: Callable[[float | None], Connection], body: Callable[[Connection], T], limit: float | None) -> T:
+def run(open_connection: Callable[[float | None], AbstractContextManager[S]], body: Callable[[S], T], limit: float | None) -> T:
     """Run `body` on a connection in a transaction, and commit that, all within `limit` seconds."""
     until = None
     if limit is not None:
@@ -45,7 +45,7 @@ def run(open_connection: Callable[[float | None], Connection], body: Callable[[C
         del before
 
 
-def _attempt(connection: Connection, body: Callable[[Connection], T]) -> T:
+def _attempt(connection: S, body: Callable[[S], T]) -> T:
     """Run the transaction once. An error has the outcome of all of it."""
     connection.begin()
     begun = connection._transaction

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from time import monotonic
-from typing import TYPE_CHECKING
 
 from quorate._errors import Error, mark_unknown
 from quorate._library import shown
+from quorate._session import Session
 from quorate._statements import statements
-
-if TYPE_CHECKING:
-    from quorate.cursor import Cursor
 
 
 def encode(script: str) -> bytes:
@@ -23,10 +20,10 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(cursor: Cursor, script: bytes, execute: Callable[[str], object]) -> None:
-    """Have `execute` run the statements on the cursor one by one, until one fails. None of them begins a transaction unless
-    it says so."""
-    connection, has_written = cursor.connection, False
+def run(connection: Session, script: bytes, execute: Callable[[str], object]) -> None:
+    """Have `execute` run the statements one by one, each to its last row, until one fails. None of them begins a transaction
+    unless it says so."""
+    has_written = False
     with connection._inside():
         autocommit, connection._autocommit = connection._autocommit, True
         try:
@@ -35,7 +32,6 @@ def run(cursor: Cursor, script: bytes, execute: Callable[[str], object]) -> None
                 connection._turn.began = monotonic()
                 try:
                     execute(statement)
-                    cursor._read_to_end()
                 except Error as error:
                     line = script.count(b"\n", 0, place.start) + 1
                     rest = "; the statements before it have run" if has_written else ""
@@ -47,4 +43,3 @@ def run(cursor: Cursor, script: bytes, execute: Callable[[str], object]) -> None
                 has_written = has_written or not connection.pool._is_dqlite or not connection._read(statement).only_reads
         finally:
             connection._autocommit = autocommit
-    cursor._forget()

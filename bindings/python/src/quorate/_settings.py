@@ -4,14 +4,12 @@ there, or raises."""
 from __future__ import annotations
 
 import enum
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from quorate import _declarations as c
 from quorate._errors import NotSupportedError, ProgrammingError
 from quorate._library import shown
-
-if TYPE_CHECKING:
-    from quorate.pool import Pool
+from quorate._source import Source
 
 MODES = {
     "deferred": c.TRANSACTION_MODE_DEFERRED,
@@ -66,7 +64,7 @@ class Refused:
 class Settings:
     """The settings of a connection."""
 
-    pool: Pool
+    pool: Source
     transaction_mode: str
     _autocommit: bool
     _isolation_level: IsolationLevel | None = None

@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from quorate._dump import dump
 from quorate._errors import NotSupportedError, ProgrammingError
 from quorate._library import shown
+from quorate._session import Session
 from quorate.cluster import Cluster
-from quorate.cursor import Cursor
-from quorate.rows import RowFactory, tuple_row
 
 if TYPE_CHECKING:
     import sqlite3
-
-    from quorate.pool import Pool
 
 # The largest value of the option `max_message`. A copy of a database is one message.
 _LARGEST_MESSAGE = 2**32 - 1
@@ -33,11 +30,8 @@ def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
     return method
 
 
-class SqliteMethods:
+class SqliteMethods(Session):
     """The methods of sqlite3's connections beyond PEP 249."""
-
-    pool: Pool
-    timeout: float | None
 
     create_function = _refused("create_function", "compute the value in Python and pass it as a parameter, or use a view")
     create_aggregate = _refused("create_aggregate", "select the rows in the order of their groups, and use itertools.groupby")
@@ -53,26 +47,9 @@ class SqliteMethods:
     getconfig = _refused("getconfig", "read the pragma of the setting, such as PRAGMA foreign_keys")
     setconfig = _refused("setconfig", "set the pragma of the setting, such as PRAGMA foreign_keys")
 
-    def _check(self) -> Any:
-        raise NotImplementedError
-
-    def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
-        raise NotImplementedError
-
-    def cancel(self) -> None:
-        raise NotImplementedError
-
-    @property
-    def in_transaction(self) -> bool:
-        raise NotImplementedError
-
     def interrupt(self) -> None:
         """sqlite3's name for `cancel`."""
         self.cancel()
-
-    def executescript(self, script: str) -> Cursor:
-        """Run several statements on a new cursor, and return the cursor; see `Cursor.executescript`."""
-        return self.cursor().executescript(script)
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
         """Return the statements that create this database of dqlite, or its objects whose names are LIKE `filter`.
@@ -86,18 +63,12 @@ class SqliteMethods:
         if self.in_transaction:
             yield from dump(self._plain_rows, pattern)
             return
-        with closing(self.pool.connection(timeout=self.timeout)) as other:
+        with closing(type(self)(self.pool, timeout=self.timeout)) as other:
             other.begin("deferred")
             yield from dump(other._plain_rows, pattern)
 
-    def _plain_rows(self, operation: str, parameters: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:
-        """Run a query of the driver's own, without the program's adapters, converters and row factory."""
-        cursor = self.cursor(tuple_row)
-        cursor._is_plain = True
-        return cursor.execute(operation, parameters)
-
-    def _plain_list(self, operation: str, parameters: tuple[Any, ...]) -> list[tuple[Any, ...]]:
-        return list(self._plain_rows(operation, parameters))
+    def close(self) -> None:
+        raise NotImplementedError
 
     def backup(
         self,

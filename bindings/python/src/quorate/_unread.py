@@ -14,15 +14,12 @@ from quorate._owner import ConnectionHandle, TransactionHandle
 from quorate._rows import Reader
 from quorate._statements import Statement
 
-if TYPE_CHECKING:
-    from quorate.cursor import Cursor
-
 
 class _Unread(NamedTuple):
     """The rows that a connection is reading."""
 
     reader: Reader
-    cursor: weakref.ref[Cursor]
+    cursor: weakref.ref[object]
     """Whose rows they are. It is not kept alive, because it would keep the connection alive."""
     operation: str
     alone: bool
@@ -114,7 +111,7 @@ class UnreadRows:
             # A traceback would keep the connection alive.
             self._rows_error = error.with_traceback(None)
 
-    def _reading(self, reader: Reader, cursor: Cursor, operation: str, alone: bool) -> None:
+    def _reading(self, reader: Reader, cursor: object, operation: str, alone: bool) -> None:
         self._open = _Unread(reader, weakref.ref(cursor), operation, alone)
 
     def _rows_failed(self, opened: _Unread, error: errors.Error) -> None:

@@ -20,10 +20,8 @@ from quorate._errors import DataError, Error, NotSupportedError, Outcome, Progra
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library, shown
 from quorate._server_types import text_reader
+from quorate._session import Session
 from quorate._values import adapted, encode, moment_text
-
-if TYPE_CHECKING:
-    from quorate.connection import Connection
 
 # The types that the library reads from a pickle.
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -48,7 +46,7 @@ _ESCAPED = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 class Copy:
     """A COPY that runs; see `Cursor.copy`. Each call has the timeout of the connection."""
 
-    def __init__(self, connection: Connection, operation: str) -> None:
+    def __init__(self, connection: Session, operation: str) -> None:
         self.connection = connection
         self._operation, self._has_ended = operation, False
         text, writes, is_binary, columns = operation.encode(), c_bool(), c_bool(), c_size_t()
@@ -191,7 +189,7 @@ def _unescaped(field: str) -> str | None:
 class Copying:
     """The part of a cursor that runs COPY."""
 
-    connection: Connection
+    _session: Session
     _rowcount: int
 
     if TYPE_CHECKING:
@@ -213,7 +211,7 @@ class Copying:
         if not isinstance(statement, str):
             raise TypeError(f"a statement must be a str, not {shown(statement)}")
         self._forget()
-        connection = self.connection
+        connection = self._session
         with connection._inside():
             connection._keep_open_rows()
             alone = connection._prepare(statement)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime
 import decimal
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -27,6 +27,7 @@ from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
 from quorate.types import DATETIME, NUMBER, STRING, TypeObject
 
 if TYPE_CHECKING:
+    # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
     from quorate.connection import Connection
 
 # How many statements of executemany are sent to the server at once.
@@ -64,6 +65,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
+        self._session = connection
         self.row_factory = row_factory or connection.row_factory
         self.lastrowid: int | None = None
         self._closed = False
@@ -95,7 +97,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
         If that statement returns rows, all of them are first read into memory.
         """
-        reader, connection = self._reader, self.connection
+        reader, connection = self._reader, self._session
         if reader is None or not reader.columns or not read(self._operation, connection.pool._is_dqlite).writes:
             return self._rowcount
         if reader.total is None and not connection.closed:
@@ -121,16 +123,16 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self._description
 
     def _names(self) -> Sequence[str]:
-        names, converters = self._reader.names if self._reader else (), self.connection._converters
+        names, converters = self._reader.names if self._reader else (), self._session._converters
         return names if converters is None else converters.names(names)
 
     def _types(self, reader: Reader) -> Iterable[Any]:
         """Return the types of the columns for `description`."""
         rows = self._rows
         if not rows:
-            with self.connection._inside():
+            with self._session._inside():
                 rows = reader.peek(self._step)
-        if self.connection.pool._is_dqlite:
+        if self._session.pool._is_dqlite:
             return repeat(STRING if reader.is_empty else None)
         columns: Iterable[tuple[Any, ...]] = zip(*rows) if rows else repeat((), reader.columns)
         found = ((type(one) for one in column if one is not None) for column in columns)
@@ -147,7 +149,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         at once, up to 1 MiB, or all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here.
         If there are more, it is raised by the fetch that reaches it, by `close`, or by the next call of the connection.
         """
-        connection = self.connection
+        connection = self._session
         if self._closed or connection._handle is None:
             self._check()
         self._forget()
@@ -184,7 +186,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def _rolls_back_lost(self, operation: str, error: Error) -> bool:
         """Run a ROLLBACK that the library has refused as a query, because its transaction is lost. Return whether it is one."""
-        connection = self.connection
+        connection = self._session
         statement = connection._read(operation)
         is_refused = error.outcome == Outcome.NOT_SENT and error.kind in ("database", "disconnected")
         if not is_refused or statement.command != "ROLLBACK":
@@ -195,11 +197,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return True
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
-        connection = self.connection
+        connection = self._session
         return adapted(parameters, operation, connection.pool._is_dqlite, SQLITE_ADAPTERS if connection._converters else None)
 
     def _run(self, operation: str, values: Any, alone: bool) -> None:
-        connection = self.connection
+        connection = self._session
         reader = connection._run(operation, values)
         if values is not self._slots.last[0]:
             connection._query.forget_values()
@@ -239,9 +241,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
-        if (adapters or self.connection._converters) and not self._is_plain:
+        if (adapters or self._session._converters) and not self._is_plain:
             seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
-        many = Many(self.connection, operation)
+        many = Many(self._session, operation)
         many.run(seq_of_parameters)
         self._rowcount = many.rows
         self.lastrowid = many.last_insert_id or None
@@ -258,16 +260,22 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._check()
         text = _script.encode(script)
         self._forget()
-        with self.connection._inside():
-            if (self.connection._transaction is None or self.connection._is_implicit) and not self.connection._blocks:
-                self.connection.commit()
-            _script.run(self, text, self.execute)
+        with self._session._inside():
+            if (self._session._transaction is None or self._session._is_implicit) and not self._session._blocks:
+                self._session.commit()
+            self._run_script(text, self.execute)
         return self
 
-    def _read_to_end(self) -> None:
-        """Receive and discard the remaining rows."""
-        if self._reader is not None:
-            self._reader.drop()
+    def _run_script(self, script: bytes, execute: Callable[[str], object]) -> None:
+        """Have `execute` run the statements of a script on this cursor, and discard their rows."""
+
+        def run(statement: str) -> None:
+            execute(statement)
+            if self._reader is not None:
+                self._reader.drop()
+
+        _script.run(self._session, script, run)
+        self._forget()
 
     def _fetch_more(self, rows: int) -> bool:
         """Fetch rows into the empty buffer. Return false if there are no more."""
@@ -276,28 +284,28 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if reader is None or not reader.columns:
             raise self._misuse("the last statement returned no rows, or no statement was run")
         try:
-            with self.connection._inside():
+            with self._session._inside():
                 if reader.done:
                     return False
                 self._next, self._rows = 0, []
                 if reader.is_cancelled:
                     reader.is_cancelled = False
-                    self.connection._turn.cancel()
+                    self._session._turn.cancel()
                 self._rows = found = reader.fetch(rows)
         except Error as error:
-            opened = self.connection._open
+            opened = self._session._open
             if opened is not None and opened.reader is reader and not is_of_row(error):
-                self.connection._rows_failed(opened, error)
+                self._session._rows_failed(opened, error)
             raise
         except BaseException:
-            self.connection._end_cancelled_rows()
+            self._session._end_cancelled_rows()
             raise
         return bool(found)
 
     def _maker(self) -> RowMaker:
         if self._make is None:
             assert self._reader is not None
-            make, converters = maker_of(self.row_factory, self._names(), self), self.connection._converters
+            make, converters = maker_of(self.row_factory, self._names(), self), self._session._converters
             if converters is not None and not self._is_plain:
                 make = converters.before(make, self._reader.names, self._declared)
             self._make = make
@@ -309,7 +317,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         DataError: the row has a value that Python cannot represent. The row is skipped, and the next call continues
         after it.
         """
-        if (self._next >= len(self._rows) or self.connection._handle is None) and not self._fetch_next():
+        if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
             return None
         row = self._rows[self._next]
         self._next += 1
@@ -362,7 +370,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def __next__(self) -> Any:
         # Like fetchone, which returns None at the end. The row factory may also return None, for a row.
-        if (self._next >= len(self._rows) or self.connection._handle is None) and not self._fetch_next():
+        if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
             raise StopIteration
         row = self._rows[self._next]
         self._next += 1
@@ -382,13 +390,13 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._rows = []
         rest = reader.take_handle()
         try:
-            return self.connection._rows_again()
+            return self._session._rows_again()
         finally:
             if rest is not None:
                 rest.free()
 
     def _inside(self) -> Any:
-        return self.connection._inside()
+        return self._session._inside()
 
     def _forget(self) -> None:
         self._description, self._step = None, FIRST_ROWS
@@ -401,13 +409,13 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader, self._reader = self._reader, None
         self._rows, self._next, self._stream = [], 0, None
         if reader is not None and not reader.done:
-            with self.connection._inside():
-                self.connection._discard_rows(reader)
+            with self._session._inside():
+                self._session._discard_rows(reader)
 
     def _check(self) -> None:
         if self._closed:
             raise InterfaceError("the cursor was closed")
-        self.connection._check()
+        self._session._check()
 
     def close(self) -> None:
         """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` stay.
@@ -419,7 +427,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             reader = self._reader
             if reader is not None and reader.total is not None:
                 self._rowcount = self.rowcount
-            if not self.connection.closed:
+            if not self._session.closed:
                 self._drop()
 
     def setinputsizes(self, sizes: Any) -> None:

@@ -15,9 +15,7 @@ from quorate._errors import Diagnostic, Error, NotSupportedError, _read, invoke
 from quorate._interrupt import ConnectionLock, invoke_interruptible
 from quorate._library import check_timeout, library, milliseconds, text_at
 from quorate._owner import Handle
-
-if TYPE_CHECKING:
-    from quorate.pool import Pool
+from quorate._source import Source
 
 NoticeFunction = Callable[[Diagnostic], object]
 # The library's NoticeFn, with the fields as a pointer and not as a number.
@@ -55,7 +53,7 @@ def _set_handlers(handle: c_void_p, setter: Any, handlers: Callable[[], Iterable
 class Notifications:
     """The notices and notifications of a connection."""
 
-    pool: Pool
+    pool: Source
     _turn: ConnectionLock
     _open: Any
     _notice_handlers: tuple[NoticeFunction, ...] = ()

@@ -22,15 +22,15 @@ from quorate._callbacks import (
 from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
 from quorate._decode import Buffer
-from quorate._ending import end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
 from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending, run_in_thread
 from quorate._library import library, milliseconds, shown
 from quorate._options import PoolOptions
-from quorate._owner import ConnectionHandle, Owner, PoolHandle, ResultsHandle, RowsHandle
+from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
+from quorate._source import Source
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
@@ -49,7 +49,7 @@ _END_TIMEOUT = 5.0
 _USED_TIMEOUT = 0.2
 
 
-class Pool(Owner, Closing):
+class Pool(Source, Closing):
     """Connections to a cluster. Several threads may use it at once.
 
         pool = Pool("dqlite://10.0.0.1:9001,10.0.0.2:9001/app", timeout="5s", pool_max_conns=20)
@@ -99,16 +99,15 @@ class Pool(Owner, Closing):
         **keywords: Unpack[PoolOptions],
     ) -> None:
         options: dict[str, object] = dict(keywords)
-        self._handle: PoolHandle | None = None
+        self._handle = None
         self._process = os.getpid()
         self.url = url
         check_url(url)
         cooperate()
         self._url = url = resolved(url)
-        self._cluster_options: dict[str, Any] = {**options, "dial": dial}
+        self._cluster_options = {**options, "dial": dial}
         scheme = url.split("://")[0].strip().lower()
         self.has_transactions = scheme != "picodata" if transactions is None else transactions
-        """Whether the database has transactions."""
         self._is_dqlite = scheme == "dqlite"
         if not self._is_dqlite and not sets_option(url, "placeholders"):
             # dqlite accepts `?` as it is.
@@ -143,30 +142,11 @@ class Pool(Owner, Closing):
         self._ends_early = self._runs_here or self._reports or any(functions)
         self._close_at_exit(self)
 
-    @property
-    def inherited(self) -> bool:
-        """Whether the pool was opened before this process was forked, so that it belongs to the parent."""
-        return self._process != os.getpid()
-
-    def _close_at_exit(self, one: Pool | Connection) -> None:
-        """Have the pool, or one of its connections, closed before the interpreter ends, if that is necessary."""
-        if self._ends_early:
-            end.close_at_exit(one)
-
-    def _connection_opens(self, connection: Connection) -> None:
-        """Called before a connection is checked out."""
-
-    def _connection_closed(self, connection: Connection) -> None:
-        """Called after a connection was returned, or could not be checked out."""
-
     def _close_early(self) -> None:
         with suppress(Error):
             # Threads that never end may continue, and the connections of unread rows are not returned.
             is_used = self.stats()["in_use"] > 0
             self.close(timeout=_USED_TIMEOUT if is_used else _END_TIMEOUT)
-
-    def _pointer(self) -> PoolHandle | None:
-        return self._handle
 
     def _encode(self, parameters: Parameters, sql: str) -> Any:
         return encode(adapted(parameters, sql, self._is_dqlite), sql, self._is_dqlite)
@@ -289,11 +269,6 @@ class Pool(Owner, Closing):
         )
 
     acquire = connection
-
-    def _acquire(self, timeout: int) -> ConnectionHandle:
-        handle = ConnectionHandle()
-        invoke_interruptible(library.quorate_pool_acquire, self._handle, timeout, cancel_handle(), byref(handle))
-        return handle
 
     @contextmanager
     def transaction(self, mode: str | None = None, *, timeout: float | None = None) -> Iterator[Connection]:

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from ctypes import byref, c_size_t, c_uint64
-from typing import TYPE_CHECKING
 
 from quorate._errors import invoke
 from quorate._interrupt import cancel_handle, invoke_interruptible
 from quorate._library import library, milliseconds, text_at
 from quorate._owner import ConnectionHandle, Owner, ShardingKeyHandle
+from quorate._source import Source
 from quorate._values import Parameters, encode
 from quorate.connection import Connection
 from quorate.rows import RowFactory, tuple_row
-
-if TYPE_CHECKING:
-    from quorate.pool import Pool
 
 
 class ShardingKey(Owner):
@@ -34,7 +31,7 @@ class ShardingKey(Owner):
     value must have the column's type, except that an int can be used for a double or a decimal.
     """
 
-    def __init__(self, pool: Pool, table: str, timeout: float | None = None) -> None:
+    def __init__(self, pool: Source, table: str, timeout: float | None = None) -> None:
         self._pool = pool
         text, handle, ask = table.encode(), ShardingKeyHandle(), library.quorate_pool_sharding_key
         within = milliseconds(timeout)

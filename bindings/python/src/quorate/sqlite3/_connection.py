@@ -13,7 +13,6 @@ from urllib.parse import unquote
 
 import quorate
 import quorate._errors as errors
-from quorate import _script
 from quorate._callbacks import guarded
 from quorate._config import sets_option
 from quorate._converters import Converters
@@ -298,7 +297,7 @@ class Connection:
             self._end("COMMIT")
         with translated:
             try:
-                _script.run(cursor, script, lambda sql: self._send(cursor.execute, sql, ()))
+                cursor._run_script(script, lambda sql: self._send(cursor.execute, sql, ()))
             except errors.IntegrityError:
                 self._follow_rollback()
                 raise

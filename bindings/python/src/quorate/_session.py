@@ -1,0 +1,355 @@
+"""What a connection shares with its cursors, their COPY and its pool: the library's connection, the turn of the threads, the
+deadline of a call, and the open transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from ctypes import byref, c_bool, c_void_p
+from time import monotonic
+from typing import Any
+
+import quorate._errors as errors
+from quorate import _declarations as c
+from quorate._blocks import TransactionBlocks
+from quorate._converters import Converters
+from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
+from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
+from quorate._library import library, milliseconds
+from quorate._owner import ConnectionHandle, Owner, RowsHandle, TransactionHandle
+from quorate._query import Query
+from quorate._rows import Reader
+from quorate._settings import Settings, number_of
+from quorate._source import Source
+from quorate._statements import Statement, read
+from quorate._unread import UnreadRows
+from quorate.notifications import Notifications
+from quorate.rows import RowFactory, tuple_row
+
+# The PostgreSQL function that refuses a prepared statement whose table has changed its columns since. Outside of a
+# transaction, the library prepares the statement again.
+_OUT_OF_DATE = "RevalidateCachedQuery"
+
+
+class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
+    """The base of Connection. Its names with an underscore are for the whole package, and hidden from programs."""
+
+    def __init__(
+        self,
+        pool: Source,
+        *,
+        autocommit: bool = False,
+        transaction_mode: str | None = None,
+        timeout: float | None = None,
+        row_factory: RowFactory | None = tuple_row,
+        acquire: Callable[[int], ConnectionHandle] | None = None,
+    ) -> None:
+        # `acquire` checks out the library's connection, within the given number of milliseconds. By default the pool
+        # does so.
+        self._handle: ConnectionHandle | None = None
+        self._set_foreign_keys = False
+        # Whether something was applied since the last commit; see `take_written`.
+        self._written = False
+        self._transaction: TransactionHandle | None = None
+        self._open = None
+        if transaction_mode is None:
+            transaction_mode = pool._transaction_mode
+        number_of(transaction_mode)
+        self.pool = pool
+        self.row_factory = row_factory
+        self.transaction_mode = transaction_mode
+        self.timeout = timeout
+        """The seconds that a call may take; None means the pool's timeout."""
+        # The time by which all calls have to end, by the monotonic clock.
+        self._until: float | None = None
+        self._autocommit = autocommit or not pool.has_transactions
+        self._query = Query()
+        self._turn = ConnectionLock(self._limit)
+        # Whether a statement of the open transaction may have written something, as far as its text tells.
+        self._may_write = False
+        # Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
+        self._has_commands = False
+        self._is_deferred = False
+        # Whether a statement has begun the open transaction, and not `begin`.
+        self._is_implicit = False
+        self._converters: Converters | None = None
+        # The error of unread rows after which the open transaction can only be rolled back, until the program gets it.
+        self._rows_error: errors.Error | None = None
+        pool._connection_opens(self)
+        try:
+            self._handle = (acquire or pool._acquire)(milliseconds(timeout))
+        except BaseException:
+            with suppress(errors.Error):
+                pool._connection_closed(self)
+            raise
+        pool._close_at_exit(self)
+
+    @property
+    def closed(self) -> bool:
+        """Whether the connection was closed."""
+        return self._handle is None
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the connection was opened before this process was forked, so that it belongs to the parent."""
+        return self.pool.inherited
+
+    @property
+    def in_transaction(self) -> bool:
+        """Whether a transaction is open, or was lost and has yet to be rolled back."""
+        self._check()
+        with self._inside():
+            return self._has_transaction()
+
+    def begin(self, mode: str | None = None) -> None:
+        """Begin a transaction now: `deferred`, `immediate` or `exclusive` (SQLite, "BEGIN TRANSACTION").
+
+        With `immediate`, a connection that meets another one's write waits for it, for at most `busy_timeout`.
+
+        An open transaction that has written nothing continues as this one, with its settings and locks.
+        ProgrammingError: it may have written something.
+        """
+        self._check()
+        if not self.pool.has_transactions:
+            raise NotSupportedError("Picodata has no transactions")
+        number = number_of(mode or self.transaction_mode)
+        is_deferred, handle = number == c.TRANSACTION_MODE_DEFERRED, TransactionHandle()
+        with self._turn:
+            self._keep_open_rows()
+            if self._transaction is not None and self._continues(is_deferred):
+                self._is_implicit = False
+                return
+            self._free_transaction()
+            begin = library.quorate_connection_begin
+            invoke_interruptible(begin, self._handle, number, self._timeout(), self._turn.handle, byref(handle))
+            self._transaction, self._is_deferred = handle, is_deferred
+            if self._characteristics:
+                try:
+                    self._run(f"SET TRANSACTION {self._characteristics}").free()
+                except BaseException as error:
+                    self._free_transaction()
+                    if isinstance(error, errors.Error):
+                        errors.mark_not_applied(error)
+                    raise
+
+    def commit(self) -> None:
+        """Commit the transaction. Do nothing if none is open.
+
+        After an error whose outcome is UNKNOWN, everything may have been applied, or nothing.
+        """
+        self._written = False
+        self._end("COMMIT", library.quorate_transaction_commit)
+        self._call_notify_handlers()
+
+    def rollback(self) -> None:
+        """Roll back the transaction. Do nothing if none is open. NotSupportedError on Picodata, which has no
+        transactions."""
+        self._check()
+        if not self.pool.has_transactions:
+            raise NotSupportedError("Picodata has no transactions: what was written stays")
+        self._end("ROLLBACK", library.quorate_transaction_rollback)
+        self._call_notify_handlers()
+
+    def take_written(self) -> bool:
+        """Return whether a database without transactions has applied something since the last `commit` or the last
+        call of this method."""
+        written, self._written = self._written, False
+        return written
+
+    def _end(self, word: str, function: Any) -> None:
+        self._check()
+        if self._blocks:
+            raise ProgrammingError(f"a `transaction` block is open, and its end decides; it allows no {word.lower()}")
+        with self._turn:
+            if self._open is not None and self._open.reader.awaits_commit:
+                self._keep_open_rows()
+            if not self._has_transaction():
+                self._free_transaction()
+                return
+            self._keep_open_rows()
+            if self._transaction is None and not self._has_transaction():
+                # The error of unread rows has ended it.
+                return
+            try:
+                if self._transaction is not None:
+                    invoke_interruptible(function, self._transaction, self._timeout(), self._turn.handle)
+                else:
+                    # The transaction was begun by the text of a statement.
+                    self._exec(word)
+            finally:
+                self._free_transaction()
+
+    def cancel(self) -> None:
+        """End the call that runs on the connection in another thread, or, from a signal handler, in this one. That
+        call raises OperationalError of kind `cancelled`, whose outcome tells what became of the statement. If no call
+        is running, but rows are being read, the next call that fetches more of them raises this error. Otherwise do
+        nothing. This method never blocks, and any thread may call it.
+        """
+        self._check()
+        if not self._turn.cancel() and (opened := self._open) is not None:
+            opened.reader.is_cancelled = True
+
+    def _check(self) -> ConnectionHandle:
+        if self._handle is None:
+            raise InterfaceError("the connection was closed")
+        return self._handle
+
+    def _limit(self) -> float | None:
+        """Return the seconds that a call may take; None is no limit."""
+        return self.pool._timeout if self.timeout is None else self.timeout
+
+    def _timeout(self) -> int:
+        """Return the time that is left for the current call. A part of it may have passed while waiting or beginning
+        a transaction."""
+        if monotonic() - self._turn.began < 0.01 and self._until is None:
+            return c.TIMEOUT_DEFAULT if self.timeout is None else milliseconds(self.timeout)
+        return self._time_left()
+
+    def _time_left(self) -> int:
+        """Like `_timeout`, but as a number that also limits the reading of all results, which the library's default
+        does not."""
+        now = monotonic()
+        gone = now - self._turn.began
+        limit = self._limit()
+        if self._until is not None:
+            limit = max(0.0, self._until - now) if limit is None else min(limit - gone, self._until - now)
+            return milliseconds(max(0.0, limit))
+        return milliseconds(self.timeout if limit is None else max(0.0, limit - gone))
+
+    def _inside(self) -> ConnectionLock:
+        """Return the lock that keeps other threads out."""
+        return self._turn
+
+    def _has_transaction(self) -> bool:
+        open_, error = c_bool(), c_void_p()
+        status = library.quorate_connection_in_transaction(self._handle, byref(open_), byref(error))
+        if status:
+            check_call(status, error)
+        return open_.value
+
+    def _continues(self, is_deferred: bool) -> bool:
+        """Return whether the open transaction serves as the one that `begin` is asked for. If not, nothing is lost by
+        ending it. ProgrammingError: neither is so."""
+        is_dqlite = self.pool._is_dqlite
+        # On PostgreSQL a function may write as well. The server numbers a transaction when it first writes.
+        question = "SELECT 1" if is_dqlite else "SELECT 1 WHERE txid_current_if_assigned() IS NOT NULL"
+        try:
+            answer = self._run(question)
+            has_row = bool(answer.first or answer.fetch(1))
+            answer.close()
+        except errors.Error as error:
+            if error.kind == "disconnected" and error.node is None:
+                # An earlier error has told the program that the transaction was lost.
+                return False
+            if error.kind != "database":
+                raise
+            # The transaction has failed, and the program was told.
+            has_written, is_usable = self._may_write, False
+        else:
+            has_written = self._may_write if is_dqlite else has_row
+            # A deferred transaction of SQLite has no write lock.
+            is_usable = not is_dqlite or is_deferred or not self._is_deferred
+        if has_written or (self._has_commands and not is_usable):
+            raise ProgrammingError("a transaction is open already and may have changed something; commit or roll it back")
+        return is_usable
+
+    def _roll_back_after(self, error: errors.Error) -> None:
+        """Roll back the transaction that `begin` has begun, and give an error the outcome of all of it."""
+        whole = c_bool()
+        with suppress(errors.Error), self._inside():
+            with suppress(errors.Error):
+                self._keep_open_rows()
+            ask = library.quorate_connection_can_roll_back
+            invoke_interruptible(ask, self._handle, self._timeout(), self._turn.handle, byref(whole))
+            self.rollback()
+        (errors.mark_not_applied if whole else errors.mark_unknown)(error)
+
+    def _read(self, operation: str) -> Statement:
+        return read(operation, self.pool._is_dqlite)
+
+    def _begins_with(self, operation: str) -> bool:
+        """Return whether a statement has to begin a transaction now, outside of autocommit."""
+        if self._transaction is not None:
+            return False
+        statement = self._read(operation)
+        wants = statement.wants_transaction if self.pool._is_dqlite else not statement.rules_transaction
+        # A BEGIN of the program must not lose the characteristics.
+        wants = wants or (bool(self._characteristics) and statement.command in ("BEGIN", "START TRANSACTION"))
+        return wants and self.pool.has_transactions and not self._has_transaction()
+
+    def _prepare(self, operation: str) -> bool:
+        """Begin a transaction if a statement needs one. Return whether to call `_end_failed_transaction` if the statement
+        fails."""
+        if self._autocommit or not self._begins_with(operation):
+            return False
+        self.begin()
+        self._is_implicit = True
+        return not self.pool._is_dqlite
+
+    def _end_failed_transaction(self, operation: str, error: BaseException) -> bool:
+        """End a PostgreSQL transaction whose only statement has failed, and return whether to run that statement once
+        more.
+
+        A statement that fails while it reads or defines something leaves nothing behind, so a program may continue
+        without a rollback. After an INSERT, UPDATE or DELETE the program has to know of the failure, and the
+        transaction stays open.
+        """
+        once_more = isinstance(error, errors.Error) and (
+            # Outside of a transaction, `read_only` would not apply.
+            (error.sqlstate == errors.NOT_IN_TRANSACTION and not self._read_only) or error.diag.source_function == _OUT_OF_DATE
+        )
+        if once_more or not self._read(operation).writes:
+            with suppress(errors.Error):
+                self.rollback()
+        return once_more
+
+    def _after(self, statement: Statement, affected: int) -> None:
+        """Record what else a statement without rows may have done: ended the transaction, or switched foreign keys
+        off."""
+        self._written = self._written or affected > 0 or not statement.writes
+        self._may_write, self._has_commands = self._may_write or not statement.only_reads, True
+        if self._transaction is None and statement.command in ("BEGIN", "START TRANSACTION"):
+            self._may_write = False
+        if statement.sets_foreign_keys:
+            self._set_foreign_keys = True
+        if self._transaction is not None and statement.may_end_transaction and not self._has_transaction():
+            self._free_transaction()
+
+    def _note_failure(self, error: BaseException) -> None:
+        if self._rows_error is not None and isinstance(error, errors.Error) and error.sqlstate == errors.FAILED_TRANSACTION:
+            error.__cause__, self._rows_error = self._rows_error, None
+        self._written = self._written or not isinstance(error, errors.Error) or error.outcome == errors.Outcome.UNKNOWN
+
+    def _run(self, operation: str, values: Any = ()) -> Reader:
+        turn = self._turn
+        turn.rows_handle = turn.handle
+        return self._query.run(self._handle, operation, values, self._timeout(), turn.handle)
+
+    def _exec(self, operation: str) -> None:
+        """Run a statement without rows. Unlike a query, it may be the ROLLBACK of a transaction that was lost."""
+        text, bounds = operation.encode(), (self._timeout(), self._turn.handle)
+        run, result = library.quorate_connection_exec, c.Result()
+        invoke_interruptible(run, self._handle, text, len(text), None, 0, *bounds, byref(result))
+
+    def _rows_again(self) -> RowsHandle:
+        """Return all rows of the last statement once more."""
+        handle = RowsHandle()
+        invoke(library.quorate_connection_rows_again, self._handle, byref(handle))
+        return handle
+
+    def _free_transaction(self) -> None:
+        transaction, self._transaction = self._transaction, None
+        self._may_write, self._has_commands, self._is_implicit, self._rows_error = False, False, False, None
+        if transaction is not None:
+            transaction.free()
+
+    def _close_early(self) -> None:
+        """Close the connection because the interpreter ends."""
+        raise NotImplementedError
+
+    def _plain_rows(self, operation: str, parameters: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:
+        """Run a query of the driver's own, without the program's adapters, converters and row factory."""
+        raise NotImplementedError
+
+    def _plain_list(self, operation: str, parameters: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+        return list(self._plain_rows(operation, parameters))
