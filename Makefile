@@ -32,10 +32,13 @@ help:
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make equivalence   generated programs with a feature on and off, compared in results and tables"
 	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
+	@echo "make docs          the manual as a site with search, in target/book"
+	@echo "make manual-test   the links, error texts and programs of the manual"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
 	@echo "make test-released   the tests of the last release, against today's library and bindings"
 	@echo "make directory-load  eight processes open a directory, write and close it, for a minute"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
+	@echo "make bench-docs    measure the tables of docs/performance.md, or those of PARTS, and write them"
 	@echo "make bench-many-rows  many rows into a real Picodata (QUORATE_PICODATA), beside picodata-go and picopyn"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make bench-wheel BESIDE=FILE  SELECTs and INSERTs with this wheel and its engine, beside another wheel"
@@ -112,3 +115,4 @@ include scripts/make/packages.mk
 include scripts/make/simulation.mk
 include tests/conformance/conformance.mk
 include tests/picodata/picodata.mk
+include tests/manual/manual.mk

@@ -203,6 +203,16 @@ make_cargo_deny() {
     fi
 }
 
+make_mdbook() {
+    has mdbook && return
+    if find_conda; then
+        make_conda mdbook mdbook
+    else
+        echo "installing with cargo: mdbook"
+        cargo install --quiet --locked mdbook
+    fi
+}
+
 make_wheel_tools() {
     # auditwheel asks for a later patchelf than Debian 12 has.
     make_tools wheel-tools "auditwheel>=6.8.2 patchelf wheel"
@@ -329,6 +339,10 @@ engines)
 simulation)
     need_compiler
     ;;
+docs)
+    need_compiler
+    has python3 || need python3 python3-minimal
+    ;;
 faults)
     need_go
     need_test_servers
@@ -351,7 +365,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
     exit 2
     ;;
 esac
@@ -360,6 +374,7 @@ after_packages() {
     case $purpose in
     fuzz) make_cargo_fuzz ;;
     check) make_cargo_deny ;;
+    docs) make_mdbook ;;
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;

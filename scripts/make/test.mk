@@ -3,7 +3,7 @@
 # Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
 # priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
 #
-#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance - portable-quick - faults-quick
+#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance - manual-test - portable-quick - faults-quick
 #     engine -------------------------------------------------+
 #     faults-quick, test-libraries -+- ffi-test - equivalence-quick -+- go-test
 #                                   +- python-test ------------------+
@@ -33,7 +33,8 @@ stage/picodata-recordings: stage/old-engine-quick
 stage/rust-test: stage/picodata-recordings stage/engine
 stage/test-libraries: stage/test-programs stage/engine
 stage/conformance: stage/rust-test
-stage/portable-quick: stage/conformance
+stage/manual-test: stage/conformance
+stage/portable-quick: stage/manual-test
 stage/faults-quick: stage/portable-quick
 stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
 stage/equivalence-quick: stage/ffi-test
@@ -42,7 +43,7 @@ stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
-stage/old-engine-quick stage/picodata-recordings stage/portable-quick: HOW = shown
+stage/old-engine-quick stage/picodata-recordings stage/manual-test stage/portable-quick: HOW = shown
 stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
 stage/ffi-test stage/equivalence-quick: HOW = logged
 stage/engine stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
@@ -103,7 +104,7 @@ test-damage: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --test nodes -- --nocapture damage::each_file
 
-# The figures of docs/dqlite.md, with the engine, with the system's libdqlite, and with Debian 13's.
+# Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
 test-engines: export GENERATED_SEEDS ?= 20
 test-engines: export REWRITES ?= 5000

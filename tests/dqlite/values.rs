@@ -519,7 +519,7 @@ fn a_row_has_as_many_columns_as_their_names_leave_room_for() {
         format!("SELECT {}", list.join(", "))
     };
     // A row can have 480 columns if it is the first of its part. With more, up to 509, it corrupts
-    // the server's heap; see docs/dqlite.md.
+    // the server's heap; see docs/old-servers.md.
     let mut rows = db.query(select(480, "c"), ()).unwrap();
     assert_eq!(rows.columns().len(), 480);
     let row = rows.next().unwrap().unwrap();

@@ -1,4 +1,4 @@
-//! The commands of `docs/operations.md`, in their order.
+//! The commands of `docs/cluster.md` and `docs/operations.md`, in their order.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -20,7 +20,11 @@ impl Drop for Running {
 
 #[test]
 fn the_commands_for_operators_work() {
-    let page = include_str!("../../docs/operations.md").replace("127.0.0.1", &loopback());
+    let pages = concat!(
+        include_str!("../../docs/cluster.md"),
+        include_str!("../../docs/operations.md")
+    );
+    let page = pages.replace("127.0.0.1", &loopback());
     let blocks = page.split("```sh\n").skip(1);
     let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
     let directory = TempDir::new();

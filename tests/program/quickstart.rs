@@ -1,4 +1,4 @@
-//! The README's example, run as a program against real nodes and compared with the README's copy.
+//! The example `quickstart`, run as a program against real nodes.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -38,13 +38,4 @@ fn the_quickstart_runs_with_an_argument_and_with_the_environment() {
     assert_works(&quickstart().arg(&url).output().unwrap());
     // The example can be run again.
     assert_works(&quickstart().env("QUORATE_URL", &url).output().unwrap());
-}
-
-#[test]
-fn the_readme_has_the_current_example() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let example = std::fs::read_to_string(root.join("examples/quickstart.rs")).unwrap();
-    let readme = std::fs::read_to_string(root.join("README.md")).unwrap();
-    assert!(readme.contains(&example));
-    assert!(example.lines().count() <= 30);
 }

@@ -19,6 +19,8 @@ work=$root/target/released
 mkdir -p "$work"
 find "$work" -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
 of_tests='^(tests|examples|benches|ffi-tests|bindings/testing|bindings/python/tests)/|_test\.go$|/(testcluster|testdata)/|README\.md$'
+# Those tests read these pages.
+of_tests=$of_tests'|^docs/(logins|operations)\.md$'
 # These test private parts: the sources, how the header and the wheel are made, and internal packages of Go.
 private='^benches/|^tests/(source|released)/|/test_(package|declarations)\.py$|/internal/(scan|sqldriver)/.*_test\.go$'
 git ls-files | grep -Ev "$of_tests" | xargs cp --preserve=timestamps --parents --target-directory "$work"

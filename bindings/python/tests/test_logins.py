@@ -85,8 +85,8 @@ def test_a_program_without_a_log_is_told_once_that_our_limit_leads_to_plain_text
     assert (done.returncode, done.stderr.count("trying in plain text")) == (0, 1), done.stderr
 
 
-def test_the_manual_has_the_table() -> None:
-    assert table() in (ROOT / "docs/logins.md").read_text(), "paste the output of tests/tls_cases.py"
+def test_the_page_has_the_table() -> None:
+    assert table() in (ROOT / "bindings/python/tests/logins.md").read_text(), "paste the output of tests/tls_cases.py"
 
 
 def test_a_statement_is_cancelled_over_tls(server: TlsServer) -> None:

@@ -157,7 +157,7 @@ CASES = [
 
 
 def table() -> str:
-    """Return the table of docs/logins.md."""
+    """Return the table of logins.md."""
     lines = ["| server | options | psql | quorate |", "| --- | --- | --- | --- |"]
     for case in CASES:
         ours = f"**{case.quorate}**: {case.reason}" if case.quorate else "the same"

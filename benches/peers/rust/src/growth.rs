@@ -33,7 +33,7 @@ const WORKS: [(&str, usize); 9] = [
     ("bytes of a blob", 1 << 20),
 ];
 const LARGE: usize = 200;
-/// dqlite can crash on a result of 33 or more columns (docs/dqlite.md).
+/// dqlite can crash on a result of 33 or more columns (docs/old-servers.md).
 const DQLITE_COLUMNS: usize = 3;
 
 /// Measures all works, each in its own process: memory that one leaves in the allocator would hide another's.

@@ -343,11 +343,11 @@ func TestTheCommandsOfTheReadmeRun(t *testing.T) {
 
 	source, err := os.ReadFile("client_test.go")
 	must(t, err)
-	text, err := os.ReadFile("../../README.md")
+	text, err := os.ReadFile("../../../../docs/go-reference.md")
 	must(t, err)
 	at := strings.Index(string(text), "store, err := client.DefaultNodeStore(")
 	if at < 0 {
-		t.Fatal("the README does not show it")
+		t.Fatal("the manual does not show it")
 	}
 	shown, _, _ := strings.Cut(string(text[at:]), "```")
 	for _, line := range strings.Split(strings.TrimSpace(shown), "\n") {
@@ -357,7 +357,7 @@ func TestTheCommandsOfTheReadmeRun(t *testing.T) {
 	}
 }
 
-// readme contains the code that the README shows.
+// readme contains the code that the manual shows.
 func readme(ctx context.Context, path, address string) error {
 	store, err := client.DefaultNodeStore(path)
 	if err != nil {

@@ -1,0 +1,143 @@
+"""Runs the programs of the manual as a reader would put them together, on a dqlite node and on PostgreSQL.
+
+The blocks of a page in its language are one program. In Python they follow each other. In the other languages the first is
+a whole program, and the later ones go where it says so, except for Go's imports and C's functions.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from pages import ROOT
+
+DEBUG = ROOT / "target/debug"
+MARK = "// The next examples go here.\n"
+URL = '"dqlite://./fruit/shop"'
+GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
+
+
+class Page(NamedTuple):
+    path: str
+    language: str
+    # A regular expression for all that the program prints.
+    output: str
+    also_postgres: bool = False
+    # How many of the blocks make the program, if not all.
+    blocks: int | None = None
+
+
+PAGES = [
+    Page("README.md", "python", re.escape("[('apple', 3)]\n")),
+    Page("docs/rust.md", "rust", GUIDE, also_postgres=True),
+    Page("docs/go.md", "go", "connected\n" + GUIDE, also_postgres=True),
+    Page("docs/python.md", "python", GUIDE, also_postgres=True),
+    Page("docs/c.md", "c", GUIDE, also_postgres=True),
+    Page("docs/failover.md", "python", "written\n"),
+    Page("docs/python-porting.md", "python", "apple\n", blocks=1),
+]
+
+# What stands for the connection string, so that one build serves both databases.
+FROM_ENVIRONMENT = {
+    "rust": '&std::env::var("URL").unwrap()',
+    "go": 'os.Getenv("URL")',
+    "python": '__import__("os").environ["URL"]',
+    "c": 'getenv("URL")',
+}
+
+
+def assemble(page: Page) -> str:
+    text = (ROOT / page.path).read_text("utf-8")
+    first, *later = re.findall(rf"(?ms)^```{page.language}\n(.*?)^```$", text)[: page.blocks]
+    if page.language == "python":
+        program = "\n".join([first, *later])
+    else:
+        assert MARK in first, f"the first program of {page.path} lacks the line {MARK}"
+        functions = [block for block in later if block.startswith("static ")]
+        body = "".join(block for block in later if block not in functions)
+        imports = re.findall(r"(?m)^import .*\n", body)
+        program = first.replace(MARK, re.sub(r"(?m)^import .*\n", "", body))
+        program = program.replace("int main(", "".join(functions) + "int main(")
+        program = program.replace("package main\n", 'package main\nimport "os"\n' + "".join(imports))
+    return program.replace(URL, FROM_ENVIRONMENT[page.language])
+
+
+def build(page: Page, folder: Path, go: list[str]) -> list[str]:
+    """Build the program of a page, and return the command that runs it."""
+    source = folder / {"rust": "main.rs", "go": "main.go", "python": "main.py", "c": "main.c"}[page.language]
+    source.write_text(assemble(page), "utf-8")
+    if page.language == "python":
+        return [sys.executable, str(source)]
+    program = str(folder / "program")
+    crate = ["--extern", f"quorate={DEBUG}/libquorate.rlib", "-L", f"dependency={DEBUG}/deps"]
+    command = {
+        "rust": ["rustc", "--edition=2024", "-Dwarnings", "-Cstrip=debuginfo", *crate, "-o", program, str(source)],
+        "go": [*go, "build", "-o", program, str(source)],
+        "c": ["cc", "-Wall", "-Wextra", "-Werror", f"-I{ROOT}/include", "-o", program, str(source), f"-L{DEBUG}", "-lquorate"],
+    }[page.language]
+    # Go takes the driver from the module of this folder.
+    subprocess.run(command, check=True, cwd=ROOT / "examples/go")
+    return [program]
+
+
+@contextmanager
+def postgres() -> Iterator[str]:
+    """Start a server, and yield its connection string."""
+    command = [sys.executable, str(ROOT / "bindings/testing/cluster.py"), "picodata", "1"]
+    # The server ends with its standard input.
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server:
+        assert server.stdout is not None
+        yield "postgres://" + server.stdout.readline().strip().partition("://")[2]
+
+
+def run(page: Page, command: list[str], folder: Path, url: str) -> bool:
+    environment = {
+        **os.environ,
+        "URL": url,
+        "PYTHONPATH": str(ROOT / "bindings/python/src"),
+        "QUORATE_LIBRARY": str(DEBUG / "libquorate.so"),
+        "QUORATE_PROGRAM": str(DEBUG / "quorate"),
+        "LD_LIBRARY_PATH": str(ROOT / "target/conformance"),
+    }
+    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=120)
+    has_passed = done.returncode == 0 and re.fullmatch(page.output, done.stdout) is not None
+    print(f"{'ok' if has_passed else 'FAILED'}: {page.path} on {url.partition(':')[0]}")
+    if not has_passed:
+        print(f"expected {page.output!r}, but it ended with {done.returncode} after:\n{done.stdout}{done.stderr}")
+    return has_passed
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--go", default="go", type=shlex.split, help="the command that runs Go")
+    parser.add_argument("pages", nargs="*", help="all without one")
+    asked = parser.parse_args()
+    if unknown := set(asked.pages) - {page.path for page in PAGES}:
+        parser.error(f"no program is listed for {', '.join(unknown)}")
+    results = []
+    with postgres() as server:
+        for page in PAGES:
+            if asked.pages and page.path not in asked.pages:
+                continue
+            with tempfile.TemporaryDirectory() as name:
+                folder = Path(name)
+                command = build(page, folder, asked.go)
+                results.append(run(page, command, folder, URL.strip('"')))
+                if page.also_postgres:
+                    subprocess.check_output([DEBUG / "quorate", "sql", server, "DROP TABLE IF EXISTS fruit"])
+                    options = "" if page.language == "python" else "?placeholders=question"
+                    results.append(run(page, command, folder, server + options))
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
