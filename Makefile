@@ -44,6 +44,7 @@ help:
 	@echo "make bench-wheel BESIDE=FILE  SELECTs and INSERTs with this wheel and its engine, beside another wheel"
 	@echo "make bench-proofs  what it costs on PostgreSQL to be certain of outcomes, values and sessions"
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
+	@echo "make faults-operator  dqlite clusters lose disks, files and machines, and an operator repairs them by the manual"
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"
 	@echo "make fuzz          each fuzz target, or FUZZ_TARGETS, for FUZZ_SECONDS (60 unless set), with a nightly Rust"
 	@echo "make header        write include/quorate.h and include/symbols.txt anew"

@@ -105,6 +105,9 @@ need_go() {
 need_networks() {
     has ip || need "ip, ss and tc" iproute2
     has setpriv || need "setpriv and unshare" util-linux
+    has nft || need nft nftables
+    # The campaign reads the snapshots of its nodes.
+    has lz4 || need lz4 lz4
 }
 
 # The tests need Go 1.27, which Go fetches by itself from 1.21 on.

@@ -27,7 +27,7 @@ conformance-runners:
 	cd tests/conformance/runners/go && $(CONFORMANCE_GO) build -o '$(CONFORMANCE)/go' .
 
 # What the lints of Rust and of the Python programs do not cover.
-conformance-lint: conformance-runners
+conformance-lint: conformance-runners faults-lint
 	@scripts/install-deps.sh python
 	cd tests/conformance/runners/go && ! gofmt -l . | grep . && $(CONFORMANCE_GO) vet . && \
 		$(CONFORMANCE_GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .

@@ -1,6 +1,7 @@
-# The fault campaign: tests/faults/run.py says what it does. Included by the Makefile.
+# The fault campaign: tests/faults/README.md says what it does. Included by the Makefile.
 #
 #     make faults SECONDS=600 SEED=7 DATABASE=postgres OPTIONS='--exactly-once --timeout 30'
+#     make faults-operator SECONDS=600 SEED=7 OPTIONS='--nodes 2 --events full-disk'
 
 SECONDS ?= 60
 SEED ?= 1
@@ -9,17 +10,22 @@ DATABASE ?=
 # Beside the debug library, under the name that programs ask the loader for.
 FAULTS_LIBRARY := $(CURDIR)/target/faults
 
-.PHONY: faults faults-quick faults-clients
+.PHONY: faults faults-quick faults-clients faults-operator faults-judge faults-lint
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
 		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) $(OPTIONS) || exit 1; \
 	done
 
+faults-operator: faults-judge
+	$(DEBUG_BUILD)
+	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
+
 # For make test: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables
-faults-quick:
+faults-quick: faults-judge
 	python3 -m unittest discover --start-directory tests/faults
+	python3 -m unittest discover --start-directory tests/faults/operations
 	@if unshare --net --mount ip link add one type veth peer name other 2>/dev/null; then \
 		$(MAKE) --no-print-directory faults-clients && \
 		printf '%s\n' $(QUICK_FAULTS) | LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10; \
@@ -38,3 +44,15 @@ faults-clients:
 	@# Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
 	cd tests/faults/go && CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(FAULTS_LIBRARY)' \
 		go build -o ../../../target/faults/go .
+
+faults-judge:
+	@scripts/install-deps.sh faults
+	cd tests/faults/operations/porcupine && go build -o ../../../../target/faults/porcupine .
+
+# What python-check does not cover.
+faults-lint:
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh go
+	cd tests/faults/operations/porcupine && ! gofmt -l . | grep . && export GOTOOLCHAIN=go1.27.5+auto && go vet . && \
+		go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
+	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/operations

@@ -82,6 +82,21 @@ class Network:
     def lose(prefix: list[str], target: str, lost: bool) -> None:
         run(*prefix, "ip", "route", "add" if lost else "del", "blackhole", target)
 
+    def firewall(self, index: int, others: list[int], rejects: bool) -> None:
+        """Put a firewall between a server and some others, which drops their packets or answers them with a reset."""
+        hosts = ", ".join(map(self.host, others))
+        verdict = "meta l4proto tcp reject with tcp reset" if rejects else "drop"
+        # The firewall's own resets pass through it too.
+        resets = "tcp flags rst accept;" if rejects else ""
+        chains = [
+            f"chain {hook}s {{ type filter hook {hook} priority 0; {resets} ip {field} {{ {hosts} }} {verdict}; }};"
+            for hook, field in [("input", "saddr"), ("output", "daddr")]
+        ]
+        run(*self.prefix(index), "nft", f"table ip firewall {{ {' '.join(chains)} }}")
+
+    def remove_firewall(self, index: int) -> None:
+        run(*self.prefix(index), "nft", "delete table ip firewall")
+
     def reset(self, index: int) -> None:
         """Reset all connections of the clients to a server at once, whatever they carry."""
         subprocess.run(["ss", "--kill", "dst", self.host(index)], capture_output=True)
