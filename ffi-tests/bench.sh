@@ -1,13 +1,15 @@
 #!/bin/sh
 # Measures the C ABI beside the Rust API, on one dqlite node and one PostgreSQL server: instructions of a point query
 # (callgrind, the difference of two numbers of queries, so that start and end drop out) and a scan of a million rows,
-# in turn. It begins with the instructions of an INSERT with and without exactly_once; `bench.sh insert` ends there.
+# in turn. It also counts an INSERT with and without exactly_once. `bench.sh insert` counts only that, and `bench.sh pool` all calls
+# on a pool from C; with QUORATE_PREFIX, these two build nothing.
 set -eu
 
 cd "$(dirname "$0")/.."
-cargo build --release --bin quorate --lib
 only=${1:-}
-[ "$only" = insert ] || cargo build --release --example ffi_bench
+program=${QUORATE_PREFIX:+$QUORATE_PREFIX/bin/quorate}
+[ -n "$program" ] || cargo build --release --bin quorate --lib
+[ -n "$only" ] || cargo build --release --example ffi_bench
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-bench-XXXXXX")
 node=
 server=
@@ -22,7 +24,7 @@ trap finish EXIT
 trap 'exit 1' INT TERM
 
 host=127.$((1 + $$ / 65536 % 250)).$(($$ / 256 % 256)).$((1 + $$ % 255 % 254))
-target/release/quorate node --id 1 --address "$host:9201" --dir "$work/node" >"$work/node.out" 2>&1 &
+"${program:-target/release/quorate}" node --id 1 --address "$host:9201" --dir "$work/node" >"$work/node.out" 2>&1 &
 node=$!
 until grep -q ready "$work/node.out"; do sleep 0.1; done
 mkfifo "$work/commands"
@@ -52,8 +54,14 @@ per_query() { # what, command…
     shift
     # So many that what the worker of the pool does meanwhile counts for nothing.
     count=20000
+    [ -z "$only" ] || count=8000
     [ "$what" != insert ] || count=4000
     echo $((($(instructions "$@" "$what" $((count + 200))) - $(instructions "$@" "$what" 200)) / count))
+}
+with_hooks() {
+    for hook; do
+        echo "$database, pool with the hook \"$hook\": $(export QUORATE_BENCH_HOOK=$hook && per_query pool "$work/bench") instructions"
+    done
 }
 for url in "dqlite://$host:9201/c?timeout=30s" "$postgres?topology=off&placeholders=question"; do
     export QUORATE_TEST_URL="$url"
@@ -64,15 +72,18 @@ for url in "dqlite://$host:9201/c?timeout=30s" "$postgres?topology=off&placehold
         echo "$database, INSERT on a pool with exactly_once=$option: $count instructions"
     done
     [ "$only" != insert ] || continue
+    if [ "$only" = pool ]; then
+        echo "$database, pool: $(per_query pool "$work/bench") instructions"
+        with_hooks log span
+        continue
+    fi
     for what in point row pool; do
         native=$(per_query $what target/release/examples/ffi_bench)
         abi=$(per_query $what "$work/bench")
         echo "$database, $what: $native instructions of user code in Rust, $abi through the C ABI" \
             "($(((1000 * (abi - native)) / native)) per mille more)"
     done
-    for hook in log empty span; do
-        echo "$database, pool with the hook \"$hook\": $(export QUORATE_BENCH_HOOK=$hook && per_query pool "$work/bench") instructions"
-    done
+    with_hooks log empty span
     for turn in 1 2 3; do
         native=$(target/release/examples/ffi_bench scan)
         abi=$("$work/bench" scan)

@@ -1,8 +1,9 @@
 """Measure when a dqlite cluster accepts a write again after the death of its leader, and how long the election takes.
 
-    python failover.py [ROUNDS]
+    python failover.py [ROUNDS [--defaults]]
 
-There are three nodes. A thread writes one row after the other, and the leader is killed. The first write that
+There are three nodes, with a short network latency unless --defaults is given.
+A thread writes one row after the other, and the leader is killed. The first write that
 begins afterwards and is acknowledged counts. Every 5 ms, the survivors are asked which node they consider the leader.
 The program prints one JSON object per round, in milliseconds since the death. The package `quorate` is the one that
 Python imports, and QUORATE_LIBRARY names its library.
@@ -15,6 +16,10 @@ import time
 
 import quorate
 from servers import running_servers
+
+# isort: split
+# `servers` has made this one importable.
+import dqlite_nodes
 
 PERIOD = 0.005
 LIMIT = 30.0
@@ -71,6 +76,8 @@ def lose_leader(nodes, writer):
 
 def main():
     rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 5
+    if sys.argv[2:] == ["--defaults"]:
+        dqlite_nodes.LATENCY_MS = None
     with running_servers("dqlite", 3) as nodes:
         writer = Writer(nodes.url())
         writer.pool.exec("CREATE TABLE beat (moment REAL)")

@@ -11,3 +11,10 @@ bench-peers:
 bench-many-rows: bindings-prefix
 	@scripts/install-deps.sh peers
 	python3 benches/peers/many_rows.py $(ARGUMENTS)
+
+# Writes the tables of docs/performance.md. PARTS chooses among them, and ARGUMENTS are those of document.py.
+.PHONY: bench-docs
+bench-docs: engine bindings-prefix
+	@scripts/install-deps.sh peers
+	@scripts/install-deps.sh ffi
+	python3 benches/peers/document.py $(PARTS) $(ARGUMENTS)

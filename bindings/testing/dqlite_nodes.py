@@ -10,6 +10,7 @@ from pathlib import Path
 from processes import DEADLINE, Processes, wait_for
 
 # The network latency configured on the nodes: a follower starts an election after 15 times as many milliseconds.
+# With None, the nodes have their defaults.
 LATENCY_MS = 30
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -35,7 +36,8 @@ class DqliteNodes(Processes):
         program = os.environ.get("QUORATE_PROGRAM", ROOT / "target/debug/quorate")
         command = [*self.prefix(index), program, "node", "--die-with-parent", "--id", str(self.node_id(index))]
         command += ["--address", self.address(index), "--dir", self.directory / str(index)]
-        command += ["--network-latency", str(LATENCY_MS)]
+        if LATENCY_MS is not None:
+            command += ["--network-latency", str(LATENCY_MS)]
         if index > 0:
             command += ["--join", ",".join(self.addresses()[:index])]
         with open(self.directory / f"{index}.log", "ab") as log:

@@ -1,0 +1,152 @@
+"""Measure the tables of docs/performance.md, and write each between its marks, with the command and the machine.
+
+It needs the library in target/prefix, and a machine that does nothing else. Only `instructions` does not depend on that.
+"""
+
+from __future__ import annotations
+
+import argparse
+import functools
+import json
+import os
+import re
+import statistics
+import subprocess
+import sys
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any
+
+import writers
+from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX
+from run import Clock, machine
+from servers import ROOT, running
+from table import compare
+
+WORKS = ["point SELECT", "INSERT", "transaction of two UPDATEs", "COPY FROM, a row"]
+GO_WORKS = [*WORKS, "bulk INSERT, a row", "scan, a row of 3 columns"]
+PYTHON_WORKS = [*WORKS, "bulk executemany, a row", "fetchall, a row of 3 columns"]
+DATABASES = {"dqlite": "dqlite", "postgres": "PostgreSQL", "picodata": "PostgreSQL"}
+# What ffi-tests/bench.sh calls each count.
+CALLS = {
+    "INSERT on a pool with exactly_once=off": "INSERT",
+    "INSERT on a pool with exactly_once=on": "the same with `exactly_once=on`",
+    "pool": "point SELECT",
+    'pool with the hook "log"': "the same with `log_slow`",
+    'pool with the hook "span"': "the same with a hook that asks for the span",
+}
+
+
+def output(*command: object) -> str:
+    environment = {**os.environ, **ENVIRONMENT, "QUORATE_PREFIX": str(PREFIX)}
+    return subprocess.check_output([str(part) for part in command], text=True, env=environment, cwd=ROOT)
+
+
+@functools.cache
+def program(language: str) -> list[Path]:
+    return LANGUAGES[language](lambda: None)
+
+
+def table(corner: str, cells: Iterable[tuple[str, str, str]]) -> str:
+    """Return a table of (row, column, text), with rows and columns in the order of their first cell."""
+    texts = {(row, column): text for row, column, text in cells}
+    if not texts:
+        sys.exit(f"nothing was measured for the table of {corner}")
+    rows, columns = (list(dict.fromkeys(names)) for names in zip(*texts))
+    lines = [[corner, *columns], ["---"] * (1 + len(columns))]
+    lines += [[row, *(texts.get((row, column), "") for column in columns)] for row in rows]
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def many_writers(page: Path, quick: bool) -> str:
+    figures = list(writers.measure(program("go")[0], 1 if quick else 5))
+    if failed := [one for one in figures if one.errors]:
+        sys.exit(f"calls have failed, so their rate says nothing: {failed}")
+    page.with_name("writers.svg").write_text(writers.chart(figures))
+    cells = []
+    for one in figures:
+        cells.append((str(one.writers), writers.NAMES.get(one.driver, one.driver), f"{one.rate:,.0f} ({one.p99_ms:,.0f} ms)"))
+    return table("writers", cells)
+
+
+def beside_peers(language: str, works: list[str], databases: list[str], quick: bool) -> str:
+    results: list[dict[str, Any]] = []
+    for database in databases:
+        with running(database) as url:
+            choice = ["--quick", "--seconds", 0.1 if quick else 3, "--works", "|".join(works)]
+            results += map(json.loads, output(*program(language), f"--{database}", url, *choice).splitlines())
+    rows = compare(results)
+    if missing := set(works) - {row["work"] for row in rows}:
+        sys.exit(f"the program for {language} has not measured {missing}")
+    cells = []
+    for row in rows:
+        work = row["work"] + f", {row['callers']} callers" * (row["callers"] > 1)
+        column = f"{DATABASES[row['database']]}, beside {row['peer']}"
+        cells.append((work, column, f"{row['wall']['median']:.2f} ({row['cpu']['median']:.2f})"))
+    return table("work", cells)
+
+
+def instructions(_: Path, __: bool) -> str:
+    counts = re.findall(r"(?m)^(\w+), (.*): (\d+) instructions$", output("sh", "ffi-tests/bench.sh", "pool"))
+    return table("call", ((CALLS[call], DATABASES[database], f"{int(count):,}") for database, call, count in counts))
+
+
+def certainty(_: Path, __: bool) -> str:
+    pairs = re.findall(r"(?m)^(.*?) +([\d.]+) \(", output("benches/proofs/run.sh"))
+    return table("calls", ((calls, "ratio of their times", ratio) for calls, ratio in pairs))
+
+
+def failover(_: Path, quick: bool) -> str:
+    rounds = output(sys.executable, HERE / "failover.py", 1 if quick else 7, "--defaults")
+    found = [json.loads(line) for line in rounds.splitlines()]
+    cells = []
+    for name, row in (("election_ms", "a new leader"), ("write_ms", "the next acknowledged write")):
+        times = [one[name] / 1e3 for one in found]
+        cells += [(row, "median", f"{statistics.median(times):.2f} s"), (row, "longest", f"{max(times):.2f} s")]
+    return table("time until", cells)
+
+
+PARTS: dict[str, Callable[[Path, bool], str]] = {
+    "writers": many_writers,
+    "go": lambda _, quick: beside_peers("go", GO_WORKS, ["dqlite", "postgres"], quick),
+    "python": lambda _, quick: beside_peers("python", PYTHON_WORKS, ["postgres"], quick),
+    "instructions": instructions,
+    "certainty": certainty,
+    "failover": failover,
+}
+
+
+def around(page: Path, part: str) -> tuple[str, str]:
+    """Return the page up to the first mark of a part, and from its second one."""
+    found = re.fullmatch(rf"(?s)(.*<!-- measured: {part} -->\n).*?(<!-- end -->.*)", page.read_text("utf-8"))
+    if not found:
+        sys.exit(f"{page} has no marks for {part}")
+    return found[1], found[2]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; all without one")
+    parser.add_argument("--build", action="store_true", help="build the programs, and measure nothing")
+    parser.add_argument("--trial", metavar="COPY", type=Path, help="take a rough look, and write it into this copy of the page")
+    asked = parser.parse_args()
+    parts, page = asked.parts or list(PARTS), asked.trial or ROOT / "docs/performance.md"
+    for part in parts:
+        if part not in PARTS:
+            parser.error(f"unknown part {part}")
+        around(page, part)
+    os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
+    # Everything is built before anything is measured.
+    for language in {"go" if part == "writers" else part for part in parts} & set(LANGUAGES):
+        program(language)
+    clock = Clock()
+    for part in [] if asked.build else parts:
+        measured = PARTS[part](page, asked.trial is not None)
+        before, after = around(page, part)
+        source = f"`make bench-docs PARTS={part}`: {output(PREFIX / 'bin/quorate', '--version').strip()}, {machine()}."
+        page.write_text(f"{before}\n{measured}\n\n{source}\n\n{after}", "utf-8")
+        clock.done(part)
+
+
+if __name__ == "__main__":
+    main()
