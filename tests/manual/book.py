@@ -49,7 +49,8 @@ def main() -> None:
         copy_chapter(page, listed)
     contents = LINK.sub(lambda link: f"]({(SUMMARY.parent / link[1]).resolve().relative_to(ROOT)})", SUMMARY.read_text("utf-8"))
     place(ROOT / "SUMMARY.md").write_text(contents, "utf-8")
-    shutil.copy(ROOT / "docs/book.toml", SOURCE)
+    for name in ("book.toml", "book.css"):
+        shutil.copy(ROOT / "docs" / name, SOURCE)
     subprocess.run(["mdbook", "build", SOURCE], check=True)
     print(f"open {ROOT / 'target/book/index.html'}")
 
