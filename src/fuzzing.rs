@@ -471,7 +471,7 @@ pub fn login(data: &[u8]) {
 pub fn dqlite_session(data: &[u8]) {
     let (socket, _peer) = socket(data);
     let channel = Channel::new(socket, VERSION, 1 << 20);
-    match DqliteSession::open(channel, "node", "db", 8, &call()) {
+    match DqliteSession::open(channel, "node", "db", 8, None, &call()) {
         Ok(mut session) => use_session(&mut session),
         Err(error) => assert!(!error.to_string().is_empty()),
     }

@@ -1,7 +1,7 @@
 //! The cost of the driver compared with a hand-written loop over a socket, against one real dqlite node.
 //!
 //! `cargo bench --bench dqlite` takes about a minute, and a few seconds with `-- --quick`. Words select
-//! parts of it: `-- point scan batch insert directory`. The table shows the median cost of each contender, the median
+//! parts of it: `-- point scan batch insert directory consistency`. The table shows the median cost of each contender, the median
 //! of the ratios between contenders that ran side by side, and the range that contains this median with a
 //! probability of 95 %.
 //!
@@ -46,6 +46,7 @@ fn main() {
             ("batch", Bench::batch),
             ("insert", Bench::insert),
             ("directory", Bench::directory),
+            ("consistency", Bench::consistency),
         ],
     );
 }
@@ -178,6 +179,46 @@ impl Bench {
         let [caller, separate] = &contenders;
         table.base(caller);
         table.beside(caller, separate, Measure::Time, Goal::AtMost(1.2));
+    }
+
+    /// Linearizable reads beside plain ones, in a cluster of three.
+    fn consistency(&self, table: &mut Table) {
+        let point = Point {
+            rows: 20_000,
+            ..POINT
+        };
+        // With the tests' short election timeout, 64 callers on few processors would cost the leader its role.
+        let cluster = Cluster::start_with(3, &["--network-latency", "200"]);
+        let hosts = cluster.addresses().join(",");
+        let [plain, proven] = ["leader", "linearizable"].map(|consistency| {
+            let options = format!("consistency={consistency}&pool_max_conns=64");
+            Pool::open(&format!("dqlite://{hosts}/bench?{options}")).unwrap()
+        });
+        fill(&plain, point.rows);
+        let mut contenders = [
+            point.pooled("point SELECT, 1 caller", &plain),
+            point.pooled("point SELECT, 1 caller: linearizable", &proven),
+        ];
+        self.arguments.interleave(&mut contenders, 1_000);
+        table.base(&contenders[0]);
+        table.beside(
+            &contenders[0],
+            &contenders[1],
+            Measure::Time,
+            Goal::AtMost(1.5),
+        );
+        let mut contenders = [
+            point.in_threads("point SELECT, 64 callers", &plain, 64),
+            point.in_threads("point SELECT, 64 callers: linearizable", &proven, 64),
+        ];
+        self.arguments.interleave(&mut contenders, 6_400);
+        table.base(&contenders[0]);
+        table.beside(
+            &contenders[0],
+            &contenders[1],
+            Measure::Time,
+            Goal::AtMost(1.1),
+        );
     }
 }
 

@@ -45,6 +45,25 @@ impl Point {
         })
     }
 
+    /// Divides the queries among threads that share a pool.
+    #[allow(dead_code, reason = "not every benchmark has several callers")]
+    pub(crate) fn in_threads<'a>(
+        self,
+        name: &'static str,
+        pool: &'a Pool,
+        threads: usize,
+    ) -> Contender<'a> {
+        Contender::new(name, move |count| {
+            let query = || {
+                for id in self.ids(count / threads) {
+                    let row: (i64, f64, String) = pool.query_row(self.sql, [id]).unwrap();
+                    check(id, row.0, row.1, row.2.len());
+                }
+            };
+            std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(query))));
+        })
+    }
+
     /// Queries one by one, for comparison with a batch.
     pub(crate) fn one_by_one(self, connection: &mut Connection) -> Contender<'_> {
         Contender::new("100 point SELECTs, each: one by one", move |count| {

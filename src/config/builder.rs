@@ -92,6 +92,7 @@ setters! {
     busy_timeout: Duration,
     transaction_mode: TransactionMode,
     group_commit: &str,
+    consistency: &str,
     convert_types: bool,
     max_message: u32,
     refresh: bool,

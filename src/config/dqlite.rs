@@ -25,6 +25,7 @@ pub(crate) struct DqliteConfig {
     pub(crate) busy_timeout: Duration,
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
+    pub(crate) consistency: Consistency,
     pub(crate) convert_types: bool,
     pub(crate) max_message: u32,
     /// Whether the list of nodes is read from the leader.
@@ -97,6 +98,7 @@ impl fmt::Debug for DqliteConfig {
             .field("busy_timeout", &self.busy_timeout)
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
+            .field("consistency", &self.consistency)
             .field("convert_types", &self.convert_types)
             .field("max_message", &self.max_message)
             .field("refresh", &self.refresh)
@@ -111,6 +113,15 @@ impl fmt::Debug for DqliteConfig {
             .field("lookup", &self.lookup)
             .finish()
     }
+}
+
+/// What makes sure that a statement sees every write that was acknowledged before its call began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Consistency {
+    /// The leader, by its own means.
+    Leader,
+    /// A majority of the voters, after the call began.
+    Linearizable,
 }
 
 /// The process in which the node of a directory is started.
@@ -184,6 +195,10 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         |_| None,
     ),
     field!("group_commit", dqlite.group_commit, group_commit),
+    words!("consistency", dqlite.consistency, "leader or linearizable", [
+        "leader" => Consistency::Leader,
+        "linearizable" => Consistency::Linearizable
+    ]),
     field!("convert_types", dqlite.convert_types, switch),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh", dqlite.refresh, switch),

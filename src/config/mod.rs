@@ -14,7 +14,9 @@ mod tests;
 mod text;
 mod url;
 
-pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
+pub(crate) use crate::config::dqlite::{
+    Consistency, DqliteConfig, LookupConfig, NodeOptions, NodeProcess,
+};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 
@@ -214,6 +216,7 @@ impl Config {
                 busy_timeout: Duration::from_secs(5),
                 transaction_mode: TransactionMode::Immediate,
                 group_commit: GroupCommit::Pool,
+                consistency: Consistency::Leader,
                 convert_types: true,
                 max_message: 64 * 1024 * 1024,
                 refresh: true,

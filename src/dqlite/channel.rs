@@ -417,7 +417,14 @@ impl Channel {
 
     /// Asks the node for the id and the address of the leader. They are 0 and empty if the node knows none.
     pub(crate) fn leader_with_id(&mut self, call: &Call<'_>) -> Result<(u64, String)> {
-        self.request(&Request::Leader, call).map_err(as_not_sent)?;
+        self.queue(&Request::Leader)?;
+        self.await_leader(call)
+    }
+
+    /// Like [`leader_with_id`](Channel::leader_with_id), for a request that is queued or sent already.
+    pub(crate) fn await_leader(&mut self, call: &Call<'_>) -> Result<(u64, String)> {
+        let answered = self.flush(call).and_then(|()| self.receive(call));
+        (self.break_on_error(answered)).map_err(|error| error.with_outcome(Outcome::NotSent))?;
         match self.response().map_err(as_not_sent)? {
             Response::Node { id, address } => Ok((id, address.to_owned())),
             Response::NodeLegacy { address } => Ok((0, address.to_owned())),

@@ -3,11 +3,13 @@
 pub(crate) mod backend;
 pub(crate) mod channel;
 mod cluster;
+mod confirmation;
 mod leader;
 mod outcome;
 pub(crate) mod probe;
 mod program;
 pub(crate) mod session;
+pub(crate) mod voters;
 pub(crate) mod wire;
 
 /// Stores that keep the addresses of a cluster's nodes between runs; see [`NodeStore`](store::NodeStore).

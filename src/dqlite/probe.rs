@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
+use crate::dqlite::confirmation::Confirmations;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::wire::VERSION;
 use crate::error::{Error, ErrorKind, Result};
@@ -32,6 +33,8 @@ pub(crate) struct Prober {
     logger: Logger,
     /// The number of changes that the sessions have made to the schema.
     schema_changes: Arc<AtomicU64>,
+    /// `Some` for `consistency=linearizable`.
+    confirmations: Option<Arc<Confirmations>>,
 }
 
 /// The address of the leader, and the session that was opened on it.
@@ -52,10 +55,14 @@ impl Prober {
             }
             _ => Some(config.tls.build()?),
         };
+        let dialer = Dialer::new(tls, config.dial.clone(), config.dial_timeout)
+            .with_keepalive(&config.keepalive)
+            .with_shortcut(config.shortcut.clone());
+        let confirmations = (config.dqlite.consistency == Consistency::Linearizable)
+            .then(|| Arc::new(Confirmations::new(dialer.clone(), &config.dqlite.lookup)));
         Ok(Prober {
-            dialer: Dialer::new(tls, config.dial.clone(), config.dial_timeout)
-                .with_keepalive(&config.keepalive)
-                .with_shortcut(config.shortcut.clone()),
+            dialer,
+            confirmations,
             name: config.name.as_str().into(),
             statement_cache: config.statement_cache,
             max_message: config.dqlite.max_message,
@@ -169,6 +176,10 @@ impl Prober {
         Ok(Channel::new(socket, VERSION, self.max_message))
     }
 
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.dialer
+    }
+
     /// Opens a channel to the node at `address` and asks it who leads.
     fn ask(&self, address: &str, call: &Call<'_>) -> Result<(Channel, String)> {
         let mut channel = self.dial(address, call)?;
@@ -207,13 +218,14 @@ impl Prober {
 
     /// Opens the database over a channel to the leader.
     fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
-        let session =
-            DqliteSession::open(channel, address, &self.name, self.statement_cache, call)?
-                .check_name(&self.name, call)?
-                .with_logger(self.logger.clone())
-                .with_busy_timeout(self.busy_timeout)
-                .with_forms(self.placeholders, self.convert_types)
-                .with_schema_changes(Arc::clone(&self.schema_changes));
+        let (name, cache) = (&self.name, self.statement_cache);
+        let confirmations = self.confirmations.as_deref();
+        let session = DqliteSession::open(channel, address, name, cache, confirmations, call)?
+            .check_name(&self.name, call)?
+            .with_logger(self.logger.clone())
+            .with_busy_timeout(self.busy_timeout)
+            .with_forms(self.placeholders, self.convert_types)
+            .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
     }
 }

@@ -6,6 +6,7 @@
 //! their transaction. The driver has transactions of its `own`, also for writes that are sent `together`.
 
 mod batch;
+mod consistency;
 mod effects;
 mod failure;
 mod files;
@@ -31,8 +32,10 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::dqlite::channel::{Channel, as_not_sent};
+use crate::dqlite::confirmation::Confirmations;
 use crate::dqlite::outcome::{Doubt, SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::program::Program;
+use crate::dqlite::session::consistency::ReadProof;
 use crate::dqlite::session::effects::{SchemaChanges, Transaction};
 use crate::dqlite::session::guard::{Guards, may_crash_server};
 use crate::dqlite::session::kind::Hazard;
@@ -96,6 +99,7 @@ pub(crate) struct DqliteSession {
     busy_timeout: Duration,
     /// Whether the server is known to have applied its whole log, because it has run a statement.
     has_caught_up: bool,
+    proof: ReadProof,
     guards: Guards,
     transaction: Transaction,
     schema: SchemaChanges,
@@ -141,10 +145,11 @@ impl DqliteSession {
         address: &str,
         name: &str,
         statement_cache: usize,
+        confirmations: Option<&Confirmations>,
         call: &Call<'_>,
     ) -> Result<Self> {
         let client = Request::Client {
-            id: u64::from(std::process::id()),
+            id: ReadProof::client_id(confirmations),
         };
         let open = Request::Open {
             name,
@@ -170,7 +175,11 @@ impl DqliteSession {
         };
         answers().map_err(as_not_sent)?;
         channel.stream.expect(ResponsePattern::One);
+        let proof = ReadProof::new(confirmations, &channel, address);
+        // A lookup then passes over a leader that was replaced and does not know it.
+        proof.obtain(false, call)?;
         Ok(DqliteSession {
+            proof,
             channel,
             used: Moment::recent(),
             address: address.to_owned(),
@@ -365,6 +374,7 @@ impl Session for DqliteSession {
     }
 
     fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.channel.note_statement(sql, 1);
         let sql = &*self.native(sql)?;
         let is_answered = matches!(
@@ -397,6 +407,7 @@ impl Session for DqliteSession {
     }
 
     fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.channel.note_statement(sql, 1);
         let sql = &*self.native(sql)?;
         let sql = &*self.answered(sql);
@@ -437,6 +448,7 @@ impl Session for DqliteSession {
     }
 
     fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.channel.note_statement(sql, 1);
         let sql = &*self.native(sql)?;
         let sql = &*self.answered(sql);
@@ -471,6 +483,7 @@ impl Session for DqliteSession {
     fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
         self.channel.note_statement(sql, 1);
         if self.channel.is_broken()
+            || self.proof.is_needed(self.transaction.is_open)
             || !self.is_idle()
             || self.finalizing > 0
             || self.has_old_schema()
@@ -578,6 +591,7 @@ impl Session for DqliteSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
         let items = self.native_items(items)?;
@@ -594,6 +608,7 @@ impl Session for DqliteSession {
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.channel.note_statement("", 0);
         self.converse(&Request::Leader, call).map_err(as_not_sent)?;
         match self.channel.response().map_err(as_not_sent)? {
@@ -663,6 +678,7 @@ impl SingleWriter for DqliteSession {
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.record(sql, params, recording, call)
     }
 
@@ -672,6 +688,7 @@ impl SingleWriter for DqliteSession {
         recording: Option<&GroupRecording>,
         call: &Call<'_>,
     ) -> Result<Together> {
+        self.proof.obtain(self.transaction.is_open, call)?;
         self.share_commit(writes, recording, call)
     }
 }

@@ -100,6 +100,8 @@ impl Cluster {
     /// Starts the node `index`, which is not running, with its directory and address.
     pub fn restart(&mut self, index: usize) {
         assert!(self.nodes[index].child.is_none(), "node {index} is running");
+        let latency = ["--network-latency".to_owned(), LATENCY.to_string()];
+        let has_latency = self.options.contains(&latency[0]);
         let mut command = Command::new(super::program_path());
         command
             .args(["node", "--die-with-parent"])
@@ -107,7 +109,7 @@ impl Cluster {
             .args(["--address", self.address(index)])
             .arg("--dir")
             .arg(self.data_directory(index))
-            .args(["--network-latency", &LATENCY.to_string()])
+            .args(latency.iter().take(if has_latency { 0 } else { 2 }))
             .args(&self.options)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

@@ -3,6 +3,7 @@
 mod abandoned;
 mod batch;
 mod callbacks;
+mod consistency;
 mod deadlines;
 mod directory;
 mod dump;

@@ -3,7 +3,10 @@
 //! Raft cannot tell a dead leader from one that is busy with a large write, so a short election timeout costs busy leaders
 //! their role. The kernel can: it accepts connections for a busy process, and none for a dead one. A follower therefore
 //! keeps its timeout, and skips the rest of it only if the leader accepts no connection, or says that it does not lead.
-//! A follower that is wrong does no harm, because the others refuse their votes while they hear from the leader.
+//!
+//! A leader behind a firewall accepts no connection either, and may still answer its clients. So the follower first waits
+//! for the end of its lease (`patches/linked/lease.c`). Of a leader that has no lease, it needs a sign that the process has
+//! ended. A leader that finds itself cut off steps down before the timeout of its followers ends.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind as IoKind, Write};
@@ -14,12 +17,16 @@ use std::time::{Duration, Instant};
 use crate::config::Config;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::probe::Prober;
+use crate::dqlite::voters::{Contact, Voters};
+use crate::dqlite::wire::request::Request;
+use crate::embedded::node::isolation::{self, LIMIT};
 use crate::embedded::node::patches::Clock;
 use crate::embedded::node::periodic::Periodic;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
+use crate::net::socket::Idle;
 use crate::net::tls::TlsConfig;
 
 /// The file that marks a directory whose node does this by default, and its content.
@@ -27,8 +34,10 @@ pub(super) const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: tr
 
 /// The pause between two questions to the leader.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The time for an answer, and for each of two attempts to connect.
-const LIMIT: Duration = Duration::from_millis(250);
+/// The silence after which the lease of a leader has ended, with a margin for clocks that differ in their rate.
+const LEASE_ENDED: Duration = Duration::from_millis(350);
+/// The age at which a [`Witness`] is replaced. At twice this age the kernel sends a keepalive probe on it.
+const WITNESS_AGE: Duration = Duration::from_secs(30);
 /// A leader is judged only after it has answered within this time. A distant one may need more than [`LIMIT`].
 const NEAR: Duration = Duration::from_millis(100);
 /// The pause between two elections, in percent of a tick. It is random, so that two candidates do not split the votes again.
@@ -75,32 +84,21 @@ pub(super) fn watch(node: Follower, tls: &TlsConfig) -> Result<Periodic> {
     })
 }
 
-/// A node that is asked who leads, over a connection that is kept.
-struct Contact {
-    prober: Prober,
-    address: String,
-    channel: Option<Channel>,
+/// What a follower knows of its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Leader {
+    /// It answers, is busy, or may still answer clients that this node cannot see.
+    MayServe,
+    /// It says that it does not lead, or its process has ended.
+    Ended,
+    /// It has accepted no connection since then, and stops serving by itself after its lease.
+    Unreachable(Instant),
 }
 
-impl Contact {
-    fn new(config: &Config) -> Result<Contact> {
-        Ok(Contact {
-            prober: Prober::new(config)?,
-            address: String::new(),
-            channel: None,
-        })
-    }
-
-    /// Returns the address of the leader, which is empty if the node knows none.
-    fn ask(&mut self, call: &Call<'_>) -> Result<String> {
-        let mut channel = match self.channel.take() {
-            Some(channel) => channel,
-            None => self.prober.dial(&self.address, call)?,
-        };
-        let leader = channel.leader(call)?;
-        self.channel = Some(channel);
-        Ok(leader)
-    }
+/// A connection to the leader on which nothing is sent. The end of its process closes it; a firewall only answers packets.
+struct Witness {
+    channel: Channel,
+    opened: Instant,
 }
 
 struct Watch {
@@ -108,72 +106,141 @@ struct Watch {
     own: Contact,
     /// The last leader that the node has named.
     leader: Contact,
+    witness: Option<Witness>,
+    voters: Voters,
+    /// Dials the other nodes, with their TLS.
+    peers: Prober,
+    /// Dial without TLS: this node, and another one within [`LIMIT`].
+    local: Prober,
     plain: Dialer,
     attempts_left: u32,
-    is_gone: bool,
+    state: Leader,
 }
 
 impl Watch {
     fn new(node: Follower, tls: &TlsConfig) -> Result<Watch> {
         let mut config = Config::of_cluster();
-        let mut own = Contact::new(&config)?;
-        own.address.clone_from(&node.local_address);
+        let local = Prober::new(&config)?;
         config.set_tls(tls.clone());
+        let peers = Prober::new(&config)?;
         Ok(Watch {
+            own: Contact::new(&node.local_address),
             node,
-            own,
-            leader: Contact::new(&config)?,
+            leader: Contact::new(""),
+            witness: None,
+            voters: Voters::new(peers.dialer().clone()),
+            peers,
+            local,
             plain: Dialer::new(None, None, LIMIT),
             attempts_left: 0,
-            is_gone: false,
+            state: Leader::MayServe,
         })
+    }
+
+    /// Returns the address of the leader that this node names, which is empty if it knows none.
+    fn named(&mut self, call: &Call<'_>) -> Result<String> {
+        (self.own).ask(self.local.dialer(), call, |channel| channel.leader(call))
     }
 
     /// Returns the pause before the next step.
     fn step(&mut self, call: &Call<'_>) -> Duration {
         // There is no deadline: a node that is busy cannot hold an election either.
-        let Ok(named) = self.own.ask(call) else {
+        let Ok(named) = self.named(call) else {
             return LIMIT;
         };
-        if !named.is_empty() {
-            if named != self.leader.address {
-                (self.leader.address, self.leader.channel) = (named, None);
-                self.attempts_left = 0;
-            }
-            self.is_gone = self.leader.address != self.node.address && self.has_lost_leader(call);
+        if !named.is_empty() && named != self.leader.address {
+            (self.leader, self.witness) = (Contact::new(&named), None);
+            (self.attempts_left, self.state) = (0, Leader::MayServe);
         }
-        if !self.is_gone || self.attempts_left == 0 {
+        let times = self.node.latency.map(|one| (one * 15, one * 3 / 2));
+        let (timeout, tick) = times.unwrap_or(DEFAULT_TIMES);
+        if named == self.node.address {
+            if self.is_cut_off(call) {
+                // Raft then counts its followers at the next tick, and steps down if too few have answered since the last count.
+                self.node.clock.advance(timeout);
+            }
             return PAUSE;
         }
+        if !named.is_empty() {
+            self.state = self.look_at_leader(call);
+        }
+        if self.attempts_left == 0 {
+            return PAUSE;
+        }
+        match self.state {
+            Leader::MayServe => return PAUSE,
+            Leader::Unreachable(since) => {
+                let silence = self.node.clock.silence().unwrap_or(since.elapsed());
+                if silence < LEASE_ENDED {
+                    return (LEASE_ENDED - silence).min(PAUSE);
+                }
+            }
+            Leader::Ended => {}
+        }
         // The node may have found another leader while this one was asked.
-        let is_unchanged = |named: String| named.is_empty() || named == self.leader.address;
-        if !self.own.ask(call).is_ok_and(is_unchanged) {
+        let named = self.named(call);
+        if !named.is_ok_and(|named| named.is_empty() || named == self.leader.address) {
             return PAUSE;
         }
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
         self.attempts_left -= 1;
-        let times = self.node.latency.map(|one| (one * 15, one * 3 / 2));
-        let (timeout, tick) = times.unwrap_or(DEFAULT_TIMES);
         // Raft waits for a random time of up to twice the timeout.
         self.node.clock.advance(timeout * 2);
         tick * fastrand::u32(RETRY_PAUSE) / 100
     }
 
-    fn has_lost_leader(&mut self, call: &Call<'_>) -> bool {
-        let start = Instant::now();
-        match self.leader.ask(&call.at_most(Deadline::after(LIMIT))) {
+    /// Reports whether this node, which leads, cannot reach a majority.
+    fn is_cut_off(&mut self, call: &Call<'_>) -> bool {
+        let nodes = (self.own).ask(self.local.dialer(), call, |channel| channel.nodes(call));
+        nodes.is_ok_and(|nodes| {
+            self.voters.set(&nodes, &self.node.address);
+            isolation::lacks_majority(&self.node.address, &mut self.voters, &self.plain, call)
+        })
+    }
+
+    fn look_at_leader(&mut self, call: &Call<'_>) -> Leader {
+        let (start, bounded) = (Instant::now(), call.at_most(Deadline::after(LIMIT)));
+        let ask = |channel: &mut Channel| channel.leader(&bounded);
+        match self.leader.ask(self.peers.dialer(), &bounded, ask) {
             Ok(named) if named == self.leader.address => {
                 if start.elapsed() <= NEAR {
                     self.attempts_left = ATTEMPTS;
+                    self.renew_witness(call);
                 }
-                false
+                Leader::MayServe
             }
-            Ok(_) => true,
-            // One attempt may fail for a lost packet, or because this thread did not run.
-            Err(_) => (0..2).all(|_| {
-                let dialled = self.plain.dial(&self.leader.address, call);
-                dialled.is_err_and(|error| error.kind() == ErrorKind::Connect)
-            }),
+            Ok(_) => Leader::Ended,
+            Err(_) if isolation::is_unreachable(&self.plain, &self.leader.address, call) => {
+                let Some(Witness { channel, opened }) = &mut self.witness else {
+                    return Leader::MayServe;
+                };
+                match (channel.has_own_engine(), self.state) {
+                    // A proxy that ends closes the connection too, so the lease is the better proof.
+                    (true, Leader::Unreachable(since)) => Leader::Unreachable(since),
+                    (true, _) => Leader::Unreachable(Instant::now()),
+                    _ if opened.elapsed() < WITNESS_AGE * 2 && channel.idle() != Idle::Ready => {
+                        Leader::Ended
+                    }
+                    _ => Leader::MayServe,
+                }
+            }
+            Err(_) => Leader::MayServe,
+        }
+    }
+
+    fn renew_witness(&mut self, call: &Call<'_>) {
+        let is_usable = self.witness.as_mut().is_some_and(|witness| {
+            witness.opened.elapsed() < WITNESS_AGE && witness.channel.idle() == Idle::Ready
+        });
+        if is_usable {
+            return;
+        }
+        let (opened, call) = (Instant::now(), call.at_most(Deadline::after(LIMIT)));
+        // After a failure the next step tries again.
+        if let Ok(mut channel) = self.peers.dial(&self.leader.address, &call)
+            && channel.request(&Request::Client { id: 0 }, &call).is_ok()
+        {
+            self.witness = Some(Witness { channel, opened });
         }
     }
 }
@@ -215,21 +282,31 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_lost_only_if_it_accepts_no_connection() {
+    fn a_leader_without_a_lease_is_lost_only_with_its_process() {
         let (directory, host) = (TempDir::new().unwrap(), loopback(251));
         let node = Node::builder(1, &format!("{host}:9001"), directory.path());
         let node = node.start().unwrap();
         let mut watch = watch_of(&node, None);
         // A process that is busy accepts connections, and does not answer.
-        watch.leader.address = format!("{host}:9002");
+        watch.leader = Contact::new(&format!("{host}:9002"));
         watch.plain = Dialer::new(None, None, LONG);
         let busy = std::net::TcpListener::bind(&watch.leader.address).unwrap();
         let call = Call::until(Deadline::NONE);
-        assert!(!watch.has_lost_leader(&call));
+        let mut channel = watch.peers.dial(&watch.leader.address, &call).unwrap();
+        channel.flush(&call).unwrap();
+        let (accepted, opened) = (busy.accept().unwrap(), Instant::now());
+        watch.witness = Some(Witness { channel, opened });
+        assert_eq!(watch.look_at_leader(&call), Leader::MayServe);
+        // A firewall refuses new connections, and leaves those alone on which nothing is sent.
         drop(busy);
         // The child of another test may have a copy of the socket for a moment.
         wait_for("a refusal", LONG, || {
-            watch.has_lost_leader(&call).then_some(())
+            isolation::is_unreachable(&watch.plain, &watch.leader.address, &call).then_some(())
+        });
+        assert_eq!(watch.look_at_leader(&call), Leader::MayServe);
+        drop(accepted);
+        wait_for("the end of the process", LONG, || {
+            (watch.look_at_leader(&call) == Leader::Ended).then_some(())
         });
     }
 
@@ -259,7 +336,7 @@ mod tests {
                     watch.step(&call);
                     let nodes = client.view(&watch.node.address).ok()?.nodes;
                     let voters = nodes.iter().filter(|one| one.role == NodeRole::Voter);
-                    (watch.attempts_left > 0 && voters.count() == 3).then_some(())
+                    (watch.witness.is_some() && voters.count() == 3).then_some(())
                 },
             );
         }
@@ -271,8 +348,34 @@ mod tests {
                     *next = Instant::now() + watch.step(&call);
                 }
             }
-            let named = watches[0].own.ask(&call).ok()?;
+            let named = watches[0].named(&call).ok()?;
             (!named.is_empty() && named != address(1)).then_some(())
+        });
+    }
+
+    #[test]
+    fn a_leader_that_reaches_no_majority_does_not_wait_for_its_timeout() {
+        // Raft alone would go on for longer than this test does.
+        let latency = Duration::from_millis(2200);
+        let (directory, host) = (TempDir::new().unwrap(), loopback(250));
+        let address = |id| format!("{host}:900{id}");
+        let [leader, follower] = [1, 2].map(|id: u64| {
+            let node = Node::builder(id, &address(id), directory.path().join(id.to_string()));
+            node.network_latency(latency).start().unwrap()
+        });
+        let client = ClusterClient::open(&format!("dqlite://{}/x", address(1))).unwrap();
+        client.add(2, &address(2)).unwrap();
+        client.assign(2, NodeRole::Voter).unwrap();
+        let (call, mut watch) = (
+            Call::until(Deadline::NONE),
+            watch_of(&leader, Some(latency)),
+        );
+        watch.plain = Dialer::new(None, None, LONG);
+        assert!(!watch.is_cut_off(&call));
+        follower.stop().unwrap();
+        wait_for("the leader steps down", LONG / 2, || {
+            std::thread::sleep(watch.step(&call));
+            watch.named(&call).ok()?.is_empty().then_some(())
         });
     }
 

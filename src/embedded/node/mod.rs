@@ -66,6 +66,7 @@ mod files;
 mod history;
 mod identity;
 mod image;
+mod isolation;
 mod library;
 mod log_size;
 pub(crate) mod marks;

@@ -31,6 +31,7 @@ class Options(TypedDict, total=False):
     channel_binding: Value
     client_encoding: Value
     connect_timeout: Value
+    consistency: Value
     convert_types: bool | str
     crash_guard: bool | str
     dbname: Value

@@ -14,6 +14,7 @@ pub(crate) struct Functions {
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
+    silence: unsafe extern "C" fn(*mut c_void) -> u64,
     version: CString,
 }
 
@@ -29,6 +30,7 @@ impl Functions {
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
+                silence: *library.get(b"quorate_engine_silence\0").ok()?,
                 version: CString::new(format!("{major}.{minor}.{release}")).ok()?,
             })
         }
@@ -60,7 +62,7 @@ pub(crate) struct Node {
     patches: NonNull<c_void>,
 }
 
-// SAFETY: the safe methods only make atomic writes.
+// SAFETY: the safe methods only make atomic reads and writes.
 unsafe impl Send for Node {}
 
 impl Node {
@@ -73,6 +75,11 @@ impl Node {
         let by = u64::try_from(by.as_millis()).unwrap_or(0);
         // SAFETY: as above.
         unsafe { (self.functions.advance_clock)(self.patches.as_ptr(), by) }
+    }
+
+    pub(super) fn silence(self) -> Duration {
+        // SAFETY: as above.
+        Duration::from_millis(unsafe { (self.functions.silence)(self.patches.as_ptr()) })
     }
 
     /// # Safety

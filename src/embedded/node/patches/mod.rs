@@ -166,6 +166,14 @@ impl Clock {
             Clock::System(memory) => clock::advance(memory, by),
         }
     }
+
+    /// Returns for how long the node has not heard a leader, if that is known.
+    pub(super) fn silence(&self) -> Option<Duration> {
+        match self {
+            Clock::Linked(node) => Some(node.silence()),
+            Clock::System(_) => None,
+        }
+    }
 }
 
 /// The threshold and the trailing of a node that runs. libdqlite's own setter refuses them then.

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 /* The heartbeat timeout in the answer to CLIENT, which no client uses. This value tells the driver that it may close a
- * connection at any moment (ENDS_STATEMENTS in src/dqlite/channel.rs). */
+ * connection at any moment, and that the node has lease.c (ENDS_STATEMENTS in src/dqlite/channel.rs). */
 #define ENDS_STATEMENTS 15001
 
 #define CLIENT_DATA "quorate"
@@ -58,6 +58,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
 	node->loop.data = patches;
 	quorate_threads_begin(patches);
+	quorate_lease_begin(patches);
 	return patches;
 }
 
@@ -65,6 +66,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 void quorate_engine_detach(struct patches *patches)
 {
 	quorate_threads_end(patches);
+	quorate_lease_end(patches);
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = NULL;
 	free(patches);

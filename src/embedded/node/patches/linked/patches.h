@@ -46,6 +46,30 @@ struct threads {
 	unsigned unfinished;
 };
 
+/* The arguments with which dqlite begins the request of a client. */
+struct request_call {
+	struct gateway *gateway;
+	struct handle *request;
+	int type, schema;
+	struct buffer *buffer;
+	handle_cb answer;
+};
+
+/* What a leader knows of its majority, and the requests that wait for it. Times are nanoseconds. */
+struct lease {
+	uint64_t started, last_time;
+	/* When a leader was last heard, or 0. Other threads read it. */
+	_Atomic uint64_t heard;
+	/* The term that the rest belongs to. */
+	raft_term term;
+	uint64_t term_began;
+	/* The end of the log during the last transfer of the leadership. */
+	raft_index transfer_index;
+	struct voter *voters;
+	unsigned count;
+	struct held_request *first, *last;
+};
+
 /* What is added to a node. Its loop points to it. */
 struct patches {
 	dqlite_node *node;
@@ -60,6 +84,7 @@ struct patches {
 	/* The client whose statement raft is passing to libuv at this moment. */
 	struct client *submitting;
 	struct threads threads;
+	struct lease lease;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
@@ -89,6 +114,15 @@ struct client *quorate_client_of(struct gateway *gateway);
 /* statements.c */
 extern _Thread_local struct client *quorate_running;
 void quorate_run_statement(struct client *client);
+/* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
+int quorate_handle_request(const struct request_call *call, uint64_t waited);
+
+/* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
+enum hold { RUN, HELD, NO_MEMORY };
+enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
+void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
+void quorate_lease_begin(struct patches *patches);
+void quorate_lease_end(struct patches *patches);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);

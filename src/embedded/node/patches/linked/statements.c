@@ -83,15 +83,25 @@ void quorate_run_statement(struct client *client)
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }
 
-int __wrap_gateway__handle(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
-			   handle_cb answer)
+int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
+	struct gateway *gateway = call->gateway;
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
-		client->next_look = now() + FIRST_LOOK;
+		client->next_look = now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
 	}
-	return __real_gateway__handle(gateway, request, type, schema, buffer, answer);
+	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
+}
+
+int __wrap_gateway__handle(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
+			   handle_cb answer)
+{
+	struct request_call call = { gateway, request, type, schema, buffer, answer };
+	struct patches *patches = quorate_patches_of(gateway->raft->io);
+	bool is_new = patches != NULL && gateway->req == NULL && gateway->close_cb == NULL;
+	enum hold hold = is_new ? quorate_lease_hold(patches, &call) : RUN;
+	return hold == RUN ? quorate_handle_request(&call, 0) : hold == NO_MEMORY ? DQLITE_NOMEM : 0;
 }
 
 /* dqlite calls this from its loop to stop a statement. It would wait there for the mutex that the statement holds, and so
@@ -109,7 +119,11 @@ void __wrap_sqlite3_progress_handler(sqlite3 *db, int instructions, int (*handle
 /* Makes a write of rows fail that waits for a client which does not read. The close waits for that write. */
 void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
 {
-	if (gateway->req != NULL && quorate_patches_of(gateway->raft->io) != NULL) {
+	struct patches *patches = quorate_patches_of(gateway->raft->io);
+	if (patches != NULL) {
+		quorate_lease_forget(patches, gateway);
+	}
+	if (patches != NULL && gateway->req != NULL) {
 		shutdown(socket_of(gateway), SHUT_RDWR);
 	}
 	__real_gateway__close(gateway, closed);

@@ -1,0 +1,48 @@
+//! `consistency=linearizable` in a session: who has the voters confirm the leader before a statement.
+//!
+//! A node with this project's engine does it itself, for a client whose id asks for it (`embedded/node/patches/linked/lease.c`).
+//! For any other server the driver does (`dqlite/confirmation`). A transaction is confirmed when it begins.
+
+use std::sync::Arc;
+
+use crate::dqlite::channel::Channel;
+use crate::dqlite::confirmation::{Confirmation, Confirmations};
+use crate::error::Result;
+use crate::net::call::Call;
+
+/// The upper half of the id of a client for which the engine trusts no lease. Other servers only store the id.
+const WANTS_PROOF: u64 = 0x4c49_4e45;
+
+/// What the driver has to do before a statement of one session.
+pub(super) struct ReadProof(Option<Arc<Confirmation>>);
+
+impl ReadProof {
+    /// Returns the id with which a session introduces itself.
+    pub(super) fn client_id(confirmations: Option<&Confirmations>) -> u64 {
+        confirmations.map_or(0, |_| WANTS_PROOF << 32) | u64::from(std::process::id())
+    }
+
+    /// `channel` has been welcomed by the server at `address`.
+    pub(super) fn new(
+        confirmations: Option<&Confirmations>,
+        channel: &Channel,
+        address: &str,
+    ) -> Self {
+        let own_work = confirmations.filter(|_| !channel.has_own_engine());
+        ReadProof(own_work.map(|all| all.of(address)))
+    }
+
+    /// Reports whether a statement cannot be sent without a wait.
+    #[inline]
+    pub(super) fn is_needed(&self, in_transaction: bool) -> bool {
+        self.0.is_some() && !in_transaction
+    }
+
+    #[inline]
+    pub(super) fn obtain(&self, in_transaction: bool, call: &Call<'_>) -> Result<()> {
+        match &self.0 {
+            Some(confirmation) if !in_transaction => confirmation.obtain(call),
+            _ => Ok(()),
+        }
+    }
+}

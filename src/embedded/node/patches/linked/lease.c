@@ -1,0 +1,308 @@
+/* Keeps a leader from answering with data that another leader has changed.
+ *
+ * dqlite answers for as long as it takes itself for the leader. Here a request waits until a majority of the voters has
+ * confirmed the leader: after the request has arrived if its client has asked for that, and otherwise within the last LEASE.
+ * A voter that has confirmed elects nobody within that time (Ongaro, "Consensus: Bridging Theory and Practice", 6.4).
+ *
+ * Raft's answers do not tell which heartbeat they belong to, and one that is late would prove nothing. So the question is a
+ * heartbeat of its own, whose previous index is NONCE plus the time. No follower has that entry. Each version of dqlite then
+ * restarts its election timer, and refuses the heartbeat with that index and its term. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <time.h>
+
+#include "src/protocol.h"
+#include "src/raft/log.h"
+#include "src/raft/recv.h"
+#include "src/raft/tick.h"
+
+#define MILLISECOND UINT64_C(1000000)
+/* ../../election.rs waits for longer than this before it starts an election. */
+#define LEASE (300 * MILLISECOND)
+#define NONCE (UINT64_C(1) << 62)
+/* The upper half of the id of a client that trusts no lease (WANTS_PROOF in src/dqlite/session/consistency.rs). */
+#define WANTS_PROOF UINT64_C(0x4c494e45)
+
+WRAPPED(recvCb);
+WRAPPED(tickCb);
+EXPORTED uint64_t quorate_engine_silence(struct patches *patches);
+
+/* The times of the last question to a voter, and of the last one that it has answered. */
+struct voter {
+	raft_id id;
+	uint64_t asked, confirmed;
+};
+
+struct held_request {
+	struct held_request *next;
+	struct request_call call;
+	uint64_t arrived;
+};
+
+/* Returns nanoseconds. This clock also runs while the machine is suspended. No two calls return the same time. */
+static uint64_t now(struct lease *lease)
+{
+	struct timespec time;
+	clock_gettime(CLOCK_BOOTTIME, &time);
+	uint64_t found = (uint64_t)time.tv_sec * 1000 * MILLISECOND + (uint64_t)time.tv_nsec;
+	return lease->last_time = found > lease->last_time ? found : lease->last_time + 1;
+}
+
+static uint64_t duration(const struct raft *raft)
+{
+	uint64_t most = raft->election_timeout * MILLISECOND / 4 * 3;
+	return most < LEASE ? most : LEASE;
+}
+
+static bool is_other_voter(const struct raft *raft, const struct raft_server *server)
+{
+	return server->role == RAFT_VOTER && server->id != raft->id;
+}
+
+static struct voter *find(struct lease *lease, raft_id id)
+{
+	for (unsigned i = 0; i < lease->count; i++) {
+		if (lease->voters[i].id == id) {
+			return &lease->voters[i];
+		}
+	}
+	return NULL;
+}
+
+/* Returns NULL if there is no memory. */
+static struct voter *find_or_add(struct lease *lease, raft_id id)
+{
+	struct voter *voter = find(lease, id);
+	if (voter == NULL && (voter = realloc(lease->voters, (lease->count + 1) * sizeof *voter)) != NULL) {
+		lease->voters = voter;
+		voter += lease->count++;
+		*voter = (struct voter){ .id = id };
+	}
+	return voter;
+}
+
+/* Reports whether a majority has answered a question that was asked after `time`. */
+static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t time)
+{
+	unsigned voters = 0, confirmations = 0;
+	for (unsigned i = 0; i < raft->configuration.n; i++) {
+		const struct raft_server *server = &raft->configuration.servers[i];
+		if (server->role == RAFT_VOTER) {
+			const struct voter *voter = find(lease, server->id);
+			voters++;
+			confirmations += server->id == raft->id || (voter != NULL && voter->confirmed > time);
+		}
+	}
+	return confirmations > voters / 2;
+}
+
+static void free_question(struct raft_io_send *question, int status)
+{
+	(void)status;
+	free(question);
+}
+
+/* Asks each voter that was not asked after `time`. One that owes an answer is asked again only with `repeats`, so that the
+ * questions to a stopped process do not pile up. */
+static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repeats)
+{
+	for (unsigned i = 0; i < raft->configuration.n; i++) {
+		const struct raft_server *server = &raft->configuration.servers[i];
+		struct voter *voter = is_other_voter(raft, server) ? find_or_add(lease, server->id) : NULL;
+		if (voter == NULL || (voter->confirmed < voter->asked ? !repeats : voter->asked > time)) {
+			continue;
+		}
+		voter->asked = now(lease);
+		struct raft_message message = {
+			.type = RAFT_IO_APPEND_ENTRIES,
+			.server_id = server->id,
+			.server_address = server->address,
+			.append_entries = {
+				.term = raft->current_term,
+				.prev_log_index = NONCE + voter->asked,
+				.prev_log_term = raft->current_term,
+				.leader_commit = raft->commit_index,
+			},
+		};
+		/* A question that is lost is repeated at the next tick. */
+		struct raft_io_send *question = calloc(1, sizeof *question);
+		if (question != NULL && raft->io->send(raft->io, question, &message, free_question) != 0) {
+			free(question);
+		}
+	}
+}
+
+/* Reports whether the node leads, and brings the lease up to date with raft. */
+static bool leads(struct lease *lease, struct raft *raft)
+{
+	if (raft->state != RAFT_LEADER) {
+		return false;
+	}
+	if (lease->term != raft->current_term) {
+		lease->term = raft->current_term;
+		lease->term_began = now(lease);
+		lease->count = 0;
+		lease->transfer_index = 0;
+	}
+	if (raft->transfer != NULL) {
+		lease->transfer_index = logLastIndex(raft->log);
+	}
+	return true;
+}
+
+/* The target of a transfer gets votes at once, even long afterwards, until a majority has an entry that it lacks. */
+static bool may_be_replaced_at_once(const struct lease *lease, const struct raft *raft)
+{
+	return raft->commit_index <= lease->transfer_index;
+}
+
+/* Reports whether the request may take a new snapshot of a database. A transaction keeps the one that it has. */
+static bool may_begin_reading(const struct request_call *call)
+{
+	const struct leader *connection = call->gateway->leader;
+	switch (call->type) {
+	case DQLITE_REQUEST_PREPARE:
+	case DQLITE_REQUEST_EXEC:
+	case DQLITE_REQUEST_QUERY:
+	case DQLITE_REQUEST_EXEC_SQL:
+	case DQLITE_REQUEST_QUERY_SQL:
+		return connection != NULL && sqlite3_txn_state(connection->conn, "main") == SQLITE_TXN_NONE;
+	default:
+		return false;
+	}
+}
+
+enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call)
+{
+	struct lease *lease = &patches->lease;
+	struct raft *raft = &patches->node->raft;
+	/* The only voter confirms itself, at any time. */
+	if (!leads(lease, raft) || is_confirmed(lease, raft, UINT64_MAX) || !may_begin_reading(call)) {
+		return RUN;
+	}
+	uint64_t time = now(lease), span = duration(raft);
+	if (call->gateway->client_id >> 32 != WANTS_PROOF && !may_be_replaced_at_once(lease, raft) && time > span &&
+	    is_confirmed(lease, raft, time - span)) {
+		ask(lease, raft, time - span / 2, false);
+		return RUN;
+	}
+	struct held_request *held = malloc(sizeof *held);
+	if (held == NULL) {
+		return NO_MEMORY;
+	}
+	*held = (struct held_request){ .call = *call, .arrived = time };
+	*(lease->first == NULL ? &lease->first : &lease->last->next) = held;
+	lease->last = held;
+	ask(lease, raft, time, false);
+	return HELD;
+}
+
+void quorate_lease_forget(struct patches *patches, struct gateway *gateway)
+{
+	struct lease *lease = &patches->lease;
+	struct held_request *before = NULL, *held = lease->first;
+	while (held != NULL && held->call.gateway != gateway) {
+		before = held;
+		held = held->next;
+	}
+	if (held != NULL) {
+		*(before == NULL ? &lease->first : &before->next) = held->next;
+		lease->last = held->next == NULL ? before : lease->last;
+		free(held);
+	}
+}
+
+/* Passes on the requests that are confirmed, or all if the node does not lead: dqlite then refuses them itself. */
+static void release(struct lease *lease, struct raft *raft, bool repeats)
+{
+	while (lease->first != NULL && (!leads(lease, raft) || is_confirmed(lease, raft, lease->first->arrived))) {
+		struct held_request held = *lease->first;
+		free(lease->first);
+		lease->first = held.next;
+		if (quorate_handle_request(&held.call, (now(lease) - held.arrived) / MILLISECOND) != 0) {
+			conn__stop(CONTAINER_OF(held.call.gateway, struct conn, gateway));
+		}
+	}
+	if (lease->first != NULL) {
+		ask(lease, raft, lease->last->arrived, repeats);
+	}
+}
+
+/* Takes an answer to a question, unless raft has to learn of a later term from it. */
+static bool take_answer(struct lease *lease, struct raft *raft, const struct raft_message *message)
+{
+	const struct raft_append_entries_result *answer = &message->append_entries_result;
+	if (answer->rejected < NONCE || answer->term > raft->current_term) {
+		return false;
+	}
+	uint64_t asked = answer->rejected - NONCE;
+	struct voter *voter = leads(lease, raft) ? find(lease, message->server_id) : NULL;
+	if (voter != NULL && answer->term == lease->term && asked > lease->term_began && asked > voter->confirmed &&
+	    asked <= voter->asked) {
+		voter->confirmed = asked;
+	}
+	return true;
+}
+
+/* A node that has just started knows no leader, and would vote although it may have confirmed one a moment before. */
+static void wait_for_earlier_lease(struct lease *lease, const struct raft *raft)
+{
+	uint64_t time;
+	while (lease->heard == 0 && (time = now(lease)) < lease->started + duration(raft)) {
+		nanosleep(&(struct timespec){ .tv_nsec = (long)(lease->started + duration(raft) - time) }, NULL);
+	}
+}
+
+void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
+{
+	struct patches *patches = quorate_patches_of(io);
+	if (patches == NULL) {
+		return __real_recvCb(io, message);
+	}
+	struct lease *lease = &patches->lease;
+	struct raft *raft = &patches->node->raft;
+	if (message->type == RAFT_IO_APPEND_ENTRIES) {
+		/* The election timer would begin when the loop last read its clock, which may be before the question. */
+		uv_update_time(&patches->node->loop);
+		lease->heard = now(lease);
+	} else if (message->type == RAFT_IO_REQUEST_VOTE) {
+		wait_for_earlier_lease(lease, raft);
+	}
+	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message)) {
+		__real_recvCb(io, message);
+	}
+	release(lease, raft, false);
+}
+
+void __wrap_tickCb(struct raft_io *io)
+{
+	struct patches *patches = quorate_patches_of(io);
+	/* This notes a transfer before the tick ends it. */
+	if (patches != NULL) {
+		leads(&patches->lease, &patches->node->raft);
+	}
+	__real_tickCb(io);
+	if (patches != NULL) {
+		release(&patches->lease, &patches->node->raft, true);
+	}
+}
+
+/* Returns the milliseconds for which no leader was heard. May be called from any thread. */
+uint64_t quorate_engine_silence(struct patches *patches)
+{
+	struct lease clock = { 0 };
+	uint64_t heard = patches->lease.heard, time = now(&clock);
+	return time > heard ? (time - heard) / MILLISECOND : 0;
+}
+
+void quorate_lease_begin(struct patches *patches)
+{
+	patches->lease.started = now(&patches->lease);
+}
+
+/* No request is held: each connection has been closed. */
+void quorate_lease_end(struct patches *patches)
+{
+	free(patches->lease.voters);
+}
