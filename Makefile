@@ -22,6 +22,7 @@ help:
 	@echo "make quick         the lints and the tests of the core"
 	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
 	@echo "make rust-test     the tests of the crate and the program, with real servers"
+	@echo "make test-long     the tests of outcomes, failovers and large results at their full size"
 	@echo "make test-old-engine  all tests of tests/dqlite and tests/nodes with the system's libdqlite"
 	@echo "make test-debian-13  all tests of tests/dqlite with Debian 13's libdqlite, which it fetches"
 	@echo "make test-damage   damage to each file of a closed directory, at many places"

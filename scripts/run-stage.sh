@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs a target of the Makefile as a stage of `make test`, and notes its time in target/stages/times.
+# Runs a target of the Makefile as a stage of `make test`, and notes its times in target/stages/times.
 #
 #     run-stage.sh shown|logged|idle TARGET [ARGUMENT]...
 #
@@ -28,5 +28,9 @@ status=$?
 [ "$how" = shown ] || cat "$log"
 result=ok
 [ $status = 0 ] || result=FAILED
-printf '== %-16s %5d s  %s\n' "$stage" $(($(date +%s) - start)) $result | tee -a target/stages/times
+# The second line has the user and system time of the children, as 1m2.5s. In a pipe, `times` would have no children.
+times >"$log.times"
+processor=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", ($1 + $3) * 60 + $2 + $4 }' "$log.times")
+printf '== %-19s %5d s, %4d s of processor time  %s\n' "$stage" $(($(date +%s) - start)) "$processor" $result |
+    tee -a target/stages/times
 exit $status

@@ -1,20 +1,23 @@
 # `make test`, its stages and their order, and `make quick`. Included by the Makefile.
 #
-# Tests mostly wait for servers, and compilers never wait. So what is compiled or linted runs beside the tests, at the lowest
-# priority. The tests of C and of Python use one processor each, and run beside each other; all other tests have the machine alone.
+# Tests mostly wait for servers, and compilers never wait. So two or three stages of tests run at a time, and what is compiled or
+# linted runs beside them, at the lowest priority.
 #
-#     test-programs - old-engine-quick - picodata-recordings -+- rust-test - conformance - manual-test - portable-quick - faults-quick
-#     engine -------------------------------------------------+
-#     faults-quick, test-libraries -+- ffi-test - equivalence-quick -+- go-test
-#                                   +- python-test ------------------+
-#     test-programs, engine - test-libraries - go-check - check - conformance-lint
+#     test-programs, engine -+- rust-test -------------------------------------------------------------- go-test
+#                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
+#                            |     +----------------------------------------------------------------+
+#                            |     +- portable-quick - faults-quick - equivalence-quick - python-test
+#                            +- test-libraries - go-check - check - conformance-lint
+#     rust-test, faults-quick, test-libraries - ffi-test
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
-STAGES ?= 3
+STAGES ?= 4
 
-.PHONY: test quick rust-test c-test test-programs test-libraries old-engine-quick test-old-engine test-debian-13 test-engines test-damage
+LAST_STAGES := python-test ffi-test go-test conformance-lint
+
+.PHONY: test test-long quick rust-test c-test test-programs test-libraries old-engine-quick test-old-engine test-debian-13 test-engines test-damage
 .PHONY: test-portable portable-quick equivalence equivalence-quick
 
 # The tests do without the optimisations that take most of a release build.
@@ -24,28 +27,27 @@ test: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
 test: export CARGO_PROFILE_RELEASE_DEBUG = false
 test: install-deps
 	@rm -rf target/stages
-	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) stage/go-test stage/conformance-lint; status=$$?; \
+	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) $(LAST_STAGES:%=stage/%); status=$$?; \
 		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
 		echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/old-engine-quick: stage/test-programs
+stage/rust-test stage/old-engine-quick stage/test-libraries: stage/test-programs stage/engine
 stage/picodata-recordings: stage/old-engine-quick
-stage/rust-test: stage/picodata-recordings stage/engine
-stage/test-libraries: stage/test-programs stage/engine
-stage/conformance: stage/rust-test
+stage/conformance: stage/picodata-recordings
 stage/manual-test: stage/conformance
 stage/portable-quick: stage/manual-test
 stage/faults-quick: stage/portable-quick
-stage/ffi-test stage/python-test: stage/faults-quick stage/test-libraries
-stage/equivalence-quick: stage/ffi-test
-stage/go-test: stage/equivalence-quick stage/python-test stage/go-check
+stage/equivalence-quick: stage/faults-quick
+stage/python-test: stage/equivalence-quick stage/test-libraries
+stage/ffi-test: stage/rust-test stage/faults-quick stage/test-libraries
+stage/go-test: stage/rust-test stage/go-check
 stage/go-check: stage/test-libraries
 stage/check: stage/go-check
 stage/conformance-lint: stage/check stage/conformance
 
-stage/old-engine-quick stage/picodata-recordings stage/manual-test stage/portable-quick: HOW = shown
-stage/test-programs stage/rust-test stage/conformance stage/faults-quick stage/python-test stage/go-test: HOW = shown
-stage/ffi-test stage/equivalence-quick: HOW = logged
+stage/test-programs stage/rust-test: HOW = shown
+stage/old-engine-quick stage/picodata-recordings stage/conformance stage/manual-test stage/portable-quick: HOW = logged
+stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test: HOW = logged
 stage/engine stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
@@ -70,6 +72,12 @@ rust-test: engine
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
 	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- \
 		platform:: process:: net:: $(SKIP_LINUX_ONLY)
+
+# The tests of Rust that `make test` runs with fewer rounds or combinations.
+test-long: export QUORATE_TEST_LONG = 1
+test-long: engine
+	@scripts/install-deps.sh rust
+	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program -- every_outcome every_write a_million_rows
 
 # The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
 # talk to servers that play a script.

@@ -106,6 +106,14 @@ pub fn program_path() -> PathBuf {
         .map_or_else(|| build_directory().join("quorate"), PathBuf::from)
 }
 
+/// Returns `long` in `make test-long`, and `short` otherwise.
+pub fn size<T>(short: T, long: T) -> T {
+    match std::env::var_os("QUORATE_TEST_LONG") {
+        Some(_) => long,
+        None => short,
+    }
+}
+
 /// Compiles a file of `tests/data` into a shared library in `directory` and returns its path.
 pub fn c_library(source: &str, directory: &TempDir) -> PathBuf {
     let path = directory.path().join("library.so");

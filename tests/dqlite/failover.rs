@@ -13,7 +13,6 @@ use crate::common::raw::{Cell, Raw};
 use crate::common::wait_for;
 use quorate::{Batch, Error, Outcome, Pool, Result, TransactionMode};
 
-const ROUNDS: usize = 20;
 /// The time limit of every call.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a call may run past its deadline.
@@ -229,7 +228,7 @@ fn every_write_is_accounted_for_while_leaders_die_and_hang() {
         }
         let _stop = StopOnDrop(&stop);
         let mut own = writer(-1, WriteKind::Autocommit);
-        for round in 0..ROUNDS {
+        for round in 0..crate::common::size(6, 20) {
             recoveries.push(fault(&mut cluster, round % 2 == 0, &mut own));
         }
     });

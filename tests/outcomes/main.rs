@@ -7,6 +7,7 @@
 //! | variable | meaning |
 //! | --- | --- |
 //! | `QUORATE_TEST_SEED` | the seed; 1 unless set |
+//! | `QUORATE_TEST_LONG` | runs three times as many combinations |
 //! | `QUORATE_TEST_ONLY` | runs every combination whose name has all these words, such as `returning first-row` |
 //!
 //! `cargo test --all-features --test outcomes -- --nocapture` prints the figures.

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::case::{Case, Failure};
+use crate::common::size;
 use crate::server::{Database, Server};
 use crate::trial::Bench;
 use crate::verdict::Verdict;
@@ -76,7 +77,7 @@ fn choose(cases: &mut Vec<Case>, database: &Database, seed: u64) {
                 .split_whitespace()
                 .all(|word| name.split(' ').any(|part| part == word))
         }),
-        Err(_) => cases.retain(|case| random.f64() < case.share(database)),
+        Err(_) => cases.retain(|case| random.f64() < case.share(database) * size(0.3, 1.0)),
     }
     assert!(
         !cases.is_empty(),

@@ -219,7 +219,9 @@ fn results_are_written_before_the_input_ends() {
 #[test]
 fn a_million_rows_need_little_memory() {
     let (_cluster, url) = node();
-    for format in ["table", "csv", "json", "list"] {
+    // Only a table holds rows back, for the widths of its columns.
+    let formats = ["table", "csv", "json", "list"].into_iter();
+    for format in formats.take(crate::common::size(1, 4)) {
         let mut child = program()
             .args(["--format", format, &url, &numbers(1_000_000)])
             .stdout(Stdio::piped())
