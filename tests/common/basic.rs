@@ -84,13 +84,25 @@ pub fn run_alone(test: &str) -> bool {
     if std::env::var_os(ALONE).is_some() {
         return true;
     }
-    let status = process::Command::new(std::env::current_exe().unwrap())
+    let done = process::Command::new(std::env::current_exe().unwrap())
         .args([test, "--nocapture", "--test-threads=1"])
         .env(ALONE, "1")
-        .status()
+        .stderr(process::Stdio::inherit())
+        .output()
         .unwrap();
-    assert!(status.success(), "{test} failed in a process of its own");
+    // A name that no test has would succeed too.
+    let output = String::from_utf8_lossy(&done.stdout);
+    assert!(
+        done.status.success() && output.contains(" 1 passed;"),
+        "{test} has not passed in a process of its own: {output}"
+    );
     false
+}
+
+/// Says that a test, or a part of it, cannot run here. The output of `eprintln!` is shown only if a test fails.
+pub fn not_run(reason: &str) {
+    let line = format!("NOT RUN: {reason}\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
 }
 
 /// Returns the directory of the build profile, such as `target/debug`. Tests, benchmarks and examples are one level

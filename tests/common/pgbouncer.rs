@@ -21,20 +21,18 @@ pub struct PgBouncer {
 
 impl PgBouncer {
     /// Starts a PgBouncer that shares `connections` connections to the server among all its clients,
-    /// which log in there as the superuser. If it is not installed, returns `None` and prints that,
-    /// or panics if the environment has `CI`.
-    pub fn start(cluster: &PostgresCluster, connections: usize) -> Option<PgBouncer> {
+    /// which log in there as the superuser.
+    pub fn start(cluster: &PostgresCluster, connections: usize) -> PgBouncer {
         PgBouncer::start_with(&cluster.address(), connections, "")
     }
 
     /// Like `start`, for the server at `address`. `more` are further settings of the database, such as its `pool_mode`.
-    pub fn start_with(address: &str, connections: usize, more: &str) -> Option<PgBouncer> {
+    pub fn start_with(address: &str, connections: usize, more: &str) -> PgBouncer {
         let (server, port) = address.rsplit_once(':').unwrap();
-        if !Path::new(PROGRAM).exists() {
-            assert!(std::env::var_os("CI").is_none(), "{PROGRAM} is missing");
-            eprintln!("SKIPPED: {PROGRAM} is missing: install Debian's package pgbouncer");
-            return None;
-        }
+        assert!(
+            Path::new(PROGRAM).exists(),
+            "{PROGRAM} is missing: run `make install-deps`"
+        );
         let directory = TempDir::new();
         let host = loopback();
         let file = directory.path().join("pgbouncer.ini");
@@ -64,7 +62,7 @@ impl PgBouncer {
         wait_for("a PgBouncer that is ready", DEADLINE, || {
             TcpStream::connect((&*bouncer.host, PORT)).ok()
         });
-        Some(bouncer)
+        bouncer
     }
 
     /// Returns a connection string that ends with these options.

@@ -13,11 +13,11 @@ const SYSTEM: [&str; 2] = ["--library", "libdqlite.so.0"];
 /// Returns the version of one part of the engine, or says why the test cannot run.
 fn built(part: &str) -> Option<String> {
     if std::env::var_os("QUORATE_LIBDQLITE").is_some() {
-        eprintln!("NOT RUN: QUORATE_LIBDQLITE names another libdqlite than the engine");
+        quorate_testing::not_run("QUORATE_LIBDQLITE names another libdqlite than the engine");
         return None;
     }
     let Ok(components) = fs::read_to_string(build_directory().join("engine/components")) else {
-        eprintln!("NOT RUN: there is no engine; `make engine` builds it");
+        quorate_testing::not_run("there is no engine; `make engine` builds it");
         return None;
     };
     let line = components.lines().find_map(|line| line.strip_prefix(part));
@@ -96,7 +96,7 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
         statements.push("DELETE FROM t ORDER BY n DESC LIMIT 1");
         statements.push("UPDATE t SET n = -n ORDER BY n LIMIT 2 OFFSET 1");
     } else {
-        eprintln!("NOT RUN: LIMIT in UPDATE and DELETE, without which the engine was built");
+        quorate_testing::not_run("LIMIT in UPDATE and DELETE, without which the engine was built");
     }
     let [ours, theirs] = [engine, system].map(|pool| {
         for sql in &statements {

@@ -312,8 +312,8 @@ fn root_does_not_lock_out_the_owner() {
         || !directory.path().ancestors().all(is_open)
         || chown(data(&directory), Some(OWNER), Some(OWNER)).is_err()
     {
-        return println!(
-            "NOT RUN: it needs root, and a temporary directory that another user can have"
+        return quorate_testing::not_run(
+            "it needs root, and a temporary directory that another user can have",
         );
     }
     for _ in 0..2 {

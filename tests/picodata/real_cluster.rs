@@ -58,7 +58,7 @@ impl Cluster {
         let mut numbers = version.split('.').map(|part| part.parse::<u32>().ok());
         let has = (numbers.next(), numbers.next()) >= (Some(Some(26)), Some(Some(1)));
         if !has {
-            eprintln!("skipped: {version} has no blocks");
+            quorate_testing::not_run(&format!("{version} has no blocks"));
         }
         has
     }

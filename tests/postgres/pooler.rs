@@ -11,11 +11,11 @@ use quorate::{Batch, Pool, Result, TransactionMode, Value};
 const TABLES: &str = "CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE TABLE journal (id int, m mood); \
     CREATE TABLE orders (id int); INSERT INTO orders SELECT generate_series(0, 99)";
 
-fn start() -> Option<(PostgresCluster, PgBouncer)> {
+fn start() -> (PostgresCluster, PgBouncer) {
     let cluster = PostgresCluster::start(&PostgresOptions::new());
     cluster.sql(TABLES);
-    let bouncer = PgBouncer::start(&cluster, 2)?;
-    Some((cluster, bouncer))
+    let bouncer = PgBouncer::start(&cluster, 2);
+    (cluster, bouncer)
 }
 
 /// Runs `work` in four pools at once, with the number of each.
@@ -43,9 +43,7 @@ fn write(pool: &Pool, number: i64, id: i64) -> Result<()> {
 
 #[test]
 fn without_a_cache_every_call_runs_its_own_statement() {
-    let Some((cluster, bouncer)) = start() else {
-        return;
-    };
+    let (cluster, bouncer) = start();
     in_four_pools(&bouncer, "statement_cache=0", |pool, number| {
         for id in 0..100 {
             write(pool, number, id).unwrap();
@@ -65,9 +63,7 @@ fn without_a_cache_every_call_runs_its_own_statement() {
 /// Covers queries, batches, transactions, types that must be looked up, and the results of `prepare`.
 #[test]
 fn without_a_cache_everything_else_works() {
-    let Some((_cluster, bouncer)) = start() else {
-        return;
-    };
+    let (_cluster, bouncer) = start();
     in_four_pools(&bouncer, "statement_cache=0", |pool, number| {
         for round in 0..20 {
             let id = number * 1000 + round;
@@ -125,9 +121,7 @@ fn a_prepared_statement_is_never_run_for_another_process() {
         }
         return;
     }
-    let Some((cluster, bouncer)) = start() else {
-        return;
-    };
+    let (cluster, bouncer) = start();
     let processes: Vec<Child> = (0..4)
         .map(|number| {
             let mut command = Command::new(std::env::current_exe().unwrap());

@@ -39,9 +39,7 @@ fn a_cancel_request_stays_open_until_it_is_passed_on() {
     let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     for (mode, closes_pool) in MODES.into_iter().zip([false, true]) {
         let proxy = Proxy::start(&cluster.address());
-        let Some(bouncer) = PgBouncer::start_with(proxy.address(), 4, mode) else {
-            return;
-        };
+        let bouncer = PgBouncer::start_with(proxy.address(), 4, mode);
         let (pool, other) = (open(&bouncer, ""), open(&bouncer, ""));
         let mut neighbour = other.acquire().unwrap();
         neighbour.exec("BEGIN", ()).unwrap();
@@ -79,9 +77,7 @@ fn start_up_parameters_hold_for_every_user_and_nothing_else_does() {
     let settings = "SELECT concat_ws(' ', current_setting('TimeZone'), current_setting('DateStyle'),
         current_setting('application_name'), current_setting('work_mem'), to_regclass('pg_temp.mine'))";
     for mode in MODES {
-        let Some(bouncer) = PgBouncer::start_with(&cluster.address(), 1, mode) else {
-            return;
-        };
+        let bouncer = PgBouncer::start_with(&cluster.address(), 1, mode);
         let options =
             "application_name=shop&startup_parameters=TimeZone%3DAsia/Tokyo%20DateStyle%3DISO,DMY";
         for reset in ["auto", "always", "explicit"] {
@@ -106,9 +102,7 @@ fn start_up_parameters_hold_for_every_user_and_nothing_else_does() {
 #[test]
 fn what_a_function_has_set_ends_with_its_session() {
     let cluster = start();
-    let Some(bouncer) = PgBouncer::start_with(&cluster.address(), 1, MODES[0]) else {
-        return;
-    };
+    let bouncer = PgBouncer::start_with(&cluster.address(), 1, MODES[0]);
     let pool = open(&bouncer, "");
     assert_eq!(text(&pool, "SELECT enter()"), "8");
     assert_ne!(
@@ -123,9 +117,7 @@ fn what_a_function_has_set_ends_with_its_session() {
 #[test]
 fn other_clients_keep_the_settings_of_the_pooler() {
     let cluster = start();
-    let Some(bouncer) = PgBouncer::start_with(&cluster.address(), 1, CONNECT_QUERY) else {
-        return;
-    };
+    let bouncer = PgBouncer::start_with(&cluster.address(), 1, CONNECT_QUERY);
     let other = open(&bouncer, "");
     let disguised = with_plausible_keys(&bouncer.url("statement_cache=0"));
     let all = ["SELECT public.own()", "RESET ROLE", "SET app.tenant = 8"];

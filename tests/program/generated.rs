@@ -19,18 +19,17 @@ const COMMANDS: [&str; 10] = [
 
 fn quorate(arguments: &[&str]) -> String {
     let program = env!("CARGO_BIN_EXE_quorate");
-    output(Command::new(program).args(arguments), "").expect("the program is built")
+    output(Command::new(program).args(arguments), "")
 }
 
-/// Runs a program on a text and returns its output, or `None` if it is not
-/// installed. The program must succeed.
-fn output(command: &mut Command, input: &str) -> Option<String> {
+/// Runs a program on a text and returns its output. The program must succeed.
+fn output(command: &mut Command, input: &str) -> String {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .ok()?;
+        .unwrap_or_else(|error| panic!("{command:?}: {error}; run `make install-deps`"));
     let mut stdin = child.stdin.take().expect("it is piped");
     // If a program does not read its input, its status shows it.
     let _ = stdin.write_all(input.as_bytes());
@@ -38,7 +37,7 @@ fn output(command: &mut Command, input: &str) -> Option<String> {
     let done = child.wait_with_output().expect("it runs");
     let errors = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success() && errors.is_empty(), "{errors}");
-    Some(String::from_utf8_lossy(&done.stdout).into_owned())
+    String::from_utf8_lossy(&done.stdout).into_owned()
 }
 
 #[test]
@@ -78,7 +77,6 @@ fn bash_completes_commands_options_and_their_values() {
              _quorate quorate \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[*]}}\""
         );
         output(Command::new("bash").args(["--norc", "-s"]), &asked)
-            .map(|text| text.trim().to_owned())
     };
     for (words, expected) in [
         (
@@ -92,11 +90,7 @@ fn bash_completes_commands_options_and_their_values() {
         // No completions of ours, so that bash offers files.
         ("restore back", ""),
     ] {
-        assert_eq!(
-            completed(words).as_deref().unwrap_or(expected),
-            expected,
-            "{words}"
-        );
+        assert_eq!(completed(words).trim(), expected, "{words}");
     }
 }
 
@@ -104,9 +98,8 @@ fn bash_completes_commands_options_and_their_values() {
 fn fish_and_zsh_accept_their_completions() {
     let script = quorate(&["--generate", "fish"]);
     let asked = format!("{script}\ncomplete -C 'quorate sql --for'");
-    if let Some(told) = output(Command::new("fish").arg("--no-config"), &asked) {
-        assert!(told.starts_with("--format\tOutput format"), "{told}");
-    }
+    let told = output(Command::new("fish").arg("--no-config"), &asked);
+    assert!(told.starts_with("--format\tOutput format"), "{told}");
     output(
         Command::new("zsh").args(["-f", "-n"]),
         &quorate(&["--generate", "zsh"]),
