@@ -37,7 +37,7 @@ use crate::connection::{Connection, Statement, transaction};
 use crate::error::{Error, ErrorKind, Result};
 use crate::pool::capabilities::TypedParams;
 use crate::pool::driver::Session;
-use crate::sql::TransactionMode;
+use crate::sql::{Text, TransactionMode};
 use crate::value::row::{self, Cell, ColumnIndex, Columns};
 
 /// A connection that is used like a `postgres::Client`.
@@ -187,7 +187,7 @@ impl<C: AsMut<Connection>> Client<C> {
         sql: &S,
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<u64> {
-        let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
+        let (connection, sql) = (self.connection.as_mut(), &Text::new(sql.as_ref()));
         let done = connection.reported(sql, None, |connection| {
             connection.run(sql, |session, call| {
                 typed(session)?.exec_own(sql, params, call)
@@ -207,7 +207,7 @@ impl<C: AsMut<Connection>> Client<C> {
         sql: &S,
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>> {
-        let (connection, sql) = (self.connection.as_mut(), sql.as_ref());
+        let (connection, sql) = (self.connection.as_mut(), &Text::new(sql.as_ref()));
         connection.report_begin(sql, None);
         let types = connection.start_reading(sql, |session, call| {
             typed(session)?.query_own(sql, params, call)

@@ -39,7 +39,7 @@ use crate::postgres::server_error::ServerError;
 use crate::postgres::value::decode::{Form, read_row};
 use crate::postgres::value::numeric;
 use crate::sql;
-use crate::sql::{Dialect, Placeholders, against_sqlite};
+use crate::sql::{Dialect, Facts, Placeholders, Text, against_sqlite};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 use crate::value::row::{Cell, Row};
@@ -153,9 +153,9 @@ pub fn statements(data: &[u8]) {
             assert!(start >= end && !statement.is_empty());
             end = start + statement.len();
         }
-        assert_eq!(sql::statements_end(text, dialect), end);
-        sql::transaction_effect(text, dialect);
-        sql::is_rollback(text, dialect);
+        let facts = Facts::of(text, dialect);
+        assert_eq!((facts.keyword, facts.verb), (shape.keyword, shape.verb));
+        assert!(facts.is_empty() || facts.without_end(text).len() == end);
         sql::command_and_table(text, dialect);
         let shown = sql::redacted(text, dialect, 64);
         assert!(shown.len() <= 64 + " …".len(), "{text:?}");
@@ -357,16 +357,16 @@ fn use_session(session: &mut dyn Session) {
         }
     };
     for _ in 0..2 {
-        let queried = session.query("SELECT a, b FROM t", none, call);
+        let queried = session.query(&Text::new("SELECT a, b FROM t"), none, call);
         note(queried.and_then(|()| read_all(session, call)));
         note(
             session
-                .exec("INSERT INTO t VALUES (1)", none, call)
+                .exec(&Text::new("INSERT INTO t VALUES (1)"), none, call)
                 .map(drop),
         );
         note(
             session
-                .exec("DELETE FROM t; DELETE FROM t", none, call)
+                .exec(&Text::new("DELETE FROM t; DELETE FROM t"), none, call)
                 .map(drop),
         );
         let mut batch = Batch::new();
@@ -380,13 +380,21 @@ fn use_session(session: &mut dyn Session) {
                 step => note(step.map(drop)),
             }
         }
-        note(session.query("SELECT a FROM t", none, call));
+        note(session.query(&Text::new("SELECT a FROM t"), none, call));
         if !session.try_close_rows() {
             note(session.close_rows(call));
         }
         note(session.ping(call));
-        note(session.exec("SELECT a FROM t", none, call).map(drop));
-        let queried = session.query("INSERT INTO t VALUES (1) RETURNING a", none, call);
+        note(
+            session
+                .exec(&Text::new("SELECT a FROM t"), none, call)
+                .map(drop),
+        );
+        let queried = session.query(
+            &Text::new("INSERT INTO t VALUES (1) RETURNING a"),
+            none,
+            call,
+        );
         note(queried);
         note(session.close_rows(call));
         session.idle();
@@ -471,7 +479,8 @@ pub fn login(data: &[u8]) {
 pub fn dqlite_session(data: &[u8]) {
     let (socket, _peer) = socket(data);
     let channel = Channel::new(socket, VERSION, 1 << 20);
-    match DqliteSession::open(channel, "node", "db", 8, None, &call()) {
+    let texts = std::sync::Arc::new(sql::Texts::new(Dialect::Sqlite));
+    match DqliteSession::open(channel, "node", "db", 8, texts, None, &call()) {
         Ok(mut session) => use_session(&mut session),
         Err(error) => assert!(!error.to_string().is_empty()),
     }

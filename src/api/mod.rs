@@ -5,4 +5,8 @@ mod dqlite;
 pub(crate) mod pool;
 #[cfg(feature = "sqlite-store")]
 mod restore;
+mod servers;
 pub(crate) mod sharding_key;
+
+#[cfg(test)]
+mod tests;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::api::servers::Servers;
 use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
@@ -106,7 +107,7 @@ impl Pool {
                 home::check_not_sqlite_file(&config)?;
                 Box::new(home::backend(&config, Arc::clone(&cluster))?) as Box<dyn Backend>
             }
-            Database::Picodata => crate::picodata::backend(&config, Arc::clone(&cluster))?,
+            Database::Picodata => Box::new(Servers::new(&config, Arc::clone(&cluster))?),
         };
         let backend = match config.pool.exactly_once {
             true => Box::new(ReceiptBackend::new(&config, backend)),

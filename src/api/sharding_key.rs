@@ -12,6 +12,7 @@ use crate::net::deadline::Deadline;
 use crate::net::single_flight::Turn;
 use crate::pool::capabilities::{Instances, TableSharding};
 use crate::pool::driver::RoutingHint;
+use crate::sql::Text;
 use crate::value::params::Params;
 
 /// The columns by which the rows of a Picodata table are spread over the instances. The key computes the bucket of a
@@ -163,7 +164,7 @@ impl Pool {
         };
         let mut connection =
             self.acquire_for_call_within(RoutingHint::Any, Some(deadline), cancel)?;
-        connection.run("", |session, call| {
+        connection.run(&Text::none(), |session, call| {
             sharding.read_table(table, session, call)
         })
     }

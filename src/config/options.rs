@@ -11,6 +11,7 @@ use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, field, limit, name, path, positive,
     positive_count, switch, text, word, words,
 };
+use crate::config::postgres::Scheme;
 use crate::config::{Config, Database, SessionReset, bad, dqlite, node, postgres};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
@@ -200,7 +201,10 @@ pub(super) fn check_known(
         return Ok(());
     }
     let fault = match all().any(|entry| entry.name == name) {
-        true => format!("is {name}, which is not an option for {}", named(database)),
+        true if database == Database::Dqlite => {
+            format!("is {name}, which is not an option for dqlite")
+        }
+        true => format!("is {name}, which is an option for dqlite only"),
         false if may_be_secret(name, value, previous) => "is not known".to_owned(),
         false => format!("is not known: {name:?}"),
     };
@@ -224,15 +228,15 @@ fn may_be_secret(name: &str, value: &str, previous: Option<&str>) -> bool {
 }
 
 /// Returns the option called `name`. Fails if the database does not have it.
-fn find(database: Database, name: &str) -> Result<&'static OptionEntry> {
-    options(database)
+fn find(config: &Config, name: &str) -> Result<&'static OptionEntry> {
+    options(config.database)
         .find(|entry| entry.name == name)
-        .ok_or_else(|| unknown(name, database))
+        .ok_or_else(|| unknown(name, config))
 }
 
 /// Returns the value of the option called `name`, written as [`set`] accepts it.
 pub(super) fn get(config: &Config, name: &str) -> Result<Option<String>> {
-    Ok((find(config.database, name)?.get)(config))
+    Ok((find(config, name)?.get)(config))
 }
 
 /// Sets the option called `name` for the program. An error shows the value, unless it may be a secret.
@@ -260,7 +264,7 @@ fn set_or(
     value: &str,
     explain: impl FnOnce(&str) -> String,
 ) -> Result<()> {
-    let entry = find(config.database, name)?;
+    let entry = find(config, name)?;
     (entry.set)(config, value).map_err(|fault| match fault {
         Fault::Whole(error) => error.context(format_args!("the option {name}")),
         Fault::Expected(wanted) => bad(explain(wanted)),
@@ -282,7 +286,8 @@ pub(super) fn changed(config: &Config, default: &Config) -> Vec<(&'static str, S
         .collect()
 }
 
-fn unknown(name: &str, database: Database) -> Error {
+fn unknown(name: &str, config: &Config) -> Error {
+    let database = config.database;
     if places(database).contains(&name) {
         return bad(format!(
             "{name} is not an option: it can only be given in the connection string"
@@ -290,7 +295,7 @@ fn unknown(name: &str, database: Database) -> Error {
     }
     let of = match all().any(|entry| entry.name == name) {
         false => String::new(),
-        true => format!(" for {}", named(database)),
+        true => format!(" for {}", named(config)),
     };
     bad(format!(
         "there is no option {name:?}{of}{}",
@@ -298,10 +303,11 @@ fn unknown(name: &str, database: Database) -> Error {
     ))
 }
 
-fn named(database: Database) -> &'static str {
-    match database {
-        Database::Dqlite => "dqlite",
-        Database::Picodata => "Picodata",
+fn named(config: &Config) -> &'static str {
+    match (config.database, config.postgres.scheme) {
+        (Database::Dqlite, _) => "dqlite",
+        (Database::Picodata, Scheme::Picodata) => "Picodata",
+        (Database::Picodata, Scheme::Postgres) => "PostgreSQL",
     }
 }
 

@@ -10,8 +10,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::pool::node_pool::Lease;
-use crate::sql;
-use crate::sql::Dialect;
+use crate::sql::Text;
 use crate::value::convert::FromRow;
 use crate::value::params::{BatchItem, OwnedParams, Params};
 use crate::value::row::{Columns, Row};
@@ -488,7 +487,7 @@ impl Connection {
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;
-            self.run_until(deadline, now, "", Reads::Whole, |_, _| Ok(()))?;
+            self.run_until(deadline, now, &Text::none(), Reads::Whole, |_, _| Ok(()))?;
             self.next_call = Some(deadline);
         }
         let open = self
@@ -497,24 +496,26 @@ impl Connection {
             .as_mut()
             .filter(|one| one.in_transaction());
         let by_savepoint = open.map(Lease::was_begun_by_savepoint);
-        self.start_reading("", |session, call| match batch.stops_at_error {
+        self.start_reading(&Text::none(), |session, call| match batch.stops_at_error {
             false => session.start_batch(batch.items(), call),
             true => (session.postgres_protocol())
                 .ok_or_else(without_postgres_protocol)?
                 .start_batch_until_error(batch.items(), call),
         })?;
-        let dialect = self.dialect();
+        let may_end = |item: &BatchItem, by_savepoint| {
+            let facts = self.session.texts().facts_of(&item.sql);
+            // INSERT OR ROLLBACK ends the transaction if it fails, and the statements after it are then applied at once.
+            facts.may_end_transaction(by_savepoint) || facts.names_rollback
+        };
         // If the batch is sent outside of a transaction, all of it may be applied.
-        self.session.batch_may_end = Some(by_savepoint.is_none_or(|by_savepoint| {
-            // Many batches repeat one statement, which is checked once.
-            let mut before = "";
-            batch.items().iter().any(|item| {
-                let is_new = *std::mem::replace(&mut before, &*item.sql) != *item.sql;
-                is_new
-                    && (sql::may_end_transaction(&item.sql, dialect, by_savepoint)
-                        || dialect == Dialect::Sqlite && names_rollback(&item.sql))
-            })
-        }));
+        let may_end = by_savepoint.is_none_or(|by_savepoint| {
+            // Many batches repeat one statement, which is looked up once.
+            let mut equals = batch
+                .items()
+                .chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
+            equals.any(|equal| may_end(&equal[0], by_savepoint))
+        });
+        self.session.batch_may_end = Some(may_end);
         Ok(())
     }
 
@@ -551,14 +552,6 @@ impl Connection {
             }
             self.lose_transaction();
         }
-        self.session.judge("", error)
+        self.session.judge(&Text::none(), error)
     }
-}
-
-/// Reports whether a text contains ROLLBACK anywhere. INSERT OR ROLLBACK ends the transaction if it fails, and the
-/// statements after it in a batch are then applied at once.
-fn names_rollback(sql: &str) -> bool {
-    const WORD: &[u8] = b"rollback";
-    let mut parts = sql.as_bytes().windows(WORD.len());
-    parts.any(|part| part.eq_ignore_ascii_case(WORD))
 }

@@ -9,7 +9,7 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::pool::copying::{CopyRequest, CopyStart, Copying, RowEncoder, no_copy, not_copying};
-use crate::sql::{self, CopyDirection, Dialect};
+use crate::sql::{CopyDirection, Dialect, Text};
 use crate::value::ValueRef;
 
 /// The number of bytes that are sent at once.
@@ -69,9 +69,9 @@ impl Connection {
             return Err(no_copy("dqlite"));
         }
         // A rollback that is given as the text must not end a COPY that runs.
-        self.leave_copy("")?;
+        self.leave_copy(&Text::none())?;
         self.report_steps(request.sql, 1);
-        let start = self.start_reading(request.sql, |session, call| {
+        let start = self.start_reading(&Text::new(request.sql), |session, call| {
             session
                 .copying()
                 .ok_or_else(not_copying)?
@@ -226,7 +226,7 @@ impl Connection {
                 &call,
             )
         });
-        let done = done.map_err(|error| self.session.judge("", error));
+        let done = done.map_err(|error| self.session.judge(&Text::none(), error));
         copy.end = match &done {
             Ok(count) => count.map(Ok),
             Err(error) => {
@@ -292,9 +292,9 @@ impl Connection {
 
     /// Makes way for a call that runs `sql`. While a COPY runs, that can only be a rollback.
     #[cold]
-    pub(super) fn leave_copy(&mut self, sql: &str) -> Result<()> {
+    pub(super) fn leave_copy(&mut self, sql: &Text<'_>) -> Result<()> {
         let runs = self.copy.as_ref().is_some_and(|copy| copy.end.is_none());
-        if runs && !sql::is_rollback(sql, self.dialect()) {
+        if runs && !self.session.texts().facts(sql).is_rollback() {
             return Err(Error::new(
                 ErrorKind::Misuse,
                 "a COPY runs on the connection; finish or abort it first, or use another connection",

@@ -12,6 +12,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, Session};
 use crate::pool::node_pool::Lease;
+use crate::sql::Text;
 use crate::value::params::ParamsRef;
 
 /// How long the clean-up in a drop (closing rows, rolling back) may take before the connection is closed
@@ -121,7 +122,7 @@ impl Connection {
     }
 
     /// Runs a statement that undoes something, within the limits of [`clean_up_until`](Connection::clean_up_until).
-    pub(super) fn undo_until(&mut self, end: Option<Deadline>, sql: &str) {
+    pub(super) fn undo_until(&mut self, end: Option<Deadline>, sql: &Text<'_>) {
         if self.session.lease.is_none() {
             return;
         }
@@ -188,8 +189,8 @@ impl Connection {
     /// return to the savepoint, and is lost with its connection.
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
         let end = clean_up_deadline(DROP_TIMEOUT, self.deadline);
-        for statement in undo_statements(depth) {
-            self.undo_until(Some(end), &statement);
+        for (sql, facts) in undo_statements(depth) {
+            self.undo_until(Some(end), &Text::known(&sql, facts));
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::net::deadline::Deadline;
 use crate::pool::capabilities::{GatheredInserts, InsertPlan, MasterRows};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
+use crate::sql::Text;
 use crate::value::Value;
 use crate::value::params::BatchItem;
 
@@ -117,7 +118,7 @@ impl Connection {
         if !instances.gathers_rows() {
             return Ok(None);
         }
-        let planned = self.run("", |session, call| {
+        let planned = self.run(&Text::none(), |session, call| {
             let inserts = session.gathered_inserts();
             let planned = inserts.map(|inserts| inserts.plan_insert(rows, is_first, call));
             let plan = match planned {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::config::GroupCommit;
 use crate::connection::Connection;
+use crate::connection::last_group::LastGroup;
 use crate::connection::reporter::{self, Reporter};
 use crate::connection::transaction_state::TransactionState;
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -12,10 +13,10 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::{Shared, SingleWriter};
-use crate::pool::driver::{ExecResult, RoutingHint, Session, read_rows};
+use crate::pool::driver::{ExecResult, RoutingHint, Session, read_rows, schema_version};
 use crate::pool::groups::{Alone, Runner};
 use crate::pool::inner::PoolInner;
-use crate::sql::{self, Tables};
+use crate::sql::{Dialect, Keyword, LONG_TEXT, Tables, Text};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::{system, thread};
@@ -32,9 +33,8 @@ const MAX_TRIPS: u32 = 4;
 
 /// The size of a text and its values from which on a write runs alone, in bytes. Copying it would cost more than sharing
 /// saves.
-const MAX_SIZE: usize = 32 * 1024;
+const MAX_SIZE: usize = LONG_TEXT;
 
-pub(crate) const SCHEMA_VERSION: &str = "PRAGMA schema_version";
 pub(crate) const DEFINITIONS: &str = "SELECT tbl_name, sql FROM sqlite_master WHERE type <> 'index' \
                                       UNION ALL SELECT tbl_name, sql FROM sqlite_temp_master WHERE type <> 'index'";
 
@@ -53,13 +53,17 @@ pub(crate) fn exec(
     mut deadline: Option<Deadline>,
     cancel: Option<&CancelHandle>,
 ) -> Result<ExecResult> {
-    let (mut _alone, mut waited) = (None, Duration::ZERO);
+    let mut waited = Duration::ZERO;
     let (hint, mut reporter) = (
         RoutingHint::Statement(sql, params),
         Reporter::of(pool, cancel),
     );
-    let may_join = pool.config.group_commit() != GroupCommit::Off && sql::begins_write(sql);
-    if may_join && pool.check_open().is_ok() {
+    let sql = &Text::new(sql);
+    let may_join = pool.config.group_commit() != GroupCommit::Off && takes_turns(pool, sql);
+    let may_join = may_join && pool.check_open().is_ok();
+    // Most writes meet no other one, and need no deadline before their checkout.
+    let mut turn = may_join.then(|| pool.groups.try_alone()).flatten();
+    if may_join && turn.is_none() {
         let _running = cancel.and_then(CancelHandle::enter);
         let call = Call::within(*deadline.insert(pool.begin(deadline, None).0), cancel);
         match join(pool, sql, params, &call, &mut reporter, || {}) {
@@ -69,27 +73,42 @@ pub(crate) fn exec(
                 }
                 return result;
             }
-            Turn::Alone(alone, time) => (_alone, waited) = (alone, time),
+            Turn::Alone(alone, time) => (turn, waited) = (alone, time),
         }
     }
     let mut connection = Connection::check_out_with(pool, hint, deadline, cancel, reporter)?;
-    connection.session.waited_for_group = waited;
-    connection.reported(sql, Some(params), |connection| {
+    connection.session.group = LastGroup::has_left(waited);
+    let result = connection.reported(sql, Some(params), |connection| {
         connection.run(sql, |session, call| session.exec(sql, params, call))
-    })
+    });
+    // The next write finds the session in the pool.
+    drop(connection);
+    drop(turn);
+    result
+}
+
+/// Reports whether a text begins with INSERT, UPDATE, DELETE or REPLACE. One that begins with WITH may never end, and
+/// would keep the others waiting.
+fn takes_turns(pool: &PoolInner, sql: &Text<'_>) -> bool {
+    let first = match sql.len() < LONG_TEXT {
+        true => pool.backend.texts().facts(sql).keyword,
+        // Only its session remembers such a text.
+        false => Keyword::first(sql, Dialect::Sqlite),
+    };
+    first.is_dml()
 }
 
 impl Connection {
     /// Reports whether `sql` takes its turn by [`join_group`](Connection::join_group).
     #[inline]
-    pub(super) fn joins_groups(&self, sql: &str) -> bool {
+    pub(super) fn joins_groups(&self, sql: &Text<'_>) -> bool {
         self.session.pool.config.group_commit() == GroupCommit::On
             && self.session.transaction == TransactionState::Sound
             && !self.session.is_submitted
             && !self.session.lost_session_state
             && !self.in_transaction()
             && !self.session.peek().is_some_and(Session::has_session_state)
-            && sql::begins_write(sql)
+            && takes_turns(&self.session.pool, sql)
     }
 
     /// Runs a write in a group, if others are under way. Its session returns to the pool meanwhile, since the runner may
@@ -104,9 +123,9 @@ impl Connection {
         let (reporter, leave) = (&mut session.reporter, || session.lease = None);
         let turn = join(&session.pool, sql, params, &call, reporter, leave);
         match &turn {
-            Turn::Done(result) => session.shared = result.as_ref().ok().copied(),
+            Turn::Done(result) => session.group = LastGroup::has_run(result.as_ref().ok().copied()),
             Turn::Alone(_, waited) => {
-                session.waited_for_group = *waited;
+                session.group = LastGroup::has_left(*waited);
                 self.next_call = Some(deadline);
             }
         }
@@ -138,7 +157,8 @@ fn join(
     let halves = limits.into_iter().flatten().map(|limit| limit / 2);
     let wait = halves.fold(MAX_WAIT, Duration::min);
     let is_small = sql.len().saturating_add(size(params)) < MAX_SIZE;
-    if wait.is_zero() || !is_small || call.check().is_err() || !groups.may_share(sql) {
+    let may_share = || groups.may_share(&pool.backend.texts().get(sql));
+    if wait.is_zero() || !is_small || call.check().is_err() || !may_share() {
         return Turn::Alone(None, Duration::ZERO);
     }
     before_wait();
@@ -199,7 +219,7 @@ fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
         let mut connection =
             Connection::check_out_with(pool, RoutingHint::Any, deadline, None, None)?;
         // By this text the runner takes its turn among the calls that wait for the write lock.
-        last = connection.run("BEGIN IMMEDIATE", |session, _| {
+        last = connection.run(&Text::begin_immediate(), |session, _| {
             let Ran { size, waiting } = std::mem::take(&mut last);
             match size > 1 || pool.groups.waiting() > 0 {
                 true => run_group(pool, session, size + waiting),
@@ -236,7 +256,10 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
             break tables;
         }
     };
-    let group = pool.groups.take(tokens, |sql| tables.let_share(sql));
+    let texts = pool.backend.texts();
+    let group = pool.groups.take(tokens, |sql| {
+        (texts.get(sql).names_in_write()).is_some_and(|write| tables.let_share(write))
+    });
     let writes = group.writes();
     let size = writes.len();
     if size == 0 {
@@ -253,7 +276,8 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
     for (result, write) in results.iter_mut().zip(&writes) {
         // The group has undone all of it, and FAIL keeps a part.
         if matches!(result, Shared::Done(Err(error)) if error.kind() == ErrorKind::Constraint && error.outcome() == Outcome::Rejected)
-            && tables.may_keep_rows(&write.sql)
+            && (texts.get(&write.sql).names_in_write())
+                .is_some_and(|write| tables.may_keep_rows(write))
         {
             *result = Shared::Alone;
         }
@@ -281,14 +305,7 @@ fn read_tables(
     session: &mut dyn Session,
     call: &Call<'_>,
 ) -> Result<Arc<Tables>> {
-    let mut version = None;
-    read_rows(session, SCHEMA_VERSION, call, |row| {
-        if let [ValueRef::Int(number)] = row {
-            version = Some(*number);
-        }
-    })?;
-    let missing = || Error::new(ErrorKind::Protocol, "the schema has no version");
-    pool.groups.tables(version.ok_or_else(missing)?, || {
+    pool.groups.tables(schema_version(session, call)?, || {
         let mut definitions = Vec::new();
         read_rows(session, DEFINITIONS, call, |row| {
             if let [ValueRef::Text(table), ValueRef::Text(sql)] = row {

@@ -13,7 +13,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result, RowOutcome, RowOutcomes};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
-use crate::sql::{Dialect, TransactionMode};
+use crate::sql::{Dialect, Text, TransactionMode};
 use crate::value::ValueRef;
 use crate::value::params::{Params, ParamsRef};
 
@@ -125,10 +125,11 @@ impl Many {
         sql: &str,
         sets: &[&[ValueRef<'_>]],
     ) -> Result<()> {
+        let text = &Text::new(sql);
         let done = match self.separately {
             true => Ok(None),
-            false => connection.run(sql, |session, call| match session.typed_params() {
-                Some(session) => session.exec_each(sql, sets, call),
+            false => connection.run(text, |session, call| match session.typed_params() {
+                Some(session) => session.exec_each(text, sets, call),
                 None => Ok(None),
             }),
         };
@@ -353,9 +354,11 @@ impl Connection {
     }
 
     fn may_roll_back(&mut self, sql: &str) -> Result<bool> {
-        self.run("", |session, call| match session.single_writer() {
-            Some(writer) => writer.may_roll_back(sql, call),
-            None => Ok(false),
+        self.run(&Text::none(), |session, call| {
+            match session.single_writer() {
+                Some(writer) => writer.may_roll_back(&Text::new(sql), call),
+                None => Ok(false),
+            }
         })
     }
 

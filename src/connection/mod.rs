@@ -8,7 +8,7 @@
 //! | `retry` | whether a whole transaction is retried, and when |
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
-//! | `group` | writes of several callers that share a commit |
+//! | `group` | writes of several callers that share a commit; `last_group`: what a connection keeps of one |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
@@ -23,6 +23,7 @@ pub(crate) mod copy_streams;
 mod drain;
 mod gather;
 pub(crate) mod group;
+mod last_group;
 pub(crate) mod many;
 pub(crate) mod notifications;
 mod recovery;
@@ -52,7 +53,7 @@ use crate::net::stream::Submission;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
-use crate::sql::Dialect;
+use crate::sql::{Dialect, Text};
 use crate::value::convert::FromRow;
 use crate::value::params::{Params, ParamsRef};
 
@@ -164,7 +165,7 @@ impl Connection {
             self.abort_copy();
         }
         if self.is_open_on_server() {
-            self.undo_until(self.deadline, "ROLLBACK");
+            self.undo_until(self.deadline, &Text::rollback());
         }
         self.session.transaction = TransactionState::Sound;
         self.session.begun = Begun::No;
@@ -232,14 +233,18 @@ impl Connection {
     ///
     /// The server's error, or the error that kept the statement from reaching the server.
     pub fn exec(&mut self, sql: impl AsRef<str>, params: impl Params) -> Result<ExecResult> {
-        let sql = sql.as_ref();
+        self.exec_text(&Text::new(sql.as_ref()), params)
+    }
+
+    #[inline]
+    fn exec_text(&mut self, sql: &Text<'_>, params: impl Params) -> Result<ExecResult> {
         params.with_values(|params| {
             self.reported(sql, Some(params), |own| own.exec_values(sql, params))
         })
     }
 
     #[inline]
-    fn exec_values(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<ExecResult> {
+    fn exec_values(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Result<ExecResult> {
         if self.session.transaction != TransactionState::Sound {
             let verified = self.verify_transaction(self.next_deadline());
             if let Some(lost) = self.session.transaction.lost() {
@@ -276,6 +281,7 @@ impl Connection {
 
     #[inline]
     pub(crate) fn start_query(&mut self, sql: &str, params: impl Params) -> Result<()> {
+        let sql = &Text::new(sql);
         params.with_values(|params: ParamsRef<'_>| {
             self.report_begin(sql, Some(params));
             let started = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
@@ -315,7 +321,9 @@ impl Connection {
     /// The error that the server reports for this text.
     pub fn prepare(&mut self, sql: impl Into<Arc<str>>) -> Result<Statement> {
         let sql = sql.into();
-        let description = self.run("", |session, call| session.prepare(&sql, call))?;
+        let description = self.run(&Text::none(), |session, call| {
+            session.prepare(&Text::new(&sql), call)
+        })?;
         Ok(Statement {
             sql,
             parameters: description.parameters,
@@ -329,7 +337,7 @@ impl Connection {
     ///
     /// The server's error, or the error that kept it from responding.
     pub fn ping(&mut self) -> Result<()> {
-        self.run("", |session, call| session.ping(call))
+        self.run(&Text::none(), |session, call| session.ping(call))
     }
 
     /// Makes one call on the session, and retries it on another one if the first cannot have applied it.
@@ -337,7 +345,7 @@ impl Connection {
     /// An error is judged by `sql`, which is empty for a call that runs no statement.
     pub(crate) fn run<R>(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         let (deadline, now) = self.begin_run()?;
@@ -365,7 +373,7 @@ impl Connection {
         &mut self,
         deadline: Deadline,
         now: Moment,
-        sql: &str,
+        sql: &Text<'_>,
         reads: Reads,
         operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
@@ -397,7 +405,7 @@ impl Connection {
     /// deadline.
     pub(crate) fn start_reading<R>(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         self.reading = self.deadline;
@@ -417,6 +425,7 @@ impl Connection {
         params: ParamsRef<'_>,
     ) -> Option<(&mut Socket, bool)> {
         self.session.ready()?;
+        let sql = &Text::new(sql);
         if self.copy.is_some()
             || self.joins_groups(sql)
             || self.session.lease.as_mut()?.meets_writers(sql)

@@ -10,7 +10,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::Session;
 use crate::pool::inbox::{Inbox, Notification, lost, no_notifications};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, Facts, Text};
 
 const CHANNELS: &str = "SELECT count(*) FROM pg_catalog.pg_listening_channels()";
 /// The longest name of a channel, in bytes. LISTEN would cut a longer one, which `pg_notify` refuses.
@@ -45,7 +45,8 @@ impl Connection {
             return Err(Error::new(ErrorKind::Misuse, text));
         }
         let sql = format!("LISTEN \"{}\"", channel.replace('"', "\"\""));
-        self.exec(sql, ()).map(drop)
+        self.exec_text(&Text::known(&sql, Facts::of_listen(channel)), ())
+            .map(drop)
     }
 
     /// Returns the next notification, and waits for it until `deadline`. Returns `None` if there is none by then.
@@ -66,7 +67,7 @@ impl Connection {
     ) -> Result<Option<Notification>> {
         let until = deadline.into();
         self.session.pool.check_open()?;
-        self.leave_copy("")?;
+        self.leave_copy(&Text::none())?;
         let inbox = self.inbox().ok_or_else(|| no_notifications("dqlite"))?;
         if let Some(kept) = inbox.take() {
             return kept.map(Some);

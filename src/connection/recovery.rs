@@ -1,5 +1,5 @@
-//! The session of a connection: opened when it is needed, and replaced when it breaks. Statements are retried here,
-//! and only here, except for those that a PostgreSQL session retries itself (`postgres/run`), and many rows (`skipped`).
+//! The session of a connection: opened when it is needed, and replaced when it breaks. A statement is retried
+//! here on another session. ARCHITECTURE.md lists the other loops that retry.
 //!
 //! - A statement is retried only if it cannot have been applied: either the server has said "not leader", which it
 //!   does before it runs anything, or the last byte of the request has not left this process, which the stream knows
@@ -14,17 +14,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::connection::last_group::LastGroup;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::{Begun, TransactionState};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::driver::{ExecResult, NextRow, RoutingHint, Session};
+use crate::pool::driver::{NextRow, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
 use crate::pool::writers::Writer;
+use crate::sql::{Text, Texts};
 use crate::system;
 
 /// The first pause before a statement that met a lock is retried, and the longest.
@@ -51,10 +53,7 @@ pub(super) struct RecoveringSession {
     pub(super) lost_session_state: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
-    /// The result of the last statement, if a group has run it. There is no session then.
-    pub(super) shared: Option<ExecResult>,
-    /// How much of the next statement's `busy_timeout` is used up.
-    pub(super) waited_for_group: Duration,
+    pub(super) group: LastGroup,
     /// `Some` if the pool wants reports of statements.
     pub(super) reporter: Option<Box<Reporter>>,
 }
@@ -76,10 +75,13 @@ impl RecoveringSession {
             by_savepoint: false,
             lost_session_state: false,
             is_submitted: false,
-            shared: None,
-            waited_for_group: Duration::ZERO,
+            group: LastGroup::default(),
             reporter,
         }
+    }
+
+    pub(super) fn texts(&self) -> &Texts {
+        self.pool.backend.texts()
     }
 
     pub(super) fn peek(&self) -> Option<&dyn Session> {
@@ -102,15 +104,14 @@ impl RecoveringSession {
     /// applied. `sql` is empty for a call that runs no statement, or several.
     pub(super) fn attempt<R>(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         call: &Call<'_>,
         mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         let mut retries = Retries {
-            waited: std::mem::take(&mut self.waited_for_group),
+            waited: self.group.end(),
             ..Retries::default()
         };
-        self.shared = None;
         self.note_ended();
         loop {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
@@ -331,7 +332,8 @@ impl RecoveringSession {
     pub(super) fn next_row(&mut self) -> Result<NextRow> {
         let Some(lease) = &mut self.lease else {
             return self
-                .shared
+                .group
+                .result()
                 .map(|_| NextRow::End)
                 .ok_or_else(closed_by_error);
         };
@@ -428,7 +430,7 @@ impl<'a> Retries<'a> {
 
     /// Wakes the next writer after a statement has succeeded, if that has released the write lock.
     #[cold]
-    fn end_turn(&mut self, lease: &mut Lease, sql: &str, was_in_transaction: bool) {
+    fn end_turn(&mut self, lease: &mut Lease, sql: &Text<'_>, was_in_transaction: bool) {
         if let Some(writer) = self.writer.take() {
             writer.succeeded();
         }

@@ -26,6 +26,7 @@ use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::groups::Sendings;
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
+use crate::sql::Text;
 use crate::system;
 use crate::value::params::{BatchItem, OwnedParams, Params, ParamsRef};
 
@@ -378,7 +379,7 @@ impl Connection {
     fn begin_statement(&mut self, sql: &str, params: Option<ParamsRef<'_>>, sets: u64) {
         if self.copy.is_some() {
             // A rollback ends a COPY, which is reported first. Any other statement gets its error when it runs.
-            drop(self.leave_copy(sql));
+            drop(self.leave_copy(&Text::new(sql)));
         }
         if let Some(reporter) = &mut self.session.reporter {
             reporter.begin_call(self.next_call.is_some());
@@ -411,7 +412,7 @@ impl Connection {
     #[inline(never)]
     fn begin_rows(&mut self, error: Option<&Error>) {
         let written = self.written().rows_affected;
-        if error.is_some() || self.session.shared.is_some() {
+        if error.is_some() || self.session.group.result().is_some() {
             return self
                 .session
                 .end_statement(error.map_or(Ok(Some(written)), Err));

@@ -9,6 +9,7 @@ use crate::connection::recovery::RecoveringSession;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, NextRow, Session};
+use crate::sql::Text;
 use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
 use crate::value::row::{Columns, Row};
@@ -250,7 +251,7 @@ impl Connection {
     /// Passes rows to `take` while it returns true, within the bounds of one call. Returns false if there
     /// are no more rows.
     pub(crate) fn advance_while(&mut self, take: &mut dyn FnMut(&Row<'_>) -> bool) -> Result<bool> {
-        if self.session.shared.is_some() {
+        if self.session.group.result().is_some() {
             return Ok(false);
         }
         let mut rows = 0;
@@ -320,7 +321,7 @@ impl Connection {
     /// Returns the result of the statement whose response is being read, if it returns no rows.
     pub(crate) fn written(&self) -> ExecResult {
         let own = self.session.peek().map(Session::written);
-        own.or(self.session.shared).unwrap_or_default()
+        own.or(self.session.group.result()).unwrap_or_default()
     }
 
     #[inline]
@@ -340,7 +341,7 @@ impl Connection {
     }
 
     fn try_close_rows(&mut self) -> Result<()> {
-        if self.session.shared.is_some()
+        if self.session.group.result().is_some()
             || self.session.read(|session| Ok(session.try_close_rows()))?
         {
             return Ok(());
@@ -370,7 +371,7 @@ impl Connection {
     fn judge_reading(&mut self, error: Error) -> Error {
         match self.session.batch_may_end {
             Some(_) => error,
-            None => self.session.judge("", error),
+            None => self.session.judge(&Text::none(), error),
         }
     }
 
@@ -425,6 +426,7 @@ impl Connection {
     #[inline(never)]
     fn start_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
         self.report_begin(sql, Some(params));
+        let sql = &Text::new(sql);
         let started = self.begin_run().and_then(|(deadline, now)| {
             // This is one call: the row and the rest of the response have no timeouts of their own.
             self.reading = Some(deadline);

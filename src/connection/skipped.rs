@@ -13,6 +13,7 @@ use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, Session};
+use crate::sql::Text;
 use crate::value::params::BatchItem;
 
 /// The statements of a batch that its session no longer has.
@@ -78,7 +79,7 @@ impl Skipped {
         let mut backoff = Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1);
         loop {
             call.check()?;
-            let step = recovering.attempt("", call, |session, call| {
+            let step = recovering.attempt(&Text::none(), call, |session, call| {
                 session.start_batch(std::slice::from_ref(&item), call)?;
                 next_step(session, call)
             });

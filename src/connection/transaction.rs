@@ -12,7 +12,7 @@ use crate::connection::retry::Attempts;
 use crate::connection::rows::Held;
 use crate::connection::transaction_state::{AUTOCOMMIT_ERROR, Begun};
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::sql::{Dialect, TransactionMode};
+use crate::sql::{Dialect, Facts, Keyword, Text, TransactionMode};
 
 /// A transaction. It can do everything that a [`Connection`] can, and is rolled back if it is dropped without
 /// [`commit`](Transaction::commit).
@@ -42,15 +42,18 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
     if connection.begin_later()? {
         return Ok(());
     }
-    let begin = match (connection.dialect(), mode) {
-        (Dialect::Postgres | Dialect::PostgresEscaping, _) => "BEGIN",
+    let mode = match (connection.dialect(), mode) {
+        (Dialect::Postgres | Dialect::PostgresEscaping, _) => TransactionMode::Deferred,
         (Dialect::Sqlite, TransactionMode::Configured) => {
-            let config = &connection.session.pool.config.dqlite;
-            config.transaction_mode.statement()
+            connection.session.pool.config.dqlite.transaction_mode
         }
-        (Dialect::Sqlite, mode) => mode.statement(),
+        (Dialect::Sqlite, mode) => mode,
     };
-    if let Err(error) = connection.exec(begin, ()) {
+    let facts = match mode {
+        TransactionMode::Deferred => Facts::BEGIN,
+        _ => Facts::BEGIN_LOCKED,
+    };
+    if let Err(error) = connection.exec_text(&Text::known(mode.statement(), facts), ()) {
         // It may have run before the call ended. The caller's next statement must not become a part of it.
         if connection.session.transaction.lost().is_none() {
             connection.roll_back();
@@ -347,7 +350,7 @@ pub(crate) fn commit(connection: &mut Connection) -> Result<()> {
     if connection.end_unsent("COMMIT")? {
         return Ok(());
     }
-    let error = match connection.exec("COMMIT", ()) {
+    let error = match connection.exec_text(&Text::commit(), ()) {
         Ok(_) => {
             connection.session.begun = Begun::No;
             return Ok(());
@@ -375,7 +378,7 @@ pub(crate) fn rollback(connection: &mut Connection) -> Result<()> {
     if connection.end_unsent("ROLLBACK")? {
         return Ok(());
     }
-    let rolled_back = connection.exec("ROLLBACK", ()).map(|_| ());
+    let rolled_back = connection.exec_text(&Text::rollback(), ()).map(|_| ());
     match rolled_back {
         Ok(()) => connection.session.begun = Begun::No,
         Err(_) => connection.roll_back(),
@@ -385,32 +388,42 @@ pub(crate) fn rollback(connection: &mut Connection) -> Result<()> {
 
 /// Sets savepoint number `depth`.
 pub(crate) fn set_savepoint(connection: &mut Connection, depth: u32) -> Result<()> {
-    connection
-        .exec(format!("SAVEPOINT quorate_{depth}"), ())
-        .map(|_| ())
+    run_own(connection, about_savepoint(Keyword::Savepoint, depth))
 }
 
 /// Keeps the changes since savepoint number `depth`.
 pub(crate) fn release_savepoint(connection: &mut Connection, depth: u32) -> Result<()> {
-    connection
-        .exec(format!("RELEASE quorate_{depth}"), ())
-        .map(|_| ())
+    run_own(connection, about_savepoint(Keyword::Release, depth))
 }
 
 /// Undoes the changes since savepoint number `depth`, and removes it.
 pub(crate) fn undo_savepoint(connection: &mut Connection, depth: u32) -> Result<()> {
-    for statement in undo_statements(depth) {
-        connection.exec(statement, ())?;
-    }
-    Ok(())
+    let mut statements = undo_statements(depth).into_iter();
+    statements.try_for_each(|statement| run_own(connection, statement))
 }
 
 /// Returns the statements that undo the changes since savepoint number `depth`, and remove it.
-pub(crate) fn undo_statements(depth: u32) -> [String; 2] {
-    [
-        format!("ROLLBACK TO quorate_{depth}"),
-        format!("RELEASE quorate_{depth}"),
-    ]
+pub(super) fn undo_statements(depth: u32) -> [(String, Facts); 2] {
+    [Keyword::Rollback, Keyword::Release].map(|keyword| about_savepoint(keyword, depth))
+}
+
+fn about_savepoint(keyword: Keyword, depth: u32) -> (String, Facts) {
+    let words = match keyword {
+        Keyword::Savepoint => "SAVEPOINT",
+        Keyword::Release => "RELEASE",
+        _ => "ROLLBACK TO",
+    };
+    let name = format!("quorate_{depth}");
+    (
+        format!("{words} {name}"),
+        Facts::of_savepoint(keyword, &name),
+    )
+}
+
+fn run_own(connection: &mut Connection, (sql, facts): (String, Facts)) -> Result<()> {
+    connection
+        .exec_text(&Text::known(&sql, facts), ())
+        .map(drop)
 }
 
 /// Runs a transaction until it is committed or has failed for good. `judge` returns the [`Error`] that decides about

@@ -18,8 +18,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::driver::{ExecResult, Session};
-use crate::sql;
-use crate::sql::{Dialect, Effect};
+use crate::sql::{Dialect, Effect, Text};
 use crate::value::params::ParamsRef;
 
 /// SQLite's code for a BEGIN within a transaction, and for a COMMIT or ROLLBACK outside of one (vdbe.c,
@@ -171,7 +170,7 @@ impl RecoveringSession {
     #[inline(never)]
     pub(super) fn run_first<'c, R>(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         call: &Call<'c>,
         retries: &mut Retries<'c>,
         operation: &mut impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
@@ -185,7 +184,7 @@ impl RecoveringSession {
             .deferred_begin()
             .is_some_and(|one| one.begin_with(sql))
         {
-            return match session.exec("BEGIN", ParamsRef::Positional(&[]), call) {
+            return match session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) {
                 Ok(_) => {
                     self.begun = Begun::At(session.transactions_ended());
                     Ok(None)
@@ -290,7 +289,7 @@ impl RecoveringSession {
             return Ok(());
         };
         let session = lease.session()?;
-        let Err(error) = session.exec("BEGIN", ParamsRef::Positional(&[]), call) else {
+        let Err(error) = session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) else {
             // The transaction that has just begun ends with the connection.
             self.transaction = TransactionState::Lost(match check {
                 NeedsCheck::Statement => Lost::Ended,
@@ -318,19 +317,19 @@ impl RecoveringSession {
     ///
     /// In a transaction, an error is retryable if the whole transaction may be run again, and its message says so.
     #[cold]
-    pub(super) fn judge(&mut self, sql: &str, error: Error) -> Error {
+    pub(super) fn judge(&mut self, sql: &Text<'_>, error: Error) -> Error {
         let error = self.judged(sql, error);
         self.last_error = (self.begun != Begun::No).then(|| error.copy());
         error
     }
 
-    fn judged(&mut self, sql: &str, error: Error) -> Error {
-        let dialect = self.pool.config.dialect();
+    fn judged(&mut self, sql: &Text<'_>, error: Error) -> Error {
         let is_unknown = error.outcome() == Outcome::Unknown;
+        let facts = is_unknown.then(|| self.texts().facts(sql));
         if self.transaction == TransactionState::Lost(Lost::Undone)
-            && is_unknown
-            && sql::may_end_transaction(sql, dialect, self.by_savepoint)
-            && !sql::is_rollback(sql, dialect)
+            && facts.is_some_and(|facts| {
+                facts.may_end_transaction(self.by_savepoint) && !facts.is_rollback()
+            })
         {
             self.transaction = TransactionState::Lost(Lost::InDoubt);
         }
@@ -346,7 +345,7 @@ impl RecoveringSession {
             _ if is_open && error.is_retryable() => {
                 error.and("roll the transaction back and run it again as a whole")
             }
-            _ if is_unknown && !is_open && sql::is_begin(sql, dialect) => {
+            _ if !is_open && facts.is_some_and(|facts| facts.is_begin()) => {
                 error.with_outcome(Outcome::NotSent)
             }
             _ => error,
@@ -403,8 +402,13 @@ impl Connection {
 
     /// Returns the result of a statement after the transaction was lost: a rollback ends the transaction, anything
     /// else fails.
-    pub(super) fn after_lost_transaction(&mut self, sql: &str, lost: Lost) -> Result<ExecResult> {
-        if sql::is_rollback(sql, self.dialect()) {
+    pub(super) fn after_lost_transaction(
+        &mut self,
+        sql: &Text<'_>,
+        lost: Lost,
+    ) -> Result<ExecResult> {
+        let facts = self.session.texts().facts(sql);
+        if facts.is_rollback() {
             self.session.transaction = TransactionState::Sound;
             if self.session.begun != Begun::No {
                 self.session.begun = Begun::Ended;
@@ -412,7 +416,7 @@ impl Connection {
             self.session.drop_broken();
             return Ok(ExecResult::default());
         }
-        let commits = sql::transaction_effect(sql, self.dialect()) == Effect::End;
+        let commits = facts.effect == Effect::End;
         let error = lost.error();
         Err(if lost == Lost::InDoubt && commits {
             error.with_outcome(Outcome::Unknown)

@@ -15,6 +15,7 @@ use crate::net::single_flight::{SingleFlight, Turn};
 use crate::node_store::{MemoryNodeStore, NodeInfo, NodeStore};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::sql::Texts;
 
 /// A backend that remembers the leader, and looks it up again after losing it.
 pub(crate) struct DqliteBackend {
@@ -158,6 +159,10 @@ impl DqliteBackend {
 }
 
 impl Backend for DqliteBackend {
+    fn texts(&self) -> &Arc<Texts> {
+        self.prober.texts()
+    }
+
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
         self.leader(target.ask, call).map(Some)
     }

@@ -17,7 +17,7 @@ use crate::net::dial::Dialer;
 use crate::net::tls::TlsMode;
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::driver::Session;
-use crate::sql::Placeholders;
+use crate::sql::{Dialect, Placeholders, Texts};
 
 /// The settings for connecting to nodes, and for opening the database on the leader.
 #[derive(Clone)]
@@ -35,6 +35,7 @@ pub(crate) struct Prober {
     schema_changes: Arc<AtomicU64>,
     /// `Some` for `consistency=linearizable`.
     confirmations: Option<Arc<Confirmations>>,
+    texts: Arc<Texts>,
 }
 
 /// The address of the leader, and the session that was opened on it.
@@ -72,7 +73,12 @@ impl Prober {
             convert_types: config.dqlite.convert_types,
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
+            texts: Arc::new(Texts::new(Dialect::Sqlite)),
         })
+    }
+
+    pub(crate) fn texts(&self) -> &Arc<Texts> {
+        &self.texts
     }
 
     pub(crate) fn logger(&self) -> &Logger {
@@ -220,12 +226,20 @@ impl Prober {
     fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
         let (name, cache) = (&self.name, self.statement_cache);
         let confirmations = self.confirmations.as_deref();
-        let session = DqliteSession::open(channel, address, name, cache, confirmations, call)?
-            .check_name(&self.name, call)?
-            .with_logger(self.logger.clone())
-            .with_busy_timeout(self.busy_timeout)
-            .with_forms(self.placeholders, self.convert_types)
-            .with_schema_changes(Arc::clone(&self.schema_changes));
+        let session = DqliteSession::open(
+            channel,
+            address,
+            name,
+            cache,
+            Arc::clone(&self.texts),
+            confirmations,
+            call,
+        )?
+        .check_name(&self.name, call)?
+        .with_logger(self.logger.clone())
+        .with_busy_timeout(self.busy_timeout)
+        .with_forms(self.placeholders, self.convert_types)
+        .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
     }
 }

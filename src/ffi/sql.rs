@@ -101,7 +101,7 @@ fn read(text: &str, dialect: Dialect) -> quorate_sql {
         },
         answers_rows: shape.is_query() || tag == "TABLE",
         changes_rows: shape.verb.is_dml(),
-        may_end_transaction: sql::may_end_transaction(text, dialect, true),
+        may_end_transaction: sql::may_end_transaction(text, dialect),
         reserved: [0; 4],
     }
 }

@@ -1,13 +1,12 @@
 //! The backend of a Picodata pool: finds the instances of the cluster, which are its endpoints, and the one that is
 //! nearest to the rows of a call.
 //!
-//! Only its answers tell which server a connection string leads to. So every pool for this protocol begins here, and
-//! leaves its calls to a [`PostgresBackend`] if the servers have no topology.
+//! Only its answers tell which server a connection string leads to. So this backend also finds that out, and chooses the
+//! [`PostgresBackend`] for the pool if the servers have no topology.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::config::Config;
@@ -28,8 +27,9 @@ use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
-use crate::postgres::outcome::picodata::is_misdirected;
+use crate::postgres::picodata::outcome::is_misdirected;
 use crate::postgres::server::Server;
+use crate::sql::Texts;
 use crate::topology::{InstanceState, Snapshot};
 
 /// The time limit for one instance to return the topology, before another one is asked.
@@ -45,12 +45,10 @@ const COMPARED: usize = 64;
 pub(crate) struct PicodataBackend {
     cluster: Arc<Cluster>,
     sharding: Sharding,
-    postgres: PostgresBackend,
+    pub(crate) postgres: PostgresBackend,
     /// The servers from which the topology is read, if not from the instances themselves.
     service: Option<(Login, Vec<String>)>,
     seeds: Vec<String>,
-    /// Whether calls use the seeds as substitutes for each other.
-    has_substitutes: AtomicBool,
     logger: Logger,
     scheme: Scheme,
     topology: bool,
@@ -87,6 +85,7 @@ impl PicodataBackend {
         // A single host is the only endpoint, whichever server it is.
         let is_only = !own.topology && config.hosts.len() == 1;
         if is_only {
+            postgres.choose();
             cluster.apply(Cluster::of_hosts(&[postgres.hosts.name().to_string()]));
         }
         Ok(PicodataBackend {
@@ -95,7 +94,6 @@ impl PicodataBackend {
             sharding,
             service,
             seeds: config.hosts.clone(),
-            has_substitutes: AtomicBool::new(is_only),
             logger: config.logger.clone(),
             scheme: own.scheme,
             topology: own.topology,
@@ -108,7 +106,7 @@ impl PicodataBackend {
 
     /// Reports whether the hosts are substitutes for each other, and one endpoint.
     fn has_substitutes(&self) -> bool {
-        self.has_substitutes.load(Ordering::Acquire)
+        self.postgres.is_chosen()
     }
 
     /// Reports whether the servers are those of a Picodata cluster. The scheme decides as long as none has responded.
@@ -159,7 +157,7 @@ impl PicodataBackend {
 
     /// Makes calls use the hosts as substitutes for each other.
     fn serve_substitutes(&self) {
-        self.has_substitutes.store(true, Ordering::Release);
+        self.postgres.choose();
         let name = self.postgres.hosts.name().to_string();
         self.cluster.apply(Cluster::of_hosts(&[name]));
     }
@@ -394,9 +392,6 @@ impl PicodataBackend {
 
 impl Backend for PicodataBackend {
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
-        if self.has_substitutes() {
-            return self.postgres.route(target, call);
-        }
         let lost = Cell::new(false);
         let choose = || {
             self.cluster.choose(target, |snapshot| {
@@ -431,9 +426,6 @@ impl Backend for PicodataBackend {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
-        if self.has_substitutes() {
-            return self.postgres.connect(endpoint, attempt, call);
-        }
         Ok(Box::new(self.postgres.login.connect(
             endpoint.into(),
             attempt,
@@ -446,13 +438,10 @@ impl Backend for PicodataBackend {
             error.kind(),
             ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Protocol | ErrorKind::Timeout
         );
-        speaks_against_it && self.topology && !self.has_substitutes()
+        speaks_against_it && self.topology
     }
 
-    fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
-        if self.has_substitutes() {
-            return self.postgres.refresh(ask, call);
-        }
+    fn refresh(&self, _ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
         self.source_login().check_ever_refused()?;
         match self.cluster.is_known() {
             true if self.topology => self.read_topology(call),
@@ -460,6 +449,10 @@ impl Backend for PicodataBackend {
             // If only calls read the topology, all of them might end before it is known.
             false => self.ensure_discovered(call),
         }
+    }
+
+    fn texts(&self) -> &Arc<Texts> {
+        self.postgres.texts()
     }
 
     fn reset(&self) {

@@ -8,22 +8,11 @@
 //! | `refusals` | tells which errors of connecting may pass |
 //! | `sharding` | computes the bucket of a row, and finds the instance that has it |
 
-mod backend;
+pub(crate) mod backend;
 pub(crate) mod discovery;
 mod nearest;
 mod refusals;
 pub(crate) mod sharding;
-
-use std::sync::Arc;
-
-use crate::config::Config;
-use crate::error::Result;
-use crate::pool::cluster::Cluster;
-use crate::pool::driver::Backend;
-
-pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<Box<dyn Backend>> {
-    Ok(Box::new(backend::PicodataBackend::new(config, cluster)?))
-}
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
 use crate::pool::inbox::Inbox;
-use crate::sql::RowInsert;
+use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};
 
@@ -124,7 +124,7 @@ pub(crate) trait SingleWriter {
     fn address(&self) -> &str;
 
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
-    fn needs_write_lock(&mut self, sql: &str) -> bool;
+    fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool;
 
     /// Returns for how long a statement that meets the lock is retried.
     fn busy_timeout(&mut self) -> std::time::Duration;
@@ -137,7 +137,7 @@ pub(crate) trait SingleWriter {
 
     /// Reports whether a conflict of the write `sql` may end the open transaction, or that cannot be known before it has
     /// run once. Asks the server once in a transaction.
-    fn may_roll_back(&mut self, sql: &str, call: &Call<'_>) -> Result<bool>;
+    fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool>;
 
     /// Rolls back the transaction, and returns false if an error has ended it before. The session is broken if this fails.
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool>;
@@ -152,7 +152,7 @@ pub(crate) trait SingleWriter {
     /// Nothing was applied.
     fn exec_recorded(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
@@ -275,15 +275,19 @@ pub(crate) trait Asynchronous {
 pub(crate) trait TypedParams {
     /// Like [`exec`](Session::exec), for one statement.
     #[cfg(feature = "postgres")]
-    fn exec_own(&mut self, sql: &str, params: OwnParams<'_>, call: &Call<'_>)
-    -> Result<ExecResult>;
+    fn exec_own(
+        &mut self,
+        sql: &Text<'_>,
+        params: OwnParams<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult>;
 
     /// Like [`query`](Session::query). All columns are blobs with the bytes that the server sent; their types are
     /// returned.
     #[cfg(feature = "postgres")]
     fn query_own(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: OwnParams<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<[postgres_types::Type]>>;
@@ -292,7 +296,7 @@ pub(crate) trait TypedParams {
     /// does not support this; nothing was run then.
     fn exec_each(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         sets: &[&[ValueRef<'_>]],
         call: &Call<'_>,
     ) -> Result<Option<ExecResult>>;

@@ -13,6 +13,7 @@ use crate::pool::capabilities::{
     SingleWriter, TypedParams,
 };
 use crate::pool::copying::Copying;
+use crate::sql::{Facts, Text, Texts};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::row::{Cell, Columns, Row};
@@ -39,6 +40,9 @@ pub(crate) trait Backend: Send + Sync + 'static {
 
     /// Reads the topology again. Called on the worker thread. Blocks until `call` ends at the latest.
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()>;
+
+    /// Returns what is known of the texts that the pool has run, which its sessions share.
+    fn texts(&self) -> &Arc<Texts>;
 
     /// Closes the backend's own connections, and forgets every result that it would return without asking a server.
     /// Never blocks.
@@ -255,23 +259,33 @@ pub(crate) trait Session: Send {
     fn accept_session_state(&mut self) {}
 
     /// Prepares a statement, unless it is prepared already.
-    fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description>;
+    fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description>;
 
     /// Runs statements and discards their rows, if any.
-    fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult>;
+    fn exec(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult>;
 
     /// Runs one statement and keeps its rows for reading.
-    fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()>;
+    fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()>;
 
     /// Like [`query`](Session::query), for a caller that reads only the first row.
-    fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+    fn query_first(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
         self.query(sql, params, call)
     }
 
     /// Sends a statement ahead of the next call, which must be [`exec`](Session::exec) or [`query`](Session::query)
     /// with the same text and parameters. That call completes the work and takes the response. Returns `None` if
     /// nothing was sent, because the statement takes more than one round trip or cannot be sent. Never blocks.
-    fn submit(&mut self, _sql: &str, _params: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(&mut self, _sql: &Text<'_>, _params: ParamsRef<'_>) -> Option<Submission> {
         None
     }
 
@@ -372,10 +386,37 @@ pub(crate) trait Session: Send {
     fn close(self: Box<Self>) {}
 }
 
-/// Passes every row of a query to `take`.
+/// Passes every row of a SELECT of the driver to `take`.
 pub(crate) fn read_rows(
     session: &mut dyn Session,
     query: &str,
+    call: &Call<'_>,
+    take: impl FnMut(&[ValueRef<'_>]),
+) -> Result<()> {
+    read_text(session, &Text::known(query, Facts::QUERY), call, take)
+}
+
+pub(crate) const SCHEMA_VERSION: &str = "PRAGMA schema_version";
+
+/// Returns the number that SQLite counts up with each change of the schema.
+pub(crate) fn schema_version(session: &mut dyn Session, call: &Call<'_>) -> Result<i64> {
+    let mut version = None;
+    read_text(
+        session,
+        &Text::known(SCHEMA_VERSION, Facts::PRAGMA),
+        call,
+        |row| {
+            if let [ValueRef::Int(number)] = row {
+                version = Some(*number);
+            }
+        },
+    )?;
+    version.ok_or_else(|| Error::new(ErrorKind::Protocol, "the schema has no version"))
+}
+
+fn read_text(
+    session: &mut dyn Session,
+    query: &Text<'_>,
     call: &Call<'_>,
     mut take: impl FnMut(&[ValueRef<'_>]),
 ) -> Result<()> {

@@ -17,7 +17,7 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::pool::capabilities::{Shared, Tokens};
 use crate::pool::driver::ExecResult;
-use crate::sql::Tables;
+use crate::sql::{Scanned, Tables};
 use crate::value::params::BatchItem;
 
 /// The most writes in a group. More hardly raise the rate, and make each caller wait longer.
@@ -116,12 +116,12 @@ impl Groups {
     }
 
     /// Reports whether a write may be able to share. The runner decides that, by the tables as they are then.
-    pub(crate) fn may_share(&self, sql: &str) -> bool {
+    pub(crate) fn may_share(&self, text: &Scanned) -> bool {
         let known = self.tables.lock().as_ref().and_then(|known| {
             let is_trusted = Moment::recent().since(known.checked) < TABLES_TRUSTED;
             is_trusted.then(|| Arc::clone(&known.tables))
         });
-        known.unwrap_or_default().let_share(sql)
+        (text.names_in_write()).is_some_and(|write| known.unwrap_or_default().let_share(write))
     }
 
     /// Returns the tables of this version of the schema, and calls `read` if they are not known.

@@ -26,6 +26,7 @@ use crate::pool::queue::{Queue, Refusal};
 use crate::pool::stats::Counters;
 use crate::pool::writers::Writers;
 use crate::process;
+use crate::sql::Text;
 use crate::system;
 use crate::thread;
 
@@ -114,12 +115,12 @@ impl Lease {
 
     /// Reports whether `sql` needs the write lock while other calls of the pool wait for it.
     #[inline]
-    pub(crate) fn meets_writers(&mut self, sql: &str) -> bool {
+    pub(crate) fn meets_writers(&mut self, sql: &Text<'_>) -> bool {
         !self.writers().is_empty() && self.needs_write_lock(sql)
     }
 
     /// See [`SingleWriter::needs_write_lock`].
-    pub(crate) fn needs_write_lock(&mut self, sql: &str) -> bool {
+    pub(crate) fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.single_writer()
             .is_some_and(|one| one.needs_write_lock(sql))
     }

@@ -16,6 +16,7 @@ use crate::pool::inner::PoolInner;
 use crate::pool::limit;
 use crate::pool::node_pool::{Lease, NodePool, OpeningPermit, Unavailable};
 use crate::pool::queue::Queue;
+use crate::sql::Text;
 use crate::thread;
 use crate::value::params::ParamsRef;
 
@@ -316,7 +317,7 @@ pub(crate) fn run_on_connect(
 ) -> Result<()> {
     for sql in statements.iter() {
         session
-            .exec(sql, ParamsRef::Positional(&[]), call)
+            .exec(&Text::new(sql), ParamsRef::Positional(&[]), call)
             .map_err(|error| refused(sql, error))?;
         if session.in_transaction() {
             return Err(Error::new(

@@ -1,6 +1,7 @@
 //! The backend of a pool whose hosts are substitutes for each other, and together its only endpoint.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::config::Config;
 use crate::error::{Error, Result};
@@ -10,10 +11,12 @@ use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
 use crate::postgres::hosts::Hosts;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
+use crate::sql::Texts;
 
 pub(crate) struct PostgresBackend {
     pub(crate) login: Login,
     pub(crate) hosts: Hosts,
+    is_chosen: AtomicBool,
 }
 
 impl PostgresBackend {
@@ -21,7 +24,17 @@ impl PostgresBackend {
         Ok(PostgresBackend {
             login: Login::new(config, observer)?,
             hosts: Hosts::new(config),
+            is_chosen: AtomicBool::new(false),
         })
+    }
+
+    /// Reports whether the hosts are known to be substitutes for each other, so that this backend serves the calls.
+    pub(crate) fn is_chosen(&self) -> bool {
+        self.is_chosen.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn choose(&self) {
+        self.is_chosen.store(true, Ordering::Release);
     }
 }
 
@@ -48,6 +61,10 @@ impl Backend for PostgresBackend {
     fn refresh(&self, _ask: AskIdle<'_>, _call: &Call<'_>) -> Result<()> {
         self.hosts.drop_first();
         Ok(())
+    }
+
+    fn texts(&self) -> &Arc<Texts> {
+        self.login.texts()
     }
 
     fn reset(&self) {

@@ -2,8 +2,8 @@
 //! became of the statement.
 
 use crate::error::{Error, ErrorField, ErrorKind, Outcome, Result};
-use crate::postgres::outcome::picodata::{self, INTERNAL_ERROR};
 use crate::postgres::outcome::{Atomicity, Evidence};
+use crate::postgres::picodata::outcome::{self as picodata, INTERNAL_ERROR};
 use crate::postgres::server_error::ServerError;
 use crate::sql;
 use crate::sql::{Dialect, Placeholders};

@@ -7,13 +7,14 @@
 //! | `backend` | the backend of a pool whose servers have no topology; `hosts`: the choice among them |
 //! | `login` | opens sessions: TLS and authentication; `options`, `encryption`, `reset_rule`: their options |
 //! | `session` | runs one statement at a time, or a batch; `cancellations`: the threads that stop one |
-//! | `statements` | what is known of a text and of its prepared statement; `narrow_params`: when its types are checked |
+//! | `kind` | how a text is sent |
+//! | `statements` | a prepared statement; `narrow_params`: when its types are checked |
 //! | `response` | reads the response to a request, message by message, and its rows |
 //! | `channel` | sends and receives whole messages, and counts the outstanding responses |
 //! | `message` | encodes the messages that run a statement, and decodes the server's description of one. No I/O |
 //! | `unasked` | passes notices and notifications on |
 //! | `settings` | the session settings that the server reports, for parsing SQL and for restoring the encoding |
-//! | `doubles` | the text that keeps the fraction of a parameter on Picodata |
+//! | `picodata` | the rules of a session with Picodata |
 //! | `pooler`, `cancel_request` | whether a pool is behind a pooler; a request to cancel that does not end one |
 //! | `value` | encodes parameters and decodes columns |
 //! | `error` | converts server errors to the errors of this library; `server_error`: parses them |
@@ -23,16 +24,16 @@ pub(crate) mod backend;
 mod cancel_request;
 mod cancellations;
 pub(crate) mod channel;
-mod doubles;
 pub(crate) mod encryption;
 pub(crate) mod error;
-mod hazards;
 mod hosts;
+pub(crate) mod kind;
 pub(crate) mod login;
 pub(crate) mod message;
 mod narrow_params;
 pub(crate) mod options;
 pub(crate) mod outcome;
+pub(crate) mod picodata;
 mod pooler;
 mod reset_rule;
 pub(crate) mod response;
@@ -45,4 +46,4 @@ pub(crate) mod unasked;
 pub(crate) mod value;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -14,7 +14,7 @@ use crate::postgres::login::scram::SaltedPasswords;
 use crate::postgres::pooler::Pooler;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
-use crate::sql::{ParameterList, Placeholders};
+use crate::sql::{Dialect, ParameterList, Placeholders, Texts};
 
 /// The options of a session, the same for every endpoint of a pool.
 #[derive(Clone)]
@@ -61,6 +61,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) placeholders: Placeholders,
     /// The number of prepared statements that a session keeps.
     pub(crate) statement_cache: usize,
+    /// What is known of the texts that the pool has run.
+    pub(crate) texts: Arc<Texts>,
     /// The observer of what the server reports about the statements it prepares.
     pub(crate) observer: Option<Arc<dyn PrepareObserver>>,
     /// What is undone when a session returns to its pool.
@@ -116,6 +118,7 @@ impl ConnectOptions {
             reads_topology: false,
             placeholders: Placeholders::Native,
             statement_cache: 128,
+            texts: Arc::new(Texts::new(Dialect::Postgres)),
             observer: None,
             reset: Arc::default(),
             cancellations: Arc::default(),

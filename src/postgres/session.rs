@@ -4,34 +4,30 @@
 //! | --- | --- |
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
-//! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync |
+//! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `commit` | a COMMIT behind statements of the driver |
-//! | `gathered` | many rows of an INSERT as one statement |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
-//! | `resume` | sends the rest of a batch again that Picodata has skipped after an error; `resumption`: what is kept for that |
-//! | `guard` | applies the option `crash_guard`; `leader`: holds back a write to a global table while there is no raft leader |
+//! | `state` | the flags of the transaction, and of what a user has left |
+//!
+//! The rules for Picodata are in `postgres/picodata`.
 
 mod batch;
 mod commit;
 mod copy;
-mod gathered;
-mod guard;
-mod leader;
 mod listen;
 mod prepare;
 mod reset;
-mod resume;
-mod resumption;
-mod run;
+pub(super) mod run;
 mod shared_sync;
+mod state;
+mod steps;
 mod stop;
 mod typed_params;
 mod types;
 mod unread_rows;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -50,20 +46,23 @@ use crate::pool::driver::{
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::{Channel, Requests, given_up};
 use crate::postgres::error::{Cause, Failure};
+use crate::postgres::kind::Kind;
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
+use crate::postgres::picodata::guard;
+use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
-use crate::postgres::session::batch::BatchStatement;
 use crate::postgres::session::prepare::Names;
-use crate::postgres::session::resumption::Resumption;
-use crate::postgres::session::shared_sync::QuickTexts;
+use crate::postgres::session::run::Run;
+use crate::postgres::session::state::{Leftovers, Transaction};
+use crate::postgres::session::steps::Steps;
 use crate::postgres::session::types::Types;
-use crate::postgres::statements::{Kind, Prepared, StatementParams};
+use crate::postgres::statements::{Prepared, StatementParams};
 use crate::sql::statement_cache::StatementCache;
-use crate::sql::{Dialect, Effect, SessionEffect, is_blank};
+use crate::sql::{Dialect, Facts, Text};
 use crate::value::params::{BatchItem, ParamsRef, check_count};
 use crate::value::row::{Cell, Columns};
 
@@ -73,50 +72,32 @@ use crate::value::row::{Cell, Columns};
 /// statement, and the session stays usable if the server responds soon. Otherwise, and always without a key, as with
 /// Picodata, the connection is given up (`stop`).
 pub(crate) struct PostgresSession {
-    channel: Channel,
+    pub(super) channel: Channel,
     address: String,
     pub(crate) options: Arc<ConnectOptions>,
     /// What the server reported about itself during login.
     pub(crate) greeting: Greeting,
-    statements: StatementCache<Arc<Prepared>>,
-    /// Whether this session may have defined or changed a table, which a rollback would undo.
-    has_defined: bool,
-    recoveries: Recoveries,
+    /// How the server parses SQL texts.
+    pub(super) dialect: Dialect,
+    pub(super) statements: StatementCache<Arc<Prepared>>,
     names: Names,
-    reading: RowReader,
+    types: Types,
+    transaction: Transaction,
+    leftovers: Leftovers,
+    pub(super) reading: RowReader,
     /// The result of the last statement that returned no rows, if it ran as a query or as a batch step.
     written: ExecResult,
-    steps: VecDeque<BatchStatement>,
-    resumption: Resumption,
-    /// Whether the next prepared statement is sent with a BEGIN before it.
-    begins: bool,
-    /// Whether the caller of the running query reads only its first row.
-    wants_first_row: bool,
-    /// Whether all statements of the batch share one Sync, so that an error ends it.
-    stops_at_error: bool,
-    /// The time at which the batch was sent, accurate to one kernel tick, and the number of responses received since.
-    batch_sent: Moment,
-    answered: usize,
-    quick_texts: QuickTexts,
+    pub(super) batch: Steps,
+    /// Set for a batch on Picodata.
+    pub(super) resumption: Option<Box<Resumption>>,
+    pub(super) recoveries: Recoveries,
     /// The time of the last use, accurate to one kernel tick.
     used: Moment,
-    types: Types,
-    /// Whether a transaction is open, judging by the statements that ran. The status that the server
-    /// reports takes precedence.
-    in_transaction: bool,
-    /// How the server parses SQL texts.
-    dialect: Dialect,
-    /// Whether a statement has visibly left something in the session since its checkout.
-    has_session_state: bool,
-    /// The most that a statement may have left there.
-    left_behind: SessionEffect,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
-    submitted: Option<(Arc<Prepared>, Response)>,
+    pub(super) submitted: Option<(Arc<Prepared>, Response)>,
     copy: Option<Box<copy::RunningCopy>>,
     /// A request that the server had not passed on in time, until the session is given up.
     cancel_request: Option<CancelRequest>,
-    /// Whether it has sent the BEGIN with which it leaves a pooler.
-    is_leaving: bool,
 }
 
 impl PostgresSession {
@@ -132,45 +113,33 @@ impl PostgresSession {
             address: address.to_owned(),
             greeting,
             statements: StatementCache::new(options.statement_cache),
-            has_defined: false,
             recoveries: Recoveries::default(),
             names: Names::default(),
             options,
             reading: RowReader::default(),
             written: ExecResult::default(),
-            steps: VecDeque::new(),
-            resumption: Resumption::default(),
-            begins: false,
-            wants_first_row: false,
-            stops_at_error: false,
-            batch_sent: Moment::LONG_AGO,
-            answered: 0,
-            quick_texts: QuickTexts::default(),
+            batch: Steps::new(),
+            resumption: None,
             used: Moment::recent(),
             types: Types::new(),
-            in_transaction: false,
+            transaction: Transaction::default(),
             dialect: Dialect::Postgres,
-            has_session_state: false,
-            left_behind: SessionEffect::None,
+            leftovers: Leftovers::NONE,
             submitted: None,
             copy: None,
             cancel_request: None,
-            is_leaving: false,
         }
     }
 
     /// Gets the session ready for a new request, or fails if it is broken. Drops rows and batches that
     /// were not read to their end.
-    fn begin(&mut self, call: &Call<'_>) -> Result<()> {
+    pub(super) fn begin(&mut self, call: &Call<'_>) -> Result<()> {
         // No call has asked for its response.
         self.submitted = None;
-        // The status that the server has reported counts until the next report.
-        self.in_transaction = self.in_transaction();
+        self.keep_status();
         self.reading.end();
-        self.steps.clear();
-        self.wants_first_row = false;
-        self.stops_at_error = false;
-        self.resumption = Resumption::default();
+        self.batch.drop_steps();
+        self.resumption = None;
         if self.channel.is_broken {
             return Err(given_up());
         }
@@ -184,6 +153,15 @@ impl PostgresSession {
         }
         self.channel.command_tag.clear();
         Ok(())
+    }
+
+    /// Keeps the status of the transaction that the server has reported, for the time until its next report.
+    fn keep_status(&mut self) {
+        self.transaction.note_status(self.in_transaction());
+    }
+
+    pub(super) fn is_picodata(&self) -> bool {
+        self.options.server == Server::Picodata
     }
 
     /// Reports whether the server closed the connection while it was idle. A request written then is lost, and its outcome
@@ -253,25 +231,43 @@ impl PostgresSession {
         &mut self,
         write: impl FnOnce(&mut Requests<'_>) -> Result<Response>,
     ) -> Result<Response> {
-        if !self.begins {
+        if !self.transaction.is_due() {
             return self.channel.queue(write);
         }
         let response = self.channel.queue(|requests| {
             message::begin_transaction(requests.messages)?;
             write(requests).map(Response::after_begin)
         })?;
-        self.begins = false;
-        self.in_transaction = true;
+        self.transaction.note_begun();
         Ok(response)
     }
 
-    pub(crate) fn kind_of(&self, sql: &str) -> Result<Kind> {
-        let (server, allow) = (self.options.server, self.options.allow_transactions);
-        let kind = Kind::of(sql, self.dialect, server, allow)?;
-        if kind.listens {
+    /// Returns the facts of a text as the server parses it now.
+    pub(super) fn facts_of(&self, sql: &Text<'_>) -> Facts {
+        match self.dialect == Dialect::Postgres || sql.is_own() {
+            true => self.options.texts.facts(sql),
+            false => Facts::of(sql, self.dialect),
+        }
+    }
+
+    /// Returns the kind of a text that is no COPY from or to the program.
+    pub(crate) fn kind_of(&self, sql: &Text<'_>) -> Result<Kind> {
+        let facts = self.facts_of(sql);
+        if self.is_picodata() {
+            return guard::kind_of(sql, facts, &self.options);
+        }
+        if facts.copies {
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "this call cannot pass the data of COPY from STDIN or to STDOUT: run it with copy_in or copy_out, or \
+                 insert rows with a batch",
+            ));
+        }
+        let kind = Kind::of(sql, facts)?;
+        if facts.listens {
             self.check_listen()?;
         }
-        self.guarded(sql, kind)
+        Ok(kind)
     }
 
     /// Updates the session after a statement has run, according to its response. Returns the result of the statement,
@@ -282,24 +278,17 @@ impl PostgresSession {
     /// [`ErrorKind::Database`] if the statement was to commit and the server has rolled back instead.
     pub(crate) fn completed(
         &mut self,
-        kind: Kind,
+        kind: &Kind,
         response: &Response,
         count: u64,
     ) -> Result<ExecResult> {
-        match kind.effect {
-            Effect::Begin => self.in_transaction = true,
-            Effect::End => self.in_transaction = false,
-            Effect::None | Effect::Savepoint | Effect::Release | Effect::RollbackTo => {}
-        }
-        // Statements prepared earlier may return other columns now. The server refuses to run them, which
-        // would abort a transaction.
-        let undoes = kind.rolls_back || response.was_rolled_back;
-        if kind.defines || kind.drops_prepared || undoes && self.has_defined {
+        if self.transaction.note_run(kind, response.was_rolled_back) {
+            // They may return other columns now. The server refuses to run them, which would abort a transaction.
             self.statements.clear();
-            self.has_defined = kind.defines || self.in_transaction;
         }
-        if kind.rolls_back || !response.was_rolled_back {
-            let has_selected = response.has_selected || kind.reads && !kind.several;
+        if kind.rolls_back() || !response.was_rolled_back {
+            let has_selected =
+                response.has_selected || kind.facts.is_select() && !kind.facts.has_several();
             return Ok(ExecResult {
                 rows_affected: if has_selected { 0 } else { count },
                 ..ExecResult::default()
@@ -315,7 +304,7 @@ impl PostgresSession {
     #[inline]
     fn start_query(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         wants_first_row: bool,
         call: &Call<'_>,
@@ -323,13 +312,17 @@ impl PostgresSession {
         if !self.has_submitted(sql) {
             self.begin(call)?;
         }
-        self.wants_first_row = wants_first_row;
         self.written = ExecResult::default();
-        if is_blank(sql, self.dialect) {
+        let known = self.statements.get(sql).map(Arc::clone);
+        if known.is_none() && self.facts_of(sql).is_empty() {
             self.reading.begin_empty();
             return check_count(0, params.len());
         }
-        self.run_for_rows(sql, StatementParams::Values(params), call)?;
+        let run = Run {
+            wants_first_row,
+            ..Run::new(sql, StatementParams::Values(params))
+        };
+        self.run_for_rows(&run, known, call)?;
         Ok(())
     }
 
@@ -366,7 +359,7 @@ impl Session for PostgresSession {
     }
 
     fn idle(&mut self) -> Idle {
-        if self.reading.is_open() || !self.steps.is_empty() {
+        if self.reading.is_open() || !self.batch.is_empty() {
             return Idle::UnexpectedData;
         }
         self.used = Moment::recent();
@@ -382,9 +375,9 @@ impl Session for PostgresSession {
     }
 
     fn in_transaction(&self) -> bool {
-        let idle = !self.reading.is_open() && self.steps.is_empty();
+        let idle = !self.reading.is_open() && self.batch.is_empty();
         let status = self.channel.transaction_status().filter(|_| idle);
-        status.map_or(self.in_transaction, |status| status != b'I')
+        status.map_or(self.transaction.is_open(), |status| status != b'I')
     }
 
     fn transactions_ended(&self) -> u64 {
@@ -392,7 +385,7 @@ impl Session for PostgresSession {
     }
 
     fn has_session_state(&self) -> bool {
-        self.has_session_state || self.channel.has_changed_settings()
+        self.leftovers.is_visible() || self.channel.has_changed_settings()
     }
 
     fn reset(&mut self) -> bool {
@@ -400,13 +393,12 @@ impl Session for PostgresSession {
     }
 
     fn accept_session_state(&mut self) {
-        self.has_session_state = false;
-        self.left_behind = SessionEffect::None;
+        self.leftovers.clear();
         self.channel.settings.keep();
     }
 
-    fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
-        if is_blank(sql, self.dialect) {
+    fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {
+        if self.facts_of(sql).is_empty() {
             return Ok(Description::default());
         }
         self.begin(call)?;
@@ -417,34 +409,45 @@ impl Session for PostgresSession {
         })
     }
 
-    fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
+    fn exec(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
         if !self.has_submitted(sql) {
             self.begin(call)?;
         }
-        if self.statements.get(sql).is_none() {
-            if is_blank(sql, self.dialect) {
+        let known = self.statements.get(sql).map(Arc::clone);
+        if known.is_none() {
+            if self.facts_of(sql).is_empty() {
                 return check_count(0, params.len()).map(|()| ExecResult::default());
             }
             let kind = self.kind_of(sql)?;
-            if kind.several && (!params.is_empty() || self.options.server == Server::Picodata) {
+            if kind.facts.has_several() && (!params.is_empty() || self.is_picodata()) {
                 kind.one(sql, self.dialect)?;
             }
             if params.is_empty() && !kind.preparable {
                 return self.exec_text(sql, kind, call);
             }
         }
-        self.run_to_end(sql, StatementParams::Values(params), call)
+        self.run_to_end(&Run::new(sql, StatementParams::Values(params)), known, call)
     }
 
-    fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+    fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.start_query(sql, params, false, call)
     }
 
-    fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+    fn query_first(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
         self.start_query(sql, params, true, call)
     }
 
-    fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
         self.send_ahead(sql, params)
     }
 
@@ -523,7 +526,10 @@ impl Session for PostgresSession {
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        let taken = self.resumed_step(call)?;
+        let taken = match self.resumption {
+            Some(_) => self.resumed_step(call)?,
+            None => self.next_answer(call)?,
+        };
         self.written = match taken {
             Ok(BatchStep::Done(result)) => result,
             _ => ExecResult::default(),
@@ -556,7 +562,7 @@ impl Session for PostgresSession {
     }
 
     fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
-        (self.options.server == Server::Picodata).then_some(self)
+        self.is_picodata().then_some(self)
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
@@ -566,7 +572,7 @@ impl Session for PostgresSession {
     }
 
     fn close(mut self: Box<Self>) {
-        if self.is_leaving && self.channel.stream.is_ours() {
+        if self.leftovers.is_leaving() && self.channel.stream.is_ours() {
             return self.close_after_begin();
         }
         self.give_up();
@@ -583,12 +589,14 @@ impl DeferredBegin for PostgresSession {
     fn begin_with(&mut self, sql: &str) -> bool {
         let is_known = (self.statements.get(sql)).is_some_and(|known| known.name.is_some());
         // Other settings would change how the text is read, and with that what was prepared for it.
-        self.begins = is_known && self.follows_settings() && self.may_begin_later();
-        self.begins
+        let is_due = is_known && self.follows_settings() && self.may_begin_later();
+        self.transaction.set_due(is_due);
+        is_due
     }
 
     fn end_begin(&mut self) -> BeginStatus {
-        let is_unsent = std::mem::take(&mut self.begins);
+        let is_unsent = self.transaction.is_due();
+        self.transaction.set_due(false);
         let status = self.channel.transaction_status();
         match self.reading.is_open() || status.is_some_and(|status| status != b'I') {
             _ if self.is_broken() => BeginStatus::Lost,

@@ -1,4 +1,4 @@
-//! The kind of an SQL text, which is known before it is run, and the statement that the server has prepared from it.
+//! The statement that the server has prepared from a text.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,198 +9,23 @@ use postgres_types::Type;
 use crate::error::{Error, ErrorKind, Result};
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
-use crate::pool::copying::no_copy;
 use crate::postgres::channel::Requests;
-use crate::postgres::hazards::UuidGuard;
+use crate::postgres::kind::Kind;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
-use crate::postgres::outcome::picodata::Reach;
-use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};
-use crate::sql;
 use crate::sql::statement_cache::Cached;
-use crate::sql::{
-    Dialect, Effect, Keyword, ParameterList, Placeholders, Rewritten, SessionEffect, Statements,
-};
+use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Text};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
 use crate::value::row::Columns;
 
 /// The number of characters by which a running query is recognised. The server shows at least 99 bytes of it.
 const RECOGNISED_BY: usize = 24;
-
-/// The properties of an SQL text that the driver has to know.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Kind {
-    /// The text has no statement, so nothing is sent.
-    pub(crate) is_empty: bool,
-    /// The text has several statements.
-    pub(crate) several: bool,
-    /// It begins with SELECT or VALUES, so the number in its command tag is not that of changed rows.
-    pub(crate) reads: bool,
-    /// It is a query that names no function which may write or lock, so its caller cannot rely on the work for rows that
-    /// it does not read. That is no proof that it writes nothing: a view may call such a function.
-    is_plain_read: bool,
-    /// It is such a query on PostgreSQL, and may have many rows. The server runs a query with a row limit without parallel
-    /// workers, so one that has few rows anyway gets none.
-    pub(crate) may_stop_at_first_row: bool,
-    /// It inserts, updates or deletes rows, and returns no others.
-    pub(crate) changes_rows: bool,
-    /// What an error can leave of it.
-    pub(crate) atomicity: Atomicity,
-    /// See [`Evidence::works_in_steps`].
-    works_in_steps: bool,
-    /// Which of its values are checked for UUIDs that damage Picodata. The session sets it.
-    pub(crate) uuids: UuidGuard,
-    /// The number of its statements.
-    count: u32,
-    /// It may return rows, judging by its text.
-    pub(crate) answers: bool,
-    /// The statement is worth preparing, since it is likely to be run again.
-    pub(crate) preparable: bool,
-    /// The effect on the transaction if it succeeds.
-    pub(crate) effect: Effect,
-    /// It begins with ROLLBACK or ABORT.
-    pub(crate) rolls_back: bool,
-    /// It defines or changes something, such as a table.
-    pub(crate) defines: bool,
-    /// It drops prepared statements of the session.
-    pub(crate) drops_prepared: bool,
-    /// Its text shows that it may leave something in the session.
-    pub(crate) marks: bool,
-    /// It has a LISTEN.
-    pub(crate) listens: bool,
-    /// What it may leave in the session.
-    pub(crate) leaves: SessionEffect,
-}
-
-impl Kind {
-    /// Classifies a text for `server`, which parses it as `dialect`.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Misuse`] if the text contains a NUL. [`ErrorKind::Unsupported`] if it copies rows from or to the
-    /// program, or begins or ends a transaction on Picodata without `allow_transactions`.
-    pub(crate) fn of(
-        text: &str,
-        dialect: Dialect,
-        server: Server,
-        allow_transactions: bool,
-    ) -> Result<Kind> {
-        match server {
-            _ if !sql::copies_to_program(text, dialect) => {
-                Kind::of_any(text, dialect, server, allow_transactions)
-            }
-            Server::Picodata => Err(no_copy("picodata")),
-            Server::Postgres => Err(Error::new(
-                ErrorKind::Unsupported,
-                "this call cannot pass the data of COPY from STDIN or to STDOUT: run it with copy_in or copy_out, or \
-                 insert rows with a batch",
-            )),
-        }
-    }
-
-    /// Like [`of`](Kind::of), for a caller that can pass the data of a COPY.
-    pub(crate) fn of_any(
-        text: &str,
-        dialect: Dialect,
-        server: Server,
-        allow_transactions: bool,
-    ) -> Result<Kind> {
-        if let Some(at) = text.find('\0') {
-            return Err(Error::new(
-                ErrorKind::Misuse,
-                format!("the statement has a NUL at byte {at}; give the value as a parameter"),
-            ));
-        }
-        let shape = sql::shape(text, dialect);
-        let statements = shape.statements;
-        let reads = matches!(shape.keyword, Keyword::Select | Keyword::Values);
-        // Picodata keeps no state for a session.
-        let marks = server == Server::Postgres && sql::changes_session(text, dialect);
-        let several = statements == Statements::Many;
-        let (commits, count) = sql::commits(text, dialect);
-        let is_postgres = server == Server::Postgres;
-        let is_plain_read = is_postgres && reads && sql::is_plain_read(text, dialect);
-        let kind = Kind {
-            is_empty: statements == Statements::Empty,
-            several,
-            reads,
-            is_plain_read,
-            may_stop_at_first_row: is_plain_read && !sql::has_few_rows(text, dialect),
-            changes_rows: statements == Statements::One && shape.verb.is_dml(),
-            atomicity: match server {
-                Server::Postgres => Atomicity::Postgres(commits),
-                Server::Picodata => Atomicity::Picodata(Reach::of(text)),
-            },
-            works_in_steps: commits == sql::Commits::Inside && sql::works_in_steps(text, dialect),
-            uuids: UuidGuard::default(),
-            count,
-            answers: shape.is_query() || shape.keyword == Keyword::With,
-            preparable: statements == Statements::One
-                && (shape.verb.is_dml()
-                    || matches!(shape.verb, Keyword::Select | Keyword::Values)
-                    || shape.verb == Keyword::Do && server == Server::Picodata),
-            effect: sql::transaction_effect(text, dialect),
-            rolls_back: shape.keyword == Keyword::Rollback,
-            defines: shape.keyword == Keyword::Ddl || several && sql::redefines(text, dialect),
-            drops_prepared: marks && sql::drops_prepared(text, dialect),
-            // The reader of notifications is told if a session that listened is lost.
-            marks: marks && !sql::only_listens(text, dialect),
-            listens: (marks || !is_postgres && shape.verb == Keyword::Other)
-                && sql::listens(text, dialect),
-            leaves: match server {
-                Server::Postgres => sql::session_effect(text, dialect),
-                Server::Picodata => SessionEffect::None,
-            },
-        };
-        if server == Server::Picodata && kind.effect != Effect::None && !allow_transactions {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                "picodata has no transactions: it accepts begin, commit and rollback but does nothing, so \
-                 that what seems to be rolled back stays; each statement is committed by itself",
-            ));
-        }
-        Ok(kind)
-    }
-
-    /// Returns the evidence of a request that runs the text, before its response.
-    pub(crate) fn evidence(self) -> Evidence {
-        Evidence {
-            works_in_steps: self.works_in_steps,
-            ..Evidence::of(self.atomicity, self.count)
-        }
-    }
-
-    /// Reports whether it is proven that the text wrote nothing, after it has run and `changed` so many rows. On
-    /// PostgreSQL it never is: a view, a policy or a trigger may have written. Picodata has none of these.
-    pub(crate) fn has_written_nothing(self, changed: Option<u64>) -> bool {
-        match self.atomicity {
-            Atomicity::Picodata(Reach::Nowhere) => true,
-            Atomicity::Picodata(_) => self.changes_rows && changed == Some(0),
-            Atomicity::Postgres(_) | Atomicity::NoStatement => false,
-        }
-    }
-
-    /// Returns an error if the text has several statements.
-    pub(crate) fn one(self, text: &str, dialect: Dialect) -> Result<Kind> {
-        if !self.several {
-            return Ok(self);
-        }
-        let end = sql::shape(text, dialect).first_end;
-        Err(Error::new(
-            ErrorKind::Misuse,
-            format!(
-                "one statement is expected, but another one begins after byte {end}; \
-                 run several in a batch"
-            ),
-        ))
-    }
-}
 
 /// A statement whose parameters and columns the server has described. The server keeps it for this
 /// session if it has a name.
@@ -349,8 +174,11 @@ impl Prepared {
             server,
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
             name: asked.name,
-            checks: Checks::of(&asked.text, &params, server),
-            plain_read: asked.kind.is_plain_read.then(|| {
+            checks: match asked.kind.facts.is_own || params.is_empty() {
+                true => Checks::default(),
+                false => Checks::of(&asked.text, &params, server),
+            },
+            plain_read: asked.kind.may_end_early().then(|| {
                 let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
                 start.into()
             }),
@@ -377,7 +205,9 @@ impl Prepared {
             #[cfg(feature = "postgres")]
             StatementParams::Own(values) => {
                 check_count(self.params.len(), values.len())?;
-                self.kind.uuids.check_own(&self.params, values)?;
+                if let Some(uuids) = self.kind.uuids {
+                    uuids.check_own(&self.params, values)?;
+                }
                 let name = self.name.as_deref().unwrap_or_default();
                 let (types, out) = (&self.params, &mut *requests.messages);
                 (self.template).write_own(name, self.server, types, values, out)?;
@@ -442,7 +272,9 @@ impl Prepared {
         check_count(self.params.len(), values.len())?;
         check_doubles(self.server, self.params.iter(), &values)?;
         self.checks.run(&values)?;
-        self.kind.uuids.check(self.params.iter(), &values)?;
+        if let Some(uuids) = self.kind.uuids {
+            uuids.check(self.params.iter(), &values)?;
+        }
         Ok(values)
     }
 }
@@ -483,12 +315,17 @@ fn allowing_names(option: Placeholders) -> Placeholders {
 ///
 /// [`ErrorKind::Misuse`] for placeholders of another style, and for more than the protocol can count.
 pub(crate) fn rewritten<'a>(
-    text: &'a str,
+    text: &Text<'a>,
     params: ParamsRef<'_>,
     style: Placeholders,
     dialect: Dialect,
 ) -> Result<(Cow<'a, str>, Option<ParameterList>)> {
     let style = style_of(params, style);
+    let (is_own, text) = (text.is_own(), text.as_str());
+    if is_own || !text.contains(['$', '?', ':', '@', '%']) {
+        let names = (!is_own && style != Placeholders::Native).then(ParameterList::default);
+        return Ok((Cow::Borrowed(text), names));
+    }
     if style == Placeholders::Native {
         sql::check_numbers(text, dialect)?;
         return Ok((Cow::Borrowed(text), None));
@@ -504,54 +341,16 @@ mod tests {
     const DIALECT: Dialect = Dialect::Postgres;
 
     #[test]
-    fn kinds_are_recognised_by_their_text() {
-        let kind = |text| Kind::of(text, DIALECT, Server::Postgres, false).unwrap();
-        assert!(kind("SELECT 1").reads && kind("SELECT 1").preparable);
-        assert!(!kind("INSERT INTO t VALUES (1)").reads);
-        assert!(kind("INSERT INTO t VALUES (1)").preparable);
-        assert!(!kind("WITH x AS (DELETE FROM t RETURNING a) SELECT a FROM x").reads);
-        assert!(!kind("CREATE TABLE t (a int)").preparable);
-        assert!(!kind("SHOW server_version").preparable);
-        // On Picodata, a block takes parameters.
-        let block = "DO $$ BEGIN UPDATE t SET a = $1 WHERE b = $2; END $$";
-        assert!(!kind(block).preparable && !kind(block).reads);
-        assert!(
-            Kind::of(block, DIALECT, Server::Picodata, false)
-                .unwrap()
-                .preparable
-        );
-        assert!(kind("SELECT 1; SELECT 2").several);
-        assert_eq!(kind("BEGIN").effect, Effect::Begin);
-        assert!(kind("rollback to a; COMMIT").rolls_back && kind("ABORT").rolls_back);
-        assert!(!kind("COMMIT; ROLLBACK").rolls_back);
-        assert!(kind("").is_empty && kind(" ; -- nothing\n;").is_empty);
-        let error = Kind::of("SELECT 'a\0b'", DIALECT, Server::Postgres, false).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Misuse);
-    }
-
-    #[test]
-    fn picodata_gets_no_transaction() {
-        for text in [
-            "BEGIN",
-            "commit",
-            "ROLLBACK;",
-            "START TRANSACTION",
-            "SAVEPOINT a",
-        ] {
-            let error = Kind::of(text, DIALECT, Server::Picodata, false).unwrap_err();
-            assert_eq!(error.kind(), ErrorKind::Unsupported, "{text}");
-            assert!(Kind::of(text, DIALECT, Server::Picodata, true).is_ok());
-            assert!(Kind::of(text, DIALECT, Server::Postgres, false).is_ok());
-        }
-        assert!(Kind::of("SELECT 'begin'", DIALECT, Server::Picodata, false).is_ok());
-    }
-
-    #[test]
     fn named_placeholders_become_numbers() {
         let named = [("b", ValueRef::Int(2)), (":a", ValueRef::Int(1))];
         let params = ParamsRef::Named(&named);
-        let (text, names) =
-            rewritten("SELECT :a, :b, :a", params, Placeholders::Native, DIALECT).unwrap();
+        let (text, names) = rewritten(
+            &Text::new("SELECT :a, :b, :a"),
+            params,
+            Placeholders::Native,
+            DIALECT,
+        )
+        .unwrap();
         assert_eq!(text, "SELECT $1, $2, $1");
         let values = in_order(params, names.as_ref()).unwrap();
         assert_eq!(*values, [ValueRef::Int(1), ValueRef::Int(2)]);
@@ -562,7 +361,10 @@ mod tests {
             (Placeholders::Question, "SELECT ?", "SELECT $1"),
             (Placeholders::Named, "SELECT :a", "SELECT $1"),
         ] {
-            assert_eq!(rewritten(text, one, style, DIALECT).unwrap().0, wanted);
+            assert_eq!(
+                rewritten(&Text::new(text), one, style, DIALECT).unwrap().0,
+                wanted
+            );
         }
     }
 }

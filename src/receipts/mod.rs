@@ -29,6 +29,7 @@ use crate::pool::capabilities::Instances;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::store::Store;
+use crate::sql::Texts;
 
 pub(crate) struct ReceiptBackend(Arc<Store>);
 
@@ -69,6 +70,10 @@ impl Backend for ReceiptBackend {
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
         self.0.backend.refresh(ask, call)
+    }
+
+    fn texts(&self) -> &Arc<Texts> {
+        self.0.backend.texts()
     }
 
     fn reset(&self) {

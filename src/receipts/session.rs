@@ -6,10 +6,13 @@
 //! | `receipt` | when the session gets its receipt |
 //! | `commit` | the commit of a transaction, and what follows a lost answer; `commit_dqlite` and `commit_postgres` add the receipt |
 //! | `write` | a write outside of a transaction, which gets one of the driver's |
+//! | `batch` | the statements of a batch, which are sent in parts |
 //! | `copy` | COPY, which is such a write |
 //! | `group` | writes that share a commit, and one receipt |
 //! | `capabilities` | the calls that only one database has |
+//! | `state` | what these remember between calls |
 
+mod batch;
 mod capabilities;
 mod commit;
 mod commit_dqlite;
@@ -17,9 +20,9 @@ mod commit_postgres;
 mod copy;
 mod group;
 mod receipt;
+mod state;
 mod write;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -29,11 +32,12 @@ use crate::net::stream::Submission;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
-use crate::receipts::activity::{Activity, Text, Texts};
+use crate::receipts::activity::{Activity, Need};
+use crate::receipts::session::state::{Holder, Opening, Parts, Reported};
 use crate::receipts::settle::check_server;
-use crate::receipts::store::{Owned, Store};
-use crate::sql::{Dialect, Work};
-use crate::value::params::{BatchItem, Params, ParamsRef};
+use crate::receipts::store::Store;
+use crate::sql::{Dialect, Effect, Text, Work, Writes};
+use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::row::{Cell, Columns};
 
 pub(super) struct ReceiptSession {
@@ -42,30 +46,16 @@ pub(super) struct ReceiptSession {
     endpoint: Arc<str>,
     store: Arc<Store>,
     dialect: Dialect,
-    owned: Option<Owned>,
-    /// Whether PostgreSQL has refused to insert rows for this session, as a standby does. Only a commit tries again.
-    cannot_insert: bool,
-    /// Whether it has refused a receipt that was sent without a question before it.
-    asks_first: bool,
+    holder: Holder,
     activity: Activity,
-    /// The text that has begun the open transaction, while that has neither a receipt nor another statement.
-    opening: Option<Box<str>>,
-    /// Whether the program's transaction begins with the next statement.
-    begins: bool,
+    opening: Opening,
     own: Own,
-    /// Whether the running statement is proven to write nothing.
-    only_reads: bool,
+    /// Whether the running statement writes, as far as its text proves that.
+    writes: Writes,
     /// The result of the last statement, if the driver has run its own after it.
     last: Option<Last>,
-    /// The statements of a batch that are not sent yet, and the number of results that the inner session still has.
-    unsent: VecDeque<BatchItem>,
-    sent: usize,
-    texts: Texts,
-    /// What the inner session had reported when it was closed.
-    had_state: bool,
-    ended: u64,
-    /// How many of the transactions that have ended were not the program's, while it had one open.
-    own_ended: u64,
+    batch: Parts,
+    reported: Reported,
     recoveries: Recoveries,
 }
 
@@ -112,21 +102,14 @@ impl ReceiptSession {
             endpoint: endpoint.into(),
             dialect: store.config.dialect(),
             store,
-            owned: None,
-            cannot_insert: false,
-            asks_first: false,
+            holder: Holder::default(),
             activity: Activity::NONE,
-            opening: None,
-            begins: false,
+            opening: Opening::default(),
             own: Own::None,
-            only_reads: false,
+            writes: Writes::Perhaps,
             last: None,
-            unsent: VecDeque::new(),
-            sent: 0,
-            texts: Texts::default(),
-            had_state: false,
-            ended: 0,
-            own_ended: 0,
+            batch: Parts::default(),
+            reported: Reported::default(),
             recoveries: Recoveries::default(),
         })
     }
@@ -141,30 +124,30 @@ impl ReceiptSession {
         self.inner.as_deref().filter(|_| self.last.is_none())
     }
 
-    fn text(&mut self, sql: &str) -> Text {
-        self.texts.get(sql, self.dialect)
+    fn need(&self, sql: &Text<'_>) -> Need {
+        Need::of(sql, self.store.backend.texts().facts(sql))
     }
 
     /// Begins a call, and returns the way of its text.
-    fn way(&mut self, sql: &str, call: &Call<'_>) -> Result<(Way, Text)> {
+    fn way(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<(Way, Need)> {
         self.end_rows(call)?;
-        (self.last, self.only_reads) = (None, false);
-        let (text, is_sqlite) = (self.text(sql), self.dialect == Dialect::Sqlite);
-        if self.begins || self.in_transaction() {
-            self.before_statement(text, call)?;
-            let commits = text.work == Work::Commit && !self.begins;
-            return Ok((if commits { Way::Commit } else { Way::Unchanged }, text));
+        (self.last, self.writes) = (None, Writes::Perhaps);
+        let (need, is_sqlite) = (self.need(sql), self.dialect == Dialect::Sqlite);
+        if self.opening.is_deferred() || self.in_transaction() {
+            self.before_statement(need, call)?;
+            let commits = need.facts.work == Work::Commit && !self.opening.is_deferred();
+            return Ok((if commits { Way::Commit } else { Way::Unchanged }, need));
         }
-        (self.activity, self.opening) = (Activity::NONE, None);
-        let way = match text.work {
+        (self.activity, self.opening) = (Activity::NONE, Opening::default());
+        let way = match need.facts.work {
             Work::Rows { returning } if is_sqlite => {
-                match self.get_receipt(text.if_missing, call)? {
+                match self.get_receipt(need.if_missing, call)? {
                     true if returning => Way::Wrapped,
                     true => Way::Recorded,
                     false => Way::Unchanged,
                 }
             }
-            Work::Rows { .. } | Work::Write => match self.get_receipt(text.if_missing, call) {
+            Work::Rows { .. } | Work::Write => match self.get_receipt(need.if_missing, call) {
                 // A definition with IF NOT EXISTS may need no lock.
                 Err(error) if !is_sqlite || error.kind() != ErrorKind::Busy => return Err(error),
                 _ => Way::Wrapped,
@@ -174,35 +157,35 @@ impl ReceiptSession {
                 Way::Wrapped
             }
             Work::Control | Work::Script => {
-                if text.begins {
-                    self.before_transaction(sql, text, call)?;
+                if matches!(need.facts.effect, Effect::Begin | Effect::Savepoint) {
+                    self.before_transaction(sql, need, call)?;
                 }
                 Way::Unchanged
             }
             Work::Read | Work::Session | Work::Commit | Work::Other => Way::Unchanged,
         };
-        Ok((way, text))
+        Ok((way, need))
     }
 
     /// Makes a call on the inner session, and records what it means for the open transaction.
     fn pass<R>(
         &mut self,
-        text: Text,
+        need: Need,
         run: impl FnOnce(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
-        // SQLite has no function that writes, so a query that gets no answer can be retried.
-        self.only_reads = text.work == Work::Read && self.dialect == Dialect::Sqlite;
-        self.activity.note_sent(text, self.dialect);
+        // A query that writes nothing can be retried if it gets no answer.
+        self.writes = need.facts.writes;
+        self.activity.note_sent(need, self.dialect);
         let done = run(self.inner()?).map_err(|error| self.of_rows(error));
         if !matches!(&done, Err(error) if error.outcome() != Outcome::Unknown) {
-            self.activity.note_run(text, self.dialect);
+            self.activity.note_run(need, self.dialect);
         }
         done
     }
 
     /// Returns an error of the running statement with what this session knows of its outcome.
     fn of_rows(&self, error: Error) -> Error {
-        match self.only_reads || self.own != Own::None {
+        match self.writes == Writes::Nothing || self.own != Own::None {
             true => write::uncommitted(error),
             false => error,
         }
@@ -211,16 +194,16 @@ impl ReceiptSession {
     /// Runs a text without rows for the caller, by `run`.
     fn exec_by(
         &mut self,
-        (way, text): (Way, Text),
-        sql: &str,
+        (way, need): (Way, Need),
+        sql: &Text<'_>,
         call: &Call<'_>,
         mut run: impl FnMut(&mut dyn Session) -> Result<ExecResult>,
     ) -> Result<ExecResult> {
         match way {
-            Way::Unchanged => self.pass(text, run),
+            Way::Unchanged => self.pass(need, run),
             Way::Commit => self.commit(call),
             Way::Recorded | Way::Wrapped => {
-                let result = self.run_in_own(sql, text, call, &mut run)?;
+                let result = self.run_in_own(sql, need, call, &mut run)?;
                 self.commit_own(call).map(|()| result)
             }
         }
@@ -229,18 +212,18 @@ impl ReceiptSession {
     /// Runs a text whose rows the caller reads, by `run`.
     fn query_by(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
         mut run: impl FnMut(&mut dyn Session) -> Result<()>,
     ) -> Result<()> {
         let written = match self.way(sql, call)? {
-            (Way::Unchanged, text) => return self.pass(text, run),
+            (Way::Unchanged, need) => return self.pass(need, run),
             (Way::Commit, _) => self.commit(call)?,
             (Way::Recorded, _) => self.exec_recorded(sql, params, call)?,
-            (Way::Wrapped, text) => {
-                self.run_in_own(sql, text, call, &mut run)?;
-                return self.begin_rows(sql, call);
+            (Way::Wrapped, need) => {
+                self.run_in_own(sql, need, call, &mut run)?;
+                return self.begin_rows(need, call);
             }
         };
         self.last = Some(Last {
@@ -248,80 +231,6 @@ impl ReceiptSession {
             ..Last::default()
         });
         Ok(())
-    }
-
-    /// Returns the number of the unsent statements of a batch that need nothing of this session, and so can be sent
-    /// together.
-    fn count_unchanged(&mut self, items: impl IntoIterator<Item = Arc<str>>) -> usize {
-        let in_transaction = self.in_transaction();
-        let mut count = 0;
-        for sql in items {
-            match self.text(&sql).work {
-                Work::Read | Work::Session => {}
-                Work::Control | Work::Commit | Work::Script => break,
-                _ if in_transaction => {}
-                _ => break,
-            }
-            count += 1;
-        }
-        count
-    }
-
-    fn send(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        if let Some(first) = items.first().filter(|_| self.in_transaction()) {
-            let text = self.text(&first.sql);
-            self.before_statement(text, call)?;
-        }
-        self.inner()?.start_batch(items, call)?;
-        self.sent = items.len();
-        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
-            let text = self.text(&equal[0].sql);
-            self.activity.note_sent(text, self.dialect);
-            self.activity.note_run(text, self.dialect);
-        }
-        Ok(())
-    }
-
-    /// Runs the next statement of a batch by itself, or begins the next part that can be sent together.
-    fn next_unsent(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        let unsent = std::mem::take(&mut self.unsent);
-        let count = self.count_unchanged(unsent.iter().map(|item| Arc::clone(&item.sql)));
-        self.unsent = unsent;
-        let mut part: Vec<_> = self.unsent.drain(..count).collect();
-        if count > 0 {
-            match self.send(&part, call) {
-                Ok(()) => return self.next_step(call),
-                // The statement that is at fault gets its error when it is the first.
-                Err(error) => {
-                    let rest = part.split_off(error.item().unwrap_or(0).clamp(1, count));
-                    rest.into_iter()
-                        .rev()
-                        .for_each(|item| self.unsent.push_front(item));
-                    if error.item().is_none_or(|index| index == 0) {
-                        return Some(Err(error));
-                    }
-                    if let Err(error) = self.send(&part, call) {
-                        part.drain(1..)
-                            .rev()
-                            .for_each(|item| self.unsent.push_front(item));
-                        return Some(Err(error));
-                    }
-                    return self.next_step(call);
-                }
-            }
-        }
-        let BatchItem { sql, params } = self.unsent.pop_front()?;
-        let ran = params.with_values(|params| {
-            call.check()?;
-            self.query_by(&sql, params, call, |inner| inner.query(&sql, params, call))
-        });
-        Some(ran.and_then(|()| match self.columns().is_empty() {
-            true => {
-                let written = self.written();
-                self.close_rows(call).map(|()| BatchStep::Done(written))
-            }
-            false => Ok(BatchStep::Rows),
-        }))
     }
 }
 
@@ -340,7 +249,7 @@ impl Session for ReceiptSession {
 
     fn idle(&mut self) -> Idle {
         match &mut self.inner {
-            _ if self.own != Own::None || !self.unsent.is_empty() => Idle::UnexpectedData,
+            _ if self.own != Own::None || self.batch.has_unsent() => Idle::UnexpectedData,
             Some(inner) => inner.idle(),
             None => Idle::Closed,
         }
@@ -355,11 +264,11 @@ impl Session for ReceiptSession {
     }
 
     fn transactions_ended(&self) -> u64 {
-        (self.inner.as_deref()).map_or(self.ended, Session::transactions_ended) - self.own_ended
+        self.reported.transactions_ended(self.inner.as_deref())
     }
 
     fn has_session_state(&self) -> bool {
-        (self.inner.as_deref()).map_or(self.had_state, Session::has_session_state)
+        self.reported.has_session_state(self.inner.as_deref())
     }
 
     fn reset(&mut self) -> bool {
@@ -372,30 +281,40 @@ impl Session for ReceiptSession {
         }
     }
 
-    fn prepare(&mut self, sql: &str, call: &Call<'_>) -> Result<Description> {
+    fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {
         self.end_rows(call)?;
         self.inner()?.prepare(sql, call)
     }
 
-    fn exec(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<ExecResult> {
+    fn exec(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
         match self.way(sql, call)? {
             (Way::Recorded, _) => self.exec_recorded(sql, params, call),
             way => self.exec_by(way, sql, call, |inner| inner.exec(sql, params, call)),
         }
     }
 
-    fn query(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+    fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.query_by(sql, params, call, |inner| inner.query(sql, params, call))
     }
 
-    fn query_first(&mut self, sql: &str, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+    fn query_first(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
         self.query_by(sql, params, call, |inner| {
             inner.query_first(sql, params, call)
         })
     }
 
-    fn submit(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
-        let is_unchanged = match self.text(sql).work {
+    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
+        let is_unchanged = match self.need(sql).facts.work {
             Work::Read => self.own == Own::None,
             // The first write of a transaction may have to get a receipt before it is sent.
             Work::Rows { .. } => {
@@ -494,23 +413,14 @@ impl Session for ReceiptSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.end_rows(call)?;
-        (self.last, self.sent) = (None, 0);
-        self.unsent.clear();
-        if self.count_unchanged(items.iter().map(|item| Arc::clone(&item.sql))) == items.len() {
-            return self.send(items, call);
-        }
-        // Each commit waits for the answer to the one before it, since a receipt tells of one commit only.
-        self.unsent.extend(items.iter().cloned());
-        Ok(())
+        self.begin_batch(items, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        (self.last, self.only_reads) = (None, false);
-        let Some(left) = self.sent.checked_sub(1) else {
+        (self.last, self.writes) = (None, Writes::Perhaps);
+        if !self.batch.take_result() {
             return self.next_unsent(call);
-        };
-        self.sent = left;
+        }
         self.inner()
             .map_or_else(|error| Some(Err(error)), |inner| inner.next_step(call))
     }
@@ -522,7 +432,7 @@ impl Session for ReceiptSession {
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
         // If the transaction must get its receipt first, BEGIN is a call of its own.
         let is_ready = self.dialect != Dialect::Sqlite
-            && (self.begins
+            && (self.opening.is_deferred()
                 || self.in_transaction()
                 || self.has_receipt()
                 || !self.store.lacks_second_session());
@@ -547,7 +457,7 @@ impl Session for ReceiptSession {
     }
 
     fn close(mut self: Box<Self>) {
-        self.store.put_back(self.owned.take());
+        self.store.put_back(self.holder.take());
         self.close_inner();
     }
 }

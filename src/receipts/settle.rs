@@ -15,7 +15,7 @@ use crate::pool::opening::run_on_connect;
 use crate::receipts::store::Owned;
 use crate::receipts::table::{KEPT, NAME, Table, is_missing_table, results};
 use crate::receipts::token::{Receipt, Token};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, Facts, Text};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
@@ -143,20 +143,23 @@ fn close_and_read(
     call: &Call<'_>,
 ) -> Result<Option<(i64, String)>> {
     let id = question.receipt.id;
-    let mut statements = match question.schema_version {
-        // If the table is missing, the commit was to create it, so the version is at most the same afterwards.
-        Some(version) => vec![
-            Table::create(Dialect::Sqlite),
-            table.insert_uncommitted(id, version),
-        ],
-        // The first row is closed first, so that it expires first.
-        None if id < 0 => vec![table.close(!id), table.insert_second(id)],
-        None => Vec::new(),
+    let mut exec = |sql: String, facts| {
+        session.exec(&Text::known(&sql, facts), ParamsRef::Positional(&[]), call)
     };
-    statements.push(table.close(id));
-    for sql in statements {
-        session.exec(&sql, ParamsRef::Positional(&[]), call)?;
+    match question.schema_version {
+        // If the table is missing, the commit was to create it, so the version is at most the same afterwards.
+        Some(version) => {
+            exec(Table::create(Dialect::Sqlite), Facts::CREATE_TABLE)?;
+            exec(table.insert_uncommitted(id, version), Facts::WRITE)?;
+        }
+        // The first row is closed first, so that it expires first.
+        None if id < 0 => {
+            exec(table.close(!id), Facts::WRITE)?;
+            exec(table.insert_second(id), Facts::WRITE)?;
+        }
+        None => {}
     }
+    exec(table.close(id), Facts::WRITE)?;
     let mut found = None;
     read_rows(session, &table.read(id), call, |row| {
         if let [ValueRef::Int(number), ValueRef::Text(results)] = row {

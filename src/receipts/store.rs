@@ -16,6 +16,7 @@ use crate::pool::driver::{Backend, Session};
 use crate::receipts::settle::with_session;
 use crate::receipts::table::{KEPT, Table, is_missing_table};
 use crate::receipts::token::Receipt;
+use crate::sql::{Facts, Text};
 use crate::value::params::ParamsRef;
 
 /// The most rows that are inserted at once.
@@ -246,7 +247,8 @@ impl Store {
 }
 
 fn exec(session: &mut dyn Session, sql: &str, call: &Call<'_>) -> Result<()> {
-    (session.exec(sql, ParamsRef::Positional(&[]), call)).map(drop)
+    let write = Text::known(sql, Facts::WRITE);
+    (session.exec(&write, ParamsRef::Positional(&[]), call)).map(drop)
 }
 
 /// Returns a number that no other process has, not even a fork of this one. It is not negative.

@@ -9,7 +9,7 @@ use crate::net::call::Call;
 use crate::pool::capabilities::{GroupRecording, Recording};
 use crate::pool::driver::{ExecResult, Session, read_rows};
 use crate::receipts::token::Receipt;
-use crate::sql::Dialect;
+use crate::sql::{Dialect, Facts, Text};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
@@ -96,7 +96,9 @@ impl Table {
             return Ok(found);
         }
         // It fails in PostgreSQL if another session is just creating the table.
-        let created = session.exec(&Table::create(dialect), ParamsRef::Positional(&[]), call);
+        let create = Table::create(dialect);
+        let create = Text::known(&create, Facts::CREATE_TABLE);
+        let created = session.exec(&create, ParamsRef::Positional(&[]), call);
         match (Table::find(session, dialect, VISIBLE, call), created) {
             (Ok(mut found), _) if !found.is_empty() => Ok(found.pop()),
             (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error),

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::connection::group::{DEFINITIONS, SCHEMA_VERSION};
+use crate::connection::group::DEFINITIONS;
+use crate::pool::driver::SCHEMA_VERSION;
 use crate::simulation::receipts;
 use crate::value::Value;
 

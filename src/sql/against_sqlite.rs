@@ -6,9 +6,7 @@ use std::ptr;
 use rusqlite::{Connection, ffi};
 
 use crate::sql::token::Tokens;
-use crate::sql::{
-    Dialect, Effect, Keyword, Statements, parameters, shape, statements, transaction_effect,
-};
+use crate::sql::{Dialect, Effect, Facts, Keyword, Statements, parameters, shape, statements};
 
 /// The result of preparing a text in SQLite.
 #[derive(Debug)]
@@ -543,7 +541,7 @@ fn a_transaction_is_open_if_its_text_says_so() {
         let succeeded = database.execute_batch(sql).is_ok();
         let is_open = !database.is_autocommit();
         assert_eq!(is_open, open, "{before:?} then {sql:?}");
-        match transaction_effect(sql, Dialect::Sqlite) {
+        match Facts::of(sql, Dialect::Sqlite).effect {
             Effect::None => assert_eq!(is_open, was_open, "{sql:?}"),
             Effect::Begin | Effect::Savepoint | Effect::RollbackTo => assert!(is_open, "{sql:?}"),
             Effect::End => assert!(!is_open || !succeeded, "{sql:?}"),

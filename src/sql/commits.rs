@@ -1,8 +1,7 @@
 //! When PostgreSQL commits the work of a text. Its grammar decides that: a function, a trigger or a view cannot commit.
 
-use crate::sql::dialect::Dialect;
 use crate::sql::token::TokenKind;
-use crate::sql::words::{Statement, each_statement};
+use crate::sql::words::Statement;
 
 /// When the work of a text becomes permanent, outside of a transaction block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,31 +23,18 @@ const TRANSACTIONAL: [&str; 33] = [
     "savepoint", "security", "select", "set", "show", "start", "table", "truncate", "unlisten", "update",
 ];
 
-/// Returns when the work of `sql` is committed, and the number of its statements.
-pub(crate) fn commits(sql: &str, dialect: Dialect) -> (Commits, u32) {
-    let (mut all, mut count) = (Commits::AtEnd, 0_u32);
-    for statement in each_statement(sql, dialect) {
-        count = count.saturating_add(1);
-        if all != Commits::Itself {
-            all = of_statement(&statement);
-        }
+impl Statement<'_> {
+    pub(super) fn commits(&self) -> Commits {
+        of_statement(self)
     }
-    // Several statements run in a transaction block of their own, in which none can commit inside.
-    match all {
-        Commits::Inside if count > 1 => (Commits::AtEnd, count),
-        all => (all, count),
-    }
-}
 
-/// Reports whether a command that commits inside may go on to read rows or to other tables, where it can meet the same errors
-/// as at its start. Those of procedures have a context, and the others here work on no table.
-pub(crate) fn works_in_steps(sql: &str, dialect: Dialect) -> bool {
-    each_statement(sql, dialect).any(|statement| {
-        let is_definition = statement.is_word(0, &["create", "alter", "drop"]);
-        let is_of_server =
-            statement.is_word(1, &["database", "tablespace", "subscription", "system"]);
-        !(statement.is_word(0, &["call", "do"]) || is_definition && is_of_server)
-    })
+    /// Reports whether a command that commits inside may go on to read rows or to other tables, where it can meet the same
+    /// errors as at its start. Those of procedures have a context, and the others here work on no table.
+    pub(super) fn works_in_steps(&self) -> bool {
+        let is_definition = self.is_word(0, &["create", "alter", "drop"]);
+        let is_of_server = self.is_word(1, &["database", "tablespace", "subscription", "system"]);
+        !(self.is_word(0, &["call", "do"]) || is_definition && is_of_server)
+    }
 }
 
 fn of_statement(statement: &Statement<'_>) -> Commits {
@@ -92,6 +78,7 @@ fn is_block_without_commit(statement: &Statement<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::{Dialect, Facts};
 
     #[test]
     fn only_known_commands_commit_at_their_end() {
@@ -124,8 +111,11 @@ mod tests {
             ("COPY t TO '/file'", Inside),
             ("REPACK t", Inside),
         ] {
-            assert_eq!(commits(sql, Dialect::Postgres).0, expected, "{sql}");
+            assert_eq!(Facts::of(sql, Dialect::Postgres).commits, expected, "{sql}");
         }
-        assert_eq!(commits("; SELECT 1;; SELECT ';';", Dialect::Postgres).1, 2);
+        assert_eq!(
+            Facts::of("; SELECT 1;; SELECT ';';", Dialect::Postgres).count,
+            2
+        );
     }
 }

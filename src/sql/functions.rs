@@ -1,9 +1,8 @@
 //! The functions that a statement of PostgreSQL calls by name. Those behind a view, a trigger, a policy, an operator or a
 //! cast are not seen, so no outcome may rest on these answers.
 
-use crate::sql::dialect::Dialect;
-use crate::sql::token::{Token, TokenKind, Tokens};
-use crate::sql::words::{Statement, any_statement};
+use crate::sql::token::{Token, TokenKind};
+use crate::sql::words::Statement;
 
 /// Keywords after which a parenthesis is no function call.
 #[rustfmt::skip]
@@ -55,36 +54,6 @@ const HARMLESS_FUNCTIONS: [&str; 261] = [
     "websearch_to_tsquery", "width_bucket",
 ];
 
-/// Reports whether `sql`, a SELECT or VALUES, calls only well-known functions, locks no rows, and creates no table.
-///
-/// Judges by the text alone: the functions that a view, an operator or a cast calls are not seen. Returns false in
-/// doubt.
-pub(crate) fn is_plain_read(sql: &str, dialect: Dialect) -> bool {
-    let none = Token {
-        kind: TokenKind::Operator,
-        start: 0,
-        end: 0,
-    };
-    let mut before = [none; 3];
-    Tokens::new(sql, dialect).all(|token| {
-        let [third, second, first] = before;
-        before = [second, first, token];
-        match token.kind {
-            TokenKind::Open => match first.kind {
-                // `AS name (columns)` calls nothing. A function of the same name in another schema may write.
-                TokenKind::Word if second.kind != TokenKind::Dot => {
-                    second.is_word(sql, "as") || is_harmless(first.text(sql))
-                }
-                TokenKind::Word => third.is_word(sql, "pg_catalog") && is_harmless(first.text(sql)),
-                TokenKind::QuotedName => second.is_word(sql, "as"),
-                _ => true,
-            },
-            TokenKind::Word => !["for", "into"].iter().any(|word| token.is_word(sql, word)),
-            _ => true,
-        }
-    })
-}
-
 /// Reports whether a parenthesis after this word calls no function that may write.
 fn is_harmless(word: &str) -> bool {
     let word = word.to_ascii_lowercase();
@@ -112,6 +81,59 @@ const TRANSACTION_FUNCTIONS: [&str; 8] = [
 ];
 
 impl Statement<'_> {
+    /// Reports whether a SELECT or VALUES calls only well-known functions, locks no rows, and creates no table.
+    ///
+    /// Judges by the text alone: the functions that a view, an operator or a cast calls are not seen. Returns false in
+    /// doubt.
+    pub(super) fn is_plain_read(&self) -> bool {
+        let sql = self.sql;
+        let none = Token {
+            kind: TokenKind::Operator,
+            start: 0,
+            end: 0,
+        };
+        let mut before = [none; 3];
+        self.tokens.iter().all(|&token| {
+            let [third, second, first] = before;
+            before = [second, first, token];
+            match token.kind {
+                TokenKind::Open => match first.kind {
+                    // `AS name (columns)` calls nothing. A function of the same name in another schema may write.
+                    TokenKind::Word if second.kind != TokenKind::Dot => {
+                        second.is_word(sql, "as") || is_harmless(first.text(sql))
+                    }
+                    TokenKind::Word => {
+                        third.is_word(sql, "pg_catalog") && is_harmless(first.text(sql))
+                    }
+                    TokenKind::QuotedName => second.is_word(sql, "as"),
+                    _ => true,
+                },
+                TokenKind::Word => !["for", "into"].iter().any(|word| token.is_word(sql, word)),
+                _ => true,
+            }
+        })
+    }
+
+    /// Reports whether a query is likely to have few rows: it has a limit, or sums up all of its rows.
+    pub(super) fn has_few_rows(&self) -> bool {
+        let (mut depth, mut sums_up) = (0_usize, false);
+        let mut is_in_list = true;
+        for (index, token) in self.tokens.iter().enumerate() {
+            let is = |words: &[&str]| self.is_word(index, words);
+            match token.kind {
+                TokenKind::Open => depth += 1,
+                TokenKind::Close => depth = depth.saturating_sub(1),
+                _ if is_in_list && is(&["count", "sum", "avg", "min", "max"]) => sums_up = true,
+                _ if depth > 0 => {}
+                _ if is(&["limit", "fetch"]) => return true,
+                _ if is(&["from"]) => is_in_list = false,
+                _ if is(&["group", "over", "union"]) => (sums_up, is_in_list) = (false, false),
+                _ => {}
+            }
+        }
+        sums_up
+    }
+
     /// Reports whether the statement names a function that is not known to leave the session alone.
     pub(super) fn calls_unknown_function(&self) -> bool {
         let is = |index: usize, kind| self.tokens.get(index).is_some_and(|one| one.kind == kind);
@@ -136,31 +158,11 @@ impl Statement<'_> {
     }
 }
 
-/// Reports whether a query is likely to have few rows: it has a limit, or sums up all of its rows.
-pub(crate) fn has_few_rows(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        let (mut depth, mut sums_up) = (0_usize, false);
-        let mut is_in_list = true;
-        for (index, token) in statement.tokens.iter().enumerate() {
-            let is = |words: &[&str]| statement.is_word(index, words);
-            match token.kind {
-                TokenKind::Open => depth += 1,
-                TokenKind::Close => depth = depth.saturating_sub(1),
-                _ if is_in_list && is(&["count", "sum", "avg", "min", "max"]) => sums_up = true,
-                _ if depth > 0 => {}
-                _ if is(&["limit", "fetch"]) => return true,
-                _ if is(&["from"]) => is_in_list = false,
-                _ if is(&["group", "over", "union"]) => (sums_up, is_in_list) = (false, false),
-                _ => {}
-            }
-        }
-        sums_up
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::dialect::Dialect;
+    use crate::sql::words::any_statement;
 
     #[test]
     fn a_limit_or_a_sum_means_few_rows() {
@@ -179,7 +181,11 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(has_few_rows(sql, Dialect::Postgres), has_few, "{sql}");
+            assert_eq!(
+                any_statement(sql, Dialect::Postgres, |one| one.has_few_rows()),
+                has_few,
+                "{sql}"
+            );
         }
     }
 
@@ -211,7 +217,11 @@ mod tests {
             ("SELECT v INTO u FROM t", false),
             ("SELECT nextval('a')", false),
         ] {
-            assert_eq!(is_plain_read(sql, Dialect::Postgres), is_plain, "{sql}");
+            assert_eq!(
+                any_statement(sql, Dialect::Postgres, |one| one.is_plain_read()),
+                is_plain,
+                "{sql}"
+            );
         }
     }
 }

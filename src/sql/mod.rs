@@ -1,9 +1,13 @@
 //! Finds out what the driver must know about a statement before it sends it, with a scanner instead of a parser.
 //!
+//! A call carries a [`Text`], whose [`Facts`] say what it is and does. A pool scans a text once, and keeps the result in its
+//! [`Texts`]. The driver states the facts of its own texts.
+//!
 //! The scanner splits the text into tokens. It knows only as much of the grammar as each question needs:
 //!
 //! | file | question |
 //! | --- | --- |
+//! | `facts` | all that decides how a text is sent, and its outcome; `texts` keeps the answers |
 //! | `token` | where does each token begin and end? |
 //! | `split` | which statements does a text contain, and which `;` ends each? |
 //! | `words` | which words does a statement have? |
@@ -24,7 +28,7 @@
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
-//! Every function is pure, takes time linear in the length of the text, and never panics. Offsets are in
+//! Every question is pure, takes time linear in the length of the text, and never panics. Offsets are in
 //! bytes. Malformed text is split in the same way as its server splits it, so that the server is the one to
 //! reject it. A NUL is a token like any other illegal byte. SQLite stops reading there, so a caller must
 //! refuse such a text first.
@@ -33,6 +37,7 @@ mod commits;
 mod copy;
 mod dialect;
 mod doubles;
+mod facts;
 mod functions;
 mod operand;
 mod parameter;
@@ -45,6 +50,7 @@ mod sharing;
 mod split;
 mod sqlite;
 pub(crate) mod statement_cache;
+mod texts;
 mod token;
 mod transaction;
 mod words;
@@ -62,12 +68,12 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
-pub(crate) use crate::sql::commits::{Commits, commits, works_in_steps};
+pub(crate) use crate::sql::commits::Commits;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::doubles::with_cast_doubles;
-pub(crate) use crate::sql::functions::{has_few_rows, is_plain_read};
+pub(crate) use crate::sql::facts::{Facts, Writes};
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
@@ -75,20 +81,19 @@ pub(crate) use crate::sql::placeholder::{
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::RowInsert;
-pub(crate) use crate::sql::session::{
-    SessionEffect, changes_session, copies_to_program, defines, drops_prepared, listens,
-    only_listens, only_sets_up_session, redefines, session_effect,
-};
+pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
-pub(crate) use crate::sql::sharing::{Tables, begins_write};
-pub(crate) use crate::sql::split::{first_statement, is_blank, statements, statements_end};
+pub(crate) use crate::sql::sharing::Tables;
+pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
-    Attached, Pragma, attached, calls_optimize, drops_table, has_conflict_clause,
-    may_have_more_columns, may_optimize, pragma, vacuums_into, with_texts,
+    Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, vacuums_into,
+    with_texts,
 };
+pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
+#[cfg(test)]
+pub(crate) use crate::sql::token::SCANNED;
 pub use crate::sql::transaction::TransactionMode;
-pub(crate) use crate::sql::transaction::{
-    Effect, is_begin, is_rollback, may_end_transaction, savepoint_name, transaction_effect,
-};
-pub(crate) use crate::sql::work::{Work, drops, work};
+pub(crate) use crate::sql::transaction::{Effect, may_end_transaction};
+pub(crate) use crate::sql::words::names;
+pub(crate) use crate::sql::work::Work;
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

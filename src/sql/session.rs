@@ -1,23 +1,15 @@
-//! What a statement does besides its result: to its session beyond the end of the transaction, and to tables.
+//! What a statement does besides its result: to its session, beyond the end of the transaction.
+//!
+//! A statement marks its session if it may leave something that affects the next user of the connection: a setting, a
+//! temporary table, a lock, a prepared statement, an attached database. Only the text is considered, so what a user-defined
+//! function leaves is not detected. A procedure or a block of code may leave anything.
+//!
+//! Sources: PostgreSQL's manual, DISCARD, which lists what a session contains, and "Advisory Lock Functions";
+//! <https://sqlite.org/pragma.html>.
 
 use crate::sql::dialect::Dialect;
 use crate::sql::token::{Token, TokenKind};
-use crate::sql::words::{Statement, any_statement, each_statement};
-
-/// Reports whether a statement of `sql` may leave something in its session that affects the next user of the
-/// connection: a setting, a temporary table, a lock, a prepared statement, an attached database.
-///
-/// Only the text is considered, so what a user-defined function leaves is not detected. A procedure or a block
-/// of code may leave anything.
-///
-/// Sources: PostgreSQL's manual, DISCARD, which lists what a session contains, and "Advisory Lock Functions";
-/// <https://sqlite.org/pragma.html>.
-pub(crate) fn changes_session(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| match dialect {
-        Dialect::Sqlite => statement.marks_sqlite(),
-        Dialect::Postgres | Dialect::PostgresEscaping => statement.marks_postgres(),
-    })
-}
+use crate::sql::words::{Statement, any_statement};
 
 /// What a statement may leave in PostgreSQL's session, from the least to the most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,65 +27,12 @@ pub(crate) enum SessionEffect {
     Lasting,
 }
 
-/// Returns the most that a statement of PostgreSQL's `sql` may leave in its session.
-pub(crate) fn session_effect(sql: &str, dialect: Dialect) -> SessionEffect {
-    let effects = each_statement(sql, dialect).map(|statement| statement.session_effect());
-    effects.max().unwrap_or(SessionEffect::None)
-}
-
 /// Reports whether a statement of PostgreSQL sets up its session in a way that a reset undoes, so that it can be run again.
 pub(crate) fn only_sets_up_session(sql: &str, dialect: Dialect) -> bool {
     any_statement(sql, dialect, |statement| {
         statement.is_word(0, &["set", "reset", "listen"])
             || statement.is_word(0, &["select"]) && !statement.calls_unknown_function()
             || statement.is_word(0, &["create"]) && statement.is_temporary()
-    })
-}
-
-/// Reports whether a statement of `sql` creates, changes or drops something, such as a table.
-pub(crate) fn defines(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        statement.is_word(0, &["alter", "create", "drop"])
-    })
-}
-
-/// Reports whether a statement of `sql` may change the columns of an existing table or view.
-pub(crate) fn redefines(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        statement.is_word(0, &["alter", "drop"])
-            // CREATE OR REPLACE VIEW may add columns.
-            || dialect.is_postgres() && statement.is_word(0, &["create"])
-    })
-}
-
-/// Reports whether a statement of `sql` drops prepared statements of PostgreSQL's session.
-pub(crate) fn drops_prepared(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        statement.is_word(0, &["deallocate", "discard"])
-    })
-}
-
-/// Reports whether a statement of `sql` is a LISTEN.
-pub(crate) fn listens(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| statement.is_word(0, &["listen"]))
-}
-
-/// Reports whether all statements of `sql` are LISTEN or UNLISTEN.
-pub(crate) fn only_listens(sql: &str, dialect: Dialect) -> bool {
-    each_statement(sql, dialect).all(|statement| statement.is_word(0, &["listen", "unlisten"]))
-}
-
-/// Reports whether a statement of `sql` copies rows from or to the program: COPY with STDIN or
-/// STDOUT, which mean the same.
-pub(crate) fn copies_to_program(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |statement| {
-        let words = [
-            ["from", "stdin"],
-            ["from", "stdout"],
-            ["to", "stdout"],
-            ["to", "stdin"],
-        ];
-        statement.is_word(0, &["copy"]) && words.iter().any(|words| statement.has(words))
     })
 }
 
@@ -142,7 +81,18 @@ fn is_session_lock(function: &str) -> bool {
 }
 
 impl Statement<'_> {
-    fn marks_postgres(&self) -> bool {
+    /// Reports whether the statement copies rows from or to the program: COPY with STDIN or STDOUT, which mean the same.
+    pub(super) fn copies_to_program(&self) -> bool {
+        let words = [
+            ["from", "stdin"],
+            ["from", "stdout"],
+            ["to", "stdout"],
+            ["to", "stdin"],
+        ];
+        self.is_word(0, &["copy"]) && words.iter().any(|words| self.has(words))
+    }
+
+    pub(super) fn marks_postgres(&self) -> bool {
         let first = |words: &[&str]| self.is_word(0, words);
         let creates = first(&["create", "explain"]);
         first(&SESSION_COMMANDS)
@@ -158,10 +108,11 @@ impl Statement<'_> {
             || self.calls(|name, open| self.is_lasting_call(name, open) || is_session_lock(name))
     }
 
-    fn session_effect(&self) -> SessionEffect {
+    /// `marks` says whether the statement marks its session.
+    pub(super) fn session_effect(&self, marks: bool) -> SessionEffect {
         let first = |words: &[&str]| self.is_word(0, words);
         let has_dot = || self.tokens.iter().any(|one| one.kind == TokenKind::Dot);
-        if !self.marks_postgres() {
+        if !marks {
             let is_known = first(&NEUTRAL_COMMANDS) && !self.selects_into();
             match is_known && !self.calls_unknown_function() {
                 true => SessionEffect::Hidden,
@@ -234,7 +185,7 @@ impl Statement<'_> {
         false
     }
 
-    fn marks_sqlite(&self) -> bool {
+    pub(super) fn marks_sqlite(&self) -> bool {
         let first = |words: &[&str]| self.is_word(0, words);
         first(&["attach", "detach"])
             || first(&["create"])
@@ -256,6 +207,12 @@ impl Statement<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::facts::Facts;
+
+    fn changes_session(sql: &str, dialect: Dialect) -> bool {
+        let facts = Facts::of(sql, dialect);
+        facts.marks || facts.leaves >= SessionEffect::Visible
+    }
 
     #[test]
     fn session_state_of_postgresql_is_recognised() {
@@ -327,7 +284,7 @@ mod tests {
             ("SELECT set_config('a.b', $1, false)", Lasting),
             ("PREPARE a AS SELECT 1", Lasting),
         ] {
-            assert_eq!(session_effect(sql, Dialect::Postgres), effect, "{sql}");
+            assert_eq!(Facts::of(sql, Dialect::Postgres).leaves, effect, "{sql}");
         }
     }
 
@@ -380,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_copy_to_a_file_is_no_copy_to_the_program() {
-        let copies = |sql| copies_to_program(sql, Dialect::Postgres);
+        let copies = |sql| Facts::of(sql, Dialect::Postgres).copies;
         for sql in [
             "COPY t FROM STDIN",
             "SELECT 1; copy t (a, b) to stdout with (format csv); SELECT 2",

@@ -4,6 +4,7 @@
 use crate::sql::dialect::Dialect;
 use crate::sql::split::{first_token, next_statement};
 use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::words::Statement;
 
 /// The kind of statement that a first word begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -81,7 +82,7 @@ impl Keyword {
     }
 
     /// Returns the kind of the first word of `sql`. Reads no further.
-    pub(super) fn first(sql: &str, dialect: Dialect) -> Self {
+    pub(crate) fn first(sql: &str, dialect: Dialect) -> Self {
         let first = first_token(&mut Tokens::new(sql, dialect));
         first.map_or(Keyword::Other, |first| {
             Keyword::of_token(first, sql, dialect)
@@ -93,6 +94,16 @@ impl Keyword {
         matches!(
             self,
             Keyword::Insert | Keyword::Update | Keyword::Delete | Keyword::Merge | Keyword::Replace
+        )
+    }
+
+    /// Reports whether the word begins a statement that returns rows, even if there are none.
+    ///
+    /// A PRAGMA counts, though many return none. Words that this scanner does not know (SHOW, CALL) do not.
+    pub(super) fn is_query(self) -> bool {
+        matches!(
+            self,
+            Keyword::Select | Keyword::Values | Keyword::Explain | Keyword::Pragma
         )
     }
 
@@ -148,15 +159,22 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
+    fn of_nothing(sql: &str) -> Self {
+        Shape {
+            statements: Statements::Empty,
+            first_start: sql.len(),
+            first_end: sql.len(),
+            first_last_token_end: sql.len(),
+            keyword: Keyword::Other,
+            verb: Keyword::Other,
+            returning: false,
+            parameters: ParameterStyle::None,
+        }
+    }
+
     /// Reports whether the first statement is of a kind that returns rows, even if there are none.
-    ///
-    /// A PRAGMA counts, though many return none. Words that this scanner does not know (SHOW, CALL) do not.
     pub(crate) fn is_query(&self) -> bool {
-        self.returning
-            || matches!(
-                self.verb,
-                Keyword::Select | Keyword::Values | Keyword::Explain | Keyword::Pragma
-            )
+        self.returning || self.verb.is_query()
     }
 }
 
@@ -184,24 +202,9 @@ impl ParameterStyle {
 /// Returns the kind of the first statement of `sql`, and whether there are more. Reads no further than the first token
 /// of the second statement.
 pub(crate) fn shape(sql: &str, dialect: Dialect) -> Shape {
-    let mut found = Shape {
-        statements: Statements::Empty,
-        first_start: sql.len(),
-        first_end: sql.len(),
-        first_last_token_end: sql.len(),
-        keyword: Keyword::Other,
-        verb: Keyword::Other,
-        returning: false,
-        parameters: ParameterStyle::None,
-    };
+    let mut found = Shape::of_nothing(sql);
     let mut tokens = Tokens::new(sql, dialect);
-    let mut reader = ShapeScanner {
-        dialect,
-        look: Look::Keyword,
-        before: Before::Other,
-        depth: 0,
-        verb_depth: 0,
-    };
+    let mut reader = ShapeScanner::new(dialect);
     let take = |token| reader.take(token, sql, &mut found);
     if let Some(first) = next_statement(&mut tokens, take) {
         found.first_start = first.start;
@@ -215,11 +218,28 @@ pub(crate) fn shape(sql: &str, dialect: Dialect) -> Shape {
     found
 }
 
+impl Statement<'_> {
+    /// Returns the words and the parameters of its [`shape`], without the offsets.
+    pub(super) fn shape(&self) -> Shape {
+        let mut found = Shape::of_nothing(self.sql);
+        let mut reader = ShapeScanner::new(self.dialect);
+        for token in &self.tokens {
+            reader.take(*token, self.sql, &mut found);
+        }
+        found
+    }
+}
+
 /// Reports whether the first statement of `sql` changes the schema, by its first word. Reads no further.
 pub(crate) fn is_ddl(sql: &str, dialect: Dialect) -> bool {
-    let first = sql.trim_ascii_start().as_bytes().first();
-    // Most statements begin with another letter.
-    if first.is_some_and(|byte| byte.is_ascii_alphabetic() && !b"cadgrtCADGRT".contains(byte)) {
+    // Most statements begin with other letters.
+    if let [first, second, ..] = *sql.trim_ascii_start().as_bytes()
+        && first.is_ascii_alphabetic()
+        && !matches!(
+            &[first | 0x20, second | 0x20],
+            b"al" | b"cr" | b"dr" | b"gr" | b"re" | b"tr"
+        )
+    {
         return false;
     }
     first_token(&mut Tokens::new(sql, dialect)).is_some_and(|token| {
@@ -262,6 +282,16 @@ struct ShapeScanner {
 }
 
 impl ShapeScanner {
+    fn new(dialect: Dialect) -> Self {
+        ShapeScanner {
+            dialect,
+            look: Look::Keyword,
+            before: Before::Other,
+            depth: 0,
+            verb_depth: 0,
+        }
+    }
+
     #[inline]
     fn take(&mut self, token: Token, sql: &str, found: &mut Shape) {
         let before = match token.kind {

@@ -15,7 +15,6 @@
 use std::collections::HashMap;
 
 use crate::sql::dialect::Dialect;
-use crate::sql::shape::{Keyword, Statements, shape};
 use crate::sql::token::{TokenKind, Tokens};
 
 /// What the words of a definition or of a statement show.
@@ -36,10 +35,21 @@ impl Traits {
 #[derive(Debug, Default)]
 pub(crate) struct Tables(HashMap<String, Traits>);
 
-/// Reports whether a text begins with INSERT, UPDATE, DELETE or REPLACE. One that begins with WITH may never end, and
-/// would keep the others waiting.
-pub(crate) fn begins_write(sql: &str) -> bool {
-    Keyword::first(sql, Dialect::Sqlite).is_dml()
+/// What a write shows by itself, and each of its tokens that may be the name of a table.
+#[derive(Debug)]
+pub(crate) struct Names {
+    traits: Traits,
+    names: Vec<Box<str>>,
+}
+
+impl Names {
+    pub(super) fn of(sql: &str) -> Self {
+        let mut names = Vec::new();
+        let traits = scan(sql, |name| names.push(name.into()));
+        names.sort_unstable();
+        names.dedup();
+        Names { traits, names }
+    }
 }
 
 impl Tables {
@@ -75,24 +85,21 @@ impl Tables {
         )
     }
 
-    /// Reports whether a text is one write without rows, which can share a transaction.
-    pub(crate) fn let_share(&self, sql: &str) -> bool {
-        let shape = shape(sql, Dialect::Sqlite);
-        let is_write = shape.statements == Statements::One && shape.keyword.is_dml();
-        is_write && !shape.returning && !self.traits(sql).never_shares
+    /// Reports whether a write can share a transaction.
+    pub(crate) fn let_share(&self, write: &Names) -> bool {
+        !self.traits(write).never_shares
     }
 
     /// Reports whether a write may resolve a conflict by FAIL, which keeps its earlier rows.
-    pub(crate) fn may_keep_rows(&self, sql: &str) -> bool {
-        self.traits(sql).has_fail
+    pub(crate) fn may_keep_rows(&self, write: &Names) -> bool {
+        self.traits(write).has_fail
     }
 
-    fn traits(&self, sql: &str) -> Traits {
-        let mut traits = Traits::default();
-        let own = scan(sql, |name| {
-            traits.add(self.0.get(name).copied().unwrap_or_default());
-        });
-        traits.add(own);
+    fn traits(&self, write: &Names) -> Traits {
+        let mut traits = write.traits;
+        for known in write.names.iter().filter_map(|name| self.0.get(&**name)) {
+            traits.add(*known);
+        }
         traits
     }
 }
@@ -140,6 +147,12 @@ fn scan(sql: &str, mut take: impl FnMut(&str)) -> Traits {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::Scanned;
+
+    fn let_share(tables: &Tables, sql: &str) -> bool {
+        let scanned = Scanned::new(sql, Dialect::Sqlite);
+        (scanned.names_in_write()).is_some_and(|write| tables.let_share(write))
+    }
 
     fn tables() -> Tables {
         let definitions = [
@@ -175,7 +188,7 @@ mod tests {
             "INSERT INTO plain VALUES (1, 2) ON CONFLICT DO NOTHING",
             "INSERT OR ROLLBACK INTO logged VALUES (1), (2)",
         ] {
-            assert!(tables.let_share(text), "{text}");
+            assert!(let_share(&tables, text), "{text}");
         }
         for text in [
             "SELECT 1",
@@ -186,11 +199,11 @@ mod tests {
             "INSERT INTO 'Child' VALUES (1)",
             "DELETE FROM main.`TOP`",
         ] {
-            assert!(!tables.let_share(text), "{text}");
+            assert!(!let_share(&tables, text), "{text}");
         }
-        assert!(tables.may_keep_rows("INSERT INTO logged VALUES (NULL)"));
-        assert!(tables.may_keep_rows("UPDATE OR FAIL plain SET a = 1"));
-        assert!(!tables.may_keep_rows("UPDATE plain SET a = 'fail'"));
+        assert!(tables.may_keep_rows(&Names::of("INSERT INTO logged VALUES (NULL)")));
+        assert!(tables.may_keep_rows(&Names::of("UPDATE OR FAIL plain SET a = 1")));
+        assert!(!tables.may_keep_rows(&Names::of("UPDATE plain SET a = 'fail'")));
     }
 
     #[test]
@@ -209,8 +222,8 @@ mod tests {
             definitions.push(("apart".into(), "CREATE TABLE apart (a)".into()));
             random.shuffle(&mut definitions);
             let tables = Tables::new(&definitions);
-            assert!((0..length).all(|n| !tables.let_share(&format!("DELETE FROM t{n}"))));
-            assert!(tables.let_share("DELETE FROM apart"));
+            assert!((0..length).all(|n| !let_share(&tables, &format!("DELETE FROM t{n}"))));
+            assert!(let_share(&tables, "DELETE FROM apart"));
         }
     }
 }

@@ -50,14 +50,6 @@ fn extents(sql: &str, dialect: Dialect) -> impl Iterator<Item = Extent> {
     std::iter::from_fn(move || next_statement(&mut tokens, |_| {}))
 }
 
-/// Reports whether `sql` contains no statement, only white space, comments and `;`.
-#[inline]
-pub(crate) fn is_blank(sql: &str, dialect: Dialect) -> bool {
-    // Nearly every text begins with a word.
-    !sql.as_bytes().first().is_some_and(u8::is_ascii_alphabetic)
-        && first_token(&mut Tokens::new(sql, dialect)).is_none()
-}
-
 /// Returns the statements of `sql`, in order. Each extends from its first token to its last, without the `;` that
 /// ends it and without the white space and comments around it. Empty statements are left out.
 ///
@@ -73,11 +65,6 @@ pub(crate) fn first_statement(sql: &str, dialect: Dialect) -> Option<(&str, Opti
     let first = extents(sql, dialect).next()?;
     let rest = first.after.and_then(|after| sql.get(after..));
     Some((sql.get(first.start..first.end)?, rest))
-}
-
-/// Returns the offset after the last statement of `sql`, without its `;`.
-pub(crate) fn statements_end(sql: &str, dialect: Dialect) -> usize {
-    extents(sql, dialect).last().map_or(0, |last| last.end)
 }
 
 /// Follows one statement token by token and reports which token ends it. Each statement needs a new `Boundary`.
@@ -226,15 +213,16 @@ impl Header {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::Facts;
 
     #[test]
     fn a_text_without_a_statement_is_blank() {
         for dialect in [Dialect::Sqlite, Dialect::Postgres] {
             for sql in ["", " \n", ";", " ; -- select 1\n;", "/* a */"] {
-                assert!(is_blank(sql, dialect), "{sql:?}");
+                assert!(Facts::of(sql, dialect).is_empty(), "{sql:?}");
             }
             for sql in ["a", " a", "/* a */ b", "; 'a'", "-- a\nb", "\0"] {
-                assert!(!is_blank(sql, dialect), "{sql:?}");
+                assert!(!Facts::of(sql, dialect).is_empty(), "{sql:?}");
             }
         }
     }
@@ -249,7 +237,11 @@ mod tests {
             ("; -- c", 0),
             ("", 0),
         ] {
-            assert_eq!(statements_end(sql, Dialect::Sqlite), end, "{sql:?}");
+            assert_eq!(
+                Facts::of(sql, Dialect::Sqlite).without_end(sql).len(),
+                if end == 0 { sql.len() } else { end },
+                "{sql:?}"
+            );
         }
     }
 

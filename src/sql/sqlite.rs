@@ -3,6 +3,7 @@
 use crate::sql::dialect::Dialect;
 use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::words::Statement;
 
 /// Reports whether a text has `resolution`, such as `fail`, after OR, ON CONFLICT or `RAISE(`. A column of that name after OR
 /// counts too.
@@ -26,21 +27,12 @@ fn is_before_resolution(sql: &str, first: Token, second: Token) -> bool {
 }
 
 /// Reports whether the first statement of a text is a DROP TABLE, which deletes rows if foreign keys refer to them.
-pub(crate) fn drops_table(sql: &str) -> bool {
+pub(super) fn drops_table(sql: &str) -> bool {
     let mut tokens = Tokens::new(sql, Dialect::Sqlite);
     first_token(&mut tokens).is_some_and(|first| first.is_word(sql, "drop"))
         && tokens
             .next()
             .is_some_and(|second| second.is_word(sql, "table"))
-}
-
-/// Reports whether a query may write: by the function `optimize` of full-text search, or by the table
-/// `pragma_optimize`. The server has no other function that writes, and none of the user.
-pub(crate) fn may_optimize(sql: &str) -> bool {
-    Tokens::new(sql, Dialect::Sqlite).any(|token| {
-        let name = unquoted(token.text(sql));
-        name.eq_ignore_ascii_case("optimize") || name.eq_ignore_ascii_case("pragma_optimize")
-    })
 }
 
 /// Reports whether a query calls the function `optimize`, or reads `pragma_optimize` without the argument -1, with which
@@ -171,19 +163,30 @@ pub(crate) fn pragma(sql: &str) -> Option<Pragma> {
     Some(pragma)
 }
 
-/// Reports whether the rows of a statement may have more than `limit` columns: it has that many commas, or a `*` that
-/// stands for all columns.
-pub(crate) fn may_have_more_columns(sql: &str, limit: usize) -> bool {
-    let (mut commas, mut may_begin_column) = (0, false);
-    Tokens::new(sql, Dialect::Sqlite).any(|token| {
-        let is_all = may_begin_column && token.text(sql) == "*";
-        commas += usize::from(token.kind == TokenKind::Comma);
-        may_begin_column = matches!(token.kind, TokenKind::Comma | TokenKind::Dot)
-            || ["select", "distinct", "all", "returning"]
-                .iter()
-                .any(|word| token.is_word(sql, word));
-        is_all || commas >= limit
-    })
+impl Statement<'_> {
+    /// Reports whether a query may write: by the function `optimize` of full-text search, or by the table
+    /// `pragma_optimize`. The server has no other function that writes, and none of the user.
+    pub(super) fn may_optimize(&self) -> bool {
+        self.tokens.iter().any(|token| {
+            let name = unquoted(token.text(self.sql));
+            name.eq_ignore_ascii_case("optimize") || name.eq_ignore_ascii_case("pragma_optimize")
+        })
+    }
+
+    /// Returns the most columns that the rows can have, by the number of commas. It is the largest number if there is a `*`
+    /// that stands for all columns.
+    pub(super) fn most_columns(&self) -> u8 {
+        let (mut columns, mut may_begin_column) = (1_u8, false);
+        for (index, token) in self.tokens.iter().enumerate() {
+            if may_begin_column && token.text(self.sql) == "*" {
+                return u8::MAX;
+            }
+            columns = columns.saturating_add(u8::from(token.kind == TokenKind::Comma));
+            may_begin_column = matches!(token.kind, TokenKind::Comma | TokenKind::Dot)
+                || self.is_word(index, &["select", "distinct", "all", "returning"]);
+        }
+        columns
+    }
 }
 
 fn unquoted(name: &str) -> &str {
@@ -193,6 +196,15 @@ fn unquoted(name: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::words::any_statement;
+
+    fn may_optimize(sql: &str) -> bool {
+        any_statement(sql, Dialect::Sqlite, |one| one.may_optimize())
+    }
+
+    fn may_have_more_columns(sql: &str, limit: u8) -> bool {
+        any_statement(sql, Dialect::Sqlite, |one| one.most_columns() > limit)
+    }
 
     #[test]
     fn the_targets_of_attach_and_vacuum_are_found() {

@@ -62,6 +62,11 @@ impl Token {
     }
 }
 
+/// The texts that any thread has scanned, in the process of a test that asks for them.
+#[cfg(test)]
+pub(crate) static SCANNED: std::sync::OnceLock<std::sync::Mutex<Vec<String>>> =
+    std::sync::OnceLock::new();
+
 /// The tokens of a text, in order, without white space and comments.
 #[derive(Debug, Clone)]
 pub(super) struct Tokens<'a> {
@@ -72,6 +77,10 @@ pub(super) struct Tokens<'a> {
 
 impl<'a> Tokens<'a> {
     pub(super) fn new(sql: &'a str, dialect: Dialect) -> Self {
+        #[cfg(test)]
+        if let Some(scanned) = SCANNED.get() {
+            scanned.lock().unwrap().push(sql.to_owned());
+        }
         Tokens {
             sql,
             dialect,

@@ -1,9 +1,10 @@
 //! Transactions: how one begins, and the effect of a text on the transaction of its connection.
 
 use crate::sql::dialect::Dialect;
-use crate::sql::shape::{Keyword, Statements, shape};
-use crate::sql::split::{first_token, next_statement, statements};
+use crate::sql::shape::Keyword;
+use crate::sql::split::first_token;
 use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::words::{Statement, any_statement};
 
 /// When a transaction takes its locks (SQLite, "BEGIN TRANSACTION"). PostgreSQL has no such modes and begins every
 /// transaction in the same way. Picodata has no transactions.
@@ -52,9 +53,17 @@ impl TransactionMode {
 }
 
 /// The effect of a statement on the transaction, if the statement succeeds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+///
+/// Only the text is considered. A COMMIT that fails (busy) leaves the transaction open, and SQLite may roll back by
+/// itself after an error (INSERT OR ROLLBACK, a full disk).
+///
+/// Sources: <https://sqlite.org/lang_transaction.html>, <https://sqlite.org/lang_savepoint.html>;
+/// PostgreSQL's manual, "SQL Commands" (COMMIT AND CHAIN begins a new transaction, COMMIT PREPARED does not
+/// affect the session's transaction).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(crate) enum Effect {
     /// No effect.
+    #[default]
     None,
     /// A transaction is open afterwards.
     Begin,
@@ -72,7 +81,8 @@ pub(crate) enum Effect {
 ///
 /// Savepoints are counted, not matched by name. Releasing an outer savepoint also releases the inner ones; the total
 /// then says that a transaction may be open although none is, but never the other way round.
-struct Total {
+#[derive(Default)]
+pub(super) struct Total {
     /// The effect without the savepoints that the text sets.
     effect: Effect,
     /// The number of savepoints that the text has set and not released.
@@ -80,7 +90,7 @@ struct Total {
 }
 
 impl Total {
-    fn add(&mut self, next: Effect) {
+    pub(super) fn add(&mut self, next: Effect) {
         match next {
             Effect::None => {}
             Effect::Savepoint => self.savepoints += 1,
@@ -102,7 +112,7 @@ impl Total {
         }
     }
 
-    fn effect(&self) -> Effect {
+    pub(super) fn effect(&self) -> Effect {
         if self.savepoints > 0 && self.effect != Effect::Begin {
             return Effect::Savepoint;
         }
@@ -110,31 +120,42 @@ impl Total {
     }
 }
 
-/// Returns the effect on the transaction of `sql`, one statement or several, if every statement in it succeeds.
-///
-/// Only the text is considered. A COMMIT that fails (busy) leaves the transaction open, and SQLite may roll back by
-/// itself after an error (INSERT OR ROLLBACK, a full disk).
-///
-/// Sources: <https://sqlite.org/lang_transaction.html>, <https://sqlite.org/lang_savepoint.html>;
-/// PostgreSQL's manual, "SQL Commands" (COMMIT AND CHAIN begins a new transaction, COMMIT PREPARED does not
-/// affect the session's transaction).
-pub(crate) fn transaction_effect(sql: &str, dialect: Dialect) -> Effect {
-    let mut tokens = Tokens::new(sql, dialect);
-    let mut total = Total {
-        effect: Effect::None,
-        savepoints: 0,
-    };
-    loop {
+/// Whether a statement may end the transaction that was open before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Ending {
+    Never,
+    /// If a savepoint has opened it: in SQLite, releasing that savepoint commits.
+    BySavepoint,
+    Perhaps,
+}
+
+impl Statement<'_> {
+    pub(super) fn effect(&self) -> Effect {
         let mut words = Words::default();
-        if next_statement(&mut tokens, |token| words.take(token, sql, dialect)).is_none() {
-            return total.effect();
+        for token in &self.tokens {
+            words.take(*token, self.sql, self.dialect);
         }
-        total.add(words.effect());
+        words.effect()
+    }
+
+    /// `effect` is that of the statement.
+    pub(super) fn ending(&self, effect: Effect) -> Ending {
+        let is_postgres = self.dialect.is_postgres();
+        // After PREPARE TRANSACTION, any session may commit the work.
+        let prepares = || self.is_word(0, &["prepare"]) && self.is_word(1, &["transaction"]);
+        match effect {
+            Effect::End => Ending::Perhaps,
+            // COMMIT AND CHAIN also begins a transaction.
+            Effect::Begin if !self.is_word(0, &["begin", "start"]) => Ending::Perhaps,
+            Effect::None if is_postgres && prepares() => Ending::Perhaps,
+            Effect::Release if !is_postgres => Ending::BySavepoint,
+            _ => Ending::Never,
+        }
     }
 }
 
 /// Returns the name of the savepoint that SQLite's `sql` sets, releases or rolls back to, in lower case.
-pub(crate) fn savepoint_name(sql: &str) -> Option<String> {
+pub(super) fn savepoint_name(sql: &str) -> Option<String> {
     let mut tokens = Tokens::new(sql, Dialect::Sqlite);
     let first = first_token(&mut tokens)?;
     let mut names = std::iter::once(first).chain(tokens).filter(|token| {
@@ -150,47 +171,12 @@ pub(crate) fn savepoint_name(sql: &str) -> Option<String> {
     Some(text.to_ascii_lowercase())
 }
 
-/// Reports whether `sql` rolls back a whole transaction and does nothing else.
-pub(crate) fn is_rollback(sql: &str, dialect: Dialect) -> bool {
-    Keyword::first(sql, dialect) == Keyword::Rollback
-        && transaction_effect(sql, dialect) == Effect::End
-        && shape(sql, dialect).statements == Statements::One
-}
-
-/// Reports whether a statement of `sql` may end the transaction that was open before it, so that the work in it, or
-/// the work that follows, is applied. `by_savepoint` says that a savepoint opened the transaction: in SQLite,
-/// releasing that savepoint commits.
-pub(crate) fn may_end_transaction(sql: &str, dialect: Dialect, by_savepoint: bool) -> bool {
-    statements(sql, dialect).any(|one| match transaction_effect(one, dialect) {
-        Effect::End => true,
-        Effect::Release => by_savepoint && dialect == Dialect::Sqlite,
-        // COMMIT AND CHAIN also begins a transaction.
-        Effect::Begin => !begins(one, dialect),
-        Effect::None => dialect.is_postgres() && prepares_transaction(one),
-        Effect::Savepoint | Effect::RollbackTo => false,
+/// Reports whether a statement of `sql` may end a transaction, however that was begun. For a caller that has no pool, and
+/// needs none of the other facts.
+pub(crate) fn may_end_transaction(sql: &str, dialect: Dialect) -> bool {
+    any_statement(sql, dialect, |one| {
+        one.ending(one.effect()) != Ending::Never
     })
-}
-
-/// Reports whether `sql` only opens a transaction. If so, nothing is applied, whatever happens to it.
-pub(crate) fn is_begin(sql: &str, dialect: Dialect) -> bool {
-    let mut all = statements(sql, dialect);
-    all.next().is_some_and(|first| begins(first, dialect)) && all.next().is_none()
-}
-
-fn begins(statement: &str, dialect: Dialect) -> bool {
-    let first = Keyword::first(statement, dialect);
-    matches!(first, Keyword::Begin | Keyword::Savepoint)
-}
-
-/// Reports whether the statement is PostgreSQL's PREPARE TRANSACTION, after which any session may commit the work.
-fn prepares_transaction(statement: &str) -> bool {
-    let mut tokens = Tokens::new(statement, Dialect::Postgres);
-    let mut next_is = |word| {
-        tokens
-            .next()
-            .is_some_and(|token| token.is_word(statement, word))
-    };
-    next_is("prepare") && next_is("transaction")
 }
 
 /// The words of one statement that decide its effect.
@@ -243,6 +229,11 @@ impl Words {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::facts::Facts;
+
+    fn transaction_effect(sql: &str, dialect: Dialect) -> Effect {
+        Facts::of(sql, dialect).effect
+    }
 
     #[test]
     fn a_savepoint_has_one_name_in_any_spelling() {
@@ -261,7 +252,7 @@ mod tests {
     #[test]
     fn a_rollback_is_recognised() {
         for sql in ["ROLLBACK", "-- x\n rollback transaction ;"] {
-            assert!(is_rollback(sql, Dialect::Sqlite), "{sql}");
+            assert!(Facts::of(sql, Dialect::Sqlite).is_rollback(), "{sql}");
         }
         for sql in [
             "",
@@ -270,7 +261,7 @@ mod tests {
             "ROLLBACK; DELETE FROM t",
             "'rollback'",
         ] {
-            assert!(!is_rollback(sql, Dialect::Sqlite), "{sql}");
+            assert!(!Facts::of(sql, Dialect::Sqlite).is_rollback(), "{sql}");
         }
     }
 
@@ -345,7 +336,7 @@ mod tests {
             ("prepare transaction 'a'", Postgres, false, true),
             ("PREPARE a AS SELECT 1", Postgres, false, false),
         ] {
-            let may_end = may_end_transaction(sql, dialect, by_savepoint);
+            let may_end = Facts::of(sql, dialect).may_end_transaction(by_savepoint);
             assert_eq!(may_end, ends, "{sql} {dialect:?} {by_savepoint}");
         }
         for (sql, begins) in [
@@ -355,7 +346,7 @@ mod tests {
             ("INSERT INTO t VALUES (1)", false),
             ("", false),
         ] {
-            assert_eq!(is_begin(sql, Sqlite), begins, "{sql}");
+            assert_eq!(Facts::of(sql, Sqlite).is_begin(), begins, "{sql}");
         }
     }
 

@@ -8,9 +8,13 @@ use crate::sql::token::{Token, TokenKind, Tokens};
 pub(super) fn each_statement(sql: &str, dialect: Dialect) -> impl Iterator<Item = Statement<'_>> {
     let mut rest = Tokens::new(sql, dialect);
     std::iter::from_fn(move || {
-        let mut tokens = Vec::new();
+        let mut tokens = Vec::with_capacity(16);
         next_statement(&mut rest, |token| tokens.push(token))?;
-        Some(Statement { sql, tokens })
+        Some(Statement {
+            sql,
+            dialect,
+            tokens,
+        })
     })
 }
 
@@ -22,9 +26,16 @@ pub(super) fn any_statement(
     each_statement(sql, dialect).any(|statement| is_one(&statement))
 }
 
+/// Reports whether a word occurs anywhere in a text, in upper or lower case. This is a search for bytes, without tokens.
+pub(crate) fn names(sql: &str, word: &str) -> bool {
+    let mut parts = sql.as_bytes().windows(word.len());
+    parts.any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+}
+
 /// The tokens of one statement.
 pub(super) struct Statement<'a> {
     pub(super) sql: &'a str,
+    pub(super) dialect: Dialect,
     pub(super) tokens: Vec<Token>,
 }
 

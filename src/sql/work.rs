@@ -1,14 +1,12 @@
 //! What a text means for the receipt of a write: whether it needs one, and whether it can run in the transaction that has it.
 
-use crate::sql::commits::{Commits, commits};
+use crate::sql::commits::Commits;
 use crate::sql::copy::{CopyDirection, copy_statement};
 use crate::sql::dialect::Dialect;
-use crate::sql::functions::is_plain_read;
-use crate::sql::session::changes_session;
-use crate::sql::shape::{Keyword, Statements, shape};
-use crate::sql::sqlite::may_optimize;
-use crate::sql::transaction::{Effect, may_end_transaction, transaction_effect};
-use crate::sql::words::{Statement, any_statement};
+use crate::sql::facts::Facts;
+use crate::sql::shape::Keyword;
+use crate::sql::transaction::Effect;
+use crate::sql::words::Statement;
 
 /// The work of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,75 +44,92 @@ const WRITING: [&str; 13] = [
     "alter", "comment", "create", "delete", "drop", "grant", "insert", "merge", "notify", "refresh", "revoke", "truncate", "update",
 ];
 
-/// Reports whether a statement of a text is a DROP.
-pub(crate) fn drops(sql: &str, dialect: Dialect) -> bool {
-    any_statement(sql, dialect, |one| one.is_word(0, &["drop"]))
+/// What the words of a text show, besides its other facts.
+#[derive(Default)]
+pub(super) struct WorkWords {
+    /// It names something that may write, although it may begin as a query.
+    is_more_than_read: bool,
+    is_more_than_session: bool,
+    is_there_to_write: bool,
 }
 
-pub(crate) fn work(sql: &str, dialect: Dialect) -> Work {
-    let shape = shape(sql, dialect);
-    let effect = transaction_effect(sql, dialect);
-    let controls = effect != Effect::None || may_end_transaction(sql, dialect, true);
-    match shape.statements {
-        Statements::Empty => return Work::Read,
-        Statements::Many if controls || dialect == Dialect::Sqlite => return Work::Script,
-        Statements::Many | Statements::One => {}
-    }
-    let is_one = shape.statements == Statements::One;
-    match shape.keyword {
-        Keyword::Commit | Keyword::End if effect == Effect::End => return Work::Commit,
-        _ if effect != Effect::None => return Work::Control,
-        _ if is_one && shape.verb.is_dml() => {
-            let returning = shape.returning;
-            return Work::Rows { returning };
+impl WorkWords {
+    pub(super) fn add(&mut self, one: &Statement<'_>) {
+        if one.dialect == Dialect::Sqlite {
+            self.is_more_than_read |= one.may_optimize();
+            return;
         }
-        _ => {}
-    }
-    let is_query = is_one && matches!(shape.verb, Keyword::Select | Keyword::Values);
-    if dialect == Dialect::Sqlite {
-        return match shape.verb {
-            Keyword::Explain => Work::Read,
-            Keyword::Ddl if changes_session(sql, dialect) => Work::Session,
-            Keyword::Ddl => Work::Write,
-            _ if is_query && !may_optimize(sql) => Work::Read,
-            _ => Work::Other,
-        };
-    }
-    if let Some(copy) = copy_statement(sql, dialect).filter(|_| is_one) {
-        let query = copy.inner.filter(|_| copy.table.is_none());
-        // A COPY within a COPY is no query, and must not be followed to any depth.
-        let reads =
-            |query| copy_statement(query, dialect).is_none() && work(query, dialect) == Work::Read;
-        return match copy.direction {
-            CopyDirection::Out if query.is_none_or(reads) => Work::Read,
-            CopyDirection::Out => Work::Atomic,
-            _ => Work::Write,
-        };
-    }
-    let has_write = || {
+        let is_writing = one.is_word(0, &WRITING);
+        // Only the tables of a WITH can change rows within a query.
         let verbs = ["insert", "update", "delete", "merge"];
-        any_statement(sql, dialect, |one| {
-            verbs.iter().any(|verb| one.has(&[verb]))
-        })
-    };
-    if is_query && is_plain_read(sql, dialect) && !has_write() {
-        Work::Read
-    } else if !any_statement(sql, dialect, |one| !one.is_word(0, &OF_SESSION)) {
-        Work::Session
-    } else if commits(sql, dialect).0 == Commits::AtEnd && !controls {
-        let writes = |one: &Statement<'_>| one.is_word(0, &WRITING) || one.has(&["pg_notify"]);
-        match any_statement(sql, dialect, writes) {
-            true => Work::Write,
-            false => Work::Atomic,
+        self.is_more_than_read |= is_writing
+            || !one.is_plain_read()
+            || one.shape().keyword == Keyword::With && verbs.iter().any(|verb| one.has(&[verb]));
+        self.is_more_than_session |= !one.is_word(0, &OF_SESSION);
+        self.is_there_to_write |= is_writing || one.has(&["pg_notify"]);
+    }
+
+    /// Returns the work of `sql`, all of whose statements were added.
+    pub(super) fn work(&self, facts: &Facts, sql: &str, dialect: Dialect) -> Work {
+        let controls = facts.effect != Effect::None || facts.may_end_transaction(true);
+        let is_one = !facts.has_several();
+        match facts.keyword {
+            _ if facts.is_empty() => return Work::Read,
+            _ if !is_one && (controls || dialect == Dialect::Sqlite) => return Work::Script,
+            Keyword::Commit | Keyword::End if facts.effect == Effect::End => return Work::Commit,
+            _ if facts.effect != Effect::None => return Work::Control,
+            _ if is_one && facts.verb.is_dml() => {
+                let returning = facts.returning;
+                return Work::Rows { returning };
+            }
+            _ if is_one
+                && matches!(facts.verb, Keyword::Select | Keyword::Values)
+                && !self.is_more_than_read =>
+            {
+                return Work::Read;
+            }
+            _ => {}
         }
-    } else {
-        Work::Other
+        if dialect == Dialect::Sqlite {
+            return match facts.verb {
+                Keyword::Explain => Work::Read,
+                Keyword::Ddl if facts.marks => Work::Session,
+                Keyword::Ddl => Work::Write,
+                _ => Work::Other,
+            };
+        }
+        if is_one
+            && facts.copies
+            && let Some(copy) = copy_statement(sql, dialect)
+        {
+            let query = copy.inner.filter(|_| copy.table.is_none());
+            // A COPY within a COPY is no query, and must not be followed to any depth.
+            let reads = |query| {
+                copy_statement(query, dialect).is_none()
+                    && Facts::of(query, dialect).work == Work::Read
+            };
+            return match copy.direction {
+                CopyDirection::Out if query.is_none_or(reads) => Work::Read,
+                CopyDirection::Out => Work::Atomic,
+                _ => Work::Write,
+            };
+        }
+        match facts.commits == Commits::AtEnd && !controls {
+            _ if !self.is_more_than_session => Work::Session,
+            true if self.is_there_to_write => Work::Write,
+            true => Work::Atomic,
+            false => Work::Other,
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn work(sql: &str, dialect: Dialect) -> Work {
+        Facts::of(sql, dialect).work
+    }
 
     #[test]
     fn the_work_of_a_text_follows_from_its_words() {

@@ -2,4 +2,5 @@
 
 mod dependencies;
 mod header;
+mod retries;
 mod rooms;

@@ -39,7 +39,7 @@ fn is_public_name(name: &str) -> bool {
     name.starts_with(char::is_uppercase) || matches!(name, "params" | "named_params")
 }
 
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
+pub(crate) fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {

@@ -268,7 +268,7 @@ fn errors_name_the_cause() {
             "picodata://u@a?topology_intervall=1",
             "\"topology_interval\"",
         ),
-        ("picodata://u@a?store=x", "for Picodata"),
+        ("picodata://u@a?store=x", "for dqlite only"),
         ("picodata://u@a?sslmode=preferred", "prefer, require"),
         (
             "picodata://u@a?target_session_attrs=read-write",

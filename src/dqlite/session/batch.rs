@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::savepoint::{Savepoint, SchemaTraits};
+use crate::dqlite::session::pending::Step;
+use crate::dqlite::session::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Statement, one_statement};
-use crate::dqlite::session::{DB, DqliteSession, Step};
-use crate::dqlite::wire::PREPARE_SCHEMA_SINGLE;
+use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::error::{ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::{BatchStep, ExecResult};
 use crate::sql::Effect;
-use crate::value::params::{BatchItem, Params, check_count};
+use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
 
 impl DqliteSession {
     /// Sends all statements of a batch at once. Those that are not prepared yet are prepared in a round trip before.
@@ -27,13 +27,16 @@ impl DqliteSession {
             let kind = match kinds.last() {
                 // Many batches repeat a single statement.
                 Some((before, kind)) if Arc::ptr_eq(&before.sql, &item.sql) => *kind,
-                _ => Kind::of(&item.sql)
+                _ => self
+                    .kind_of(&item.sql)
                     .and_then(|kind| one_statement(&item.sql, kind).map(|()| kind))
                     .map_err(|error| error.with_item(index))?,
             };
             kinds.push((item, kind));
         }
-        self.has_session_state |= kinds.iter().any(|(_, kind)| kind.marks);
+        for (_, kind) in &kinds {
+            self.setup.note_sent(&kind.facts);
+        }
         if self.has_old_schema() {
             self.read_schema(call)?;
         }
@@ -43,11 +46,12 @@ impl DqliteSession {
             self.prepare_batch(&kinds, call)?;
         }
         for (index, (item, kind)) in kinds.iter().enumerate() {
-            let statement = self.statement_of(item, *kind);
             self.check_support(*kind, item.params.len(), call)
                 .and_then(|()| {
-                    item.params
-                        .with_values(|params| self.check_values(&statement, params, call))
+                    item.params.with_values(|params| {
+                        let statement = self.statement_of(item, *kind, false, params)?;
+                        self.check_values(&statement, params, call)
+                    })
                 })
                 .map_err(|error| error.with_item(index))?;
         }
@@ -61,19 +65,19 @@ impl DqliteSession {
             let start = self.channel.stream.queued();
             let queued = self.queue_batch(&kinds, vec![None; kinds.len()]);
             self.channel.unqueue(start);
-            self.steps.clear();
+            self.steps.withdraw();
             queued?;
         }
         self.send_part(part, savepoints)?;
         let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
-        self.unsent_steps = rest.iter().map(owned).collect();
+        self.steps.replace_unsent(rest.iter().map(owned).collect());
         Ok(())
     }
 
     /// Sends the next part of a batch. After an error, its first statement is dropped.
     #[cold]
     fn send_next_part(&mut self, call: &Call<'_>) -> Result<()> {
-        let mut unsent = std::mem::take(&mut self.unsent_steps);
+        let mut unsent = self.steps.replace_unsent(VecDeque::new());
         let mut send = |unsent: &VecDeque<(BatchItem, Kind)>| {
             call.check()?;
             let kinds = || unsent.iter().map(|(item, kind)| (item, *kind));
@@ -83,7 +87,7 @@ impl DqliteSession {
         };
         let sent = send(&unsent);
         unsent.drain(..*sent.as_ref().unwrap_or(&1));
-        self.unsent_steps = unsent;
+        self.steps.replace_unsent(unsent);
         sent.map(drop)
     }
 
@@ -97,17 +101,17 @@ impl DqliteSession {
         let start = self.channel.stream.queued();
         if let Err(error) = self.queue_batch(kinds, savepoints) {
             self.channel.unqueue(start);
-            self.steps.clear();
+            self.steps.withdraw();
             return Err(error);
         }
-        let Some(first) = self.steps.front().map(|step| step.end) else {
+        let Some(first) = self.steps.iter().next().map(|step| step.end) else {
             return Ok(());
         };
         self.channel.stream.expect(ResponsePattern::Many);
         match self.channel.flush_some() {
             // Some statements may have been sent. Each one reports its own outcome.
             Err(error) if self.channel.outcome(first) == Outcome::NotSent => {
-                self.steps.clear();
+                self.steps.withdraw();
                 Err(error)
             }
             _ => Ok(()),
@@ -125,7 +129,7 @@ impl DqliteSession {
         let mut savepoints = Vec::new();
         let mut has_other_schema = false;
         for (item, kind) in items {
-            let is_needed = autocommits && kind.may_fail_partly && self.needs_savepoints(call)?;
+            let is_needed = autocommits && kind.may_fail_partly() && self.needs_savepoints(call)?;
             let traits = match is_needed && !has_other_schema {
                 true => self.schema_traits(call)?,
                 false => SchemaTraits::UNKNOWN,
@@ -135,10 +139,10 @@ impl DqliteSession {
             if savepoint.is_some_and(Savepoint::awaits_answer) {
                 break;
             }
-            has_other_schema |= kind.changes_schema;
-            match kind.effect {
+            has_other_schema |= kind.facts.defines;
+            match kind.facts.effect {
                 // A BEGIN that takes the lock may be refused, and the next statements run nevertheless.
-                Effect::Begin => autocommits &= kind.locks,
+                Effect::Begin => autocommits &= kind.facts.locks,
                 Effect::End => autocommits = true,
                 _ => {}
             }
@@ -146,29 +150,37 @@ impl DqliteSession {
         Ok(savepoints)
     }
 
-    /// Returns a statement of a batch, with what the server has prepared for it by now.
-    fn statement_of<'a>(&mut self, item: &'a BatchItem, kind: Kind) -> Statement<'a> {
-        Statement {
-            sql: &item.sql,
-            kind,
-            prepared: self.statements.get(&item.sql).copied(),
+    fn kind_of(&mut self, sql: &str) -> Result<Kind> {
+        match self.statements.get(sql) {
+            Some(prepared) => Ok(prepared.kind),
+            None => Kind::of(sql, self.texts.facts_of(sql)),
         }
+    }
+
+    /// Returns a statement of a batch, with what the server has prepared for it by now, unless that `is_outdated`.
+    fn statement_of<'a>(
+        &mut self,
+        item: &'a BatchItem,
+        kind: Kind,
+        is_outdated: bool,
+        params: ParamsRef<'_>,
+    ) -> Result<Statement<'a>> {
+        let prepared = self.statements.get(&item.sql).filter(|_| !is_outdated);
+        Statement::new((&*item.sql).into(), kind, prepared, params, &self.texts)
     }
 
     /// Receives the answer to the next statement.
     pub(super) fn next_answer(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         if self.steps.is_empty()
-            && !self.unsent_steps.is_empty()
+            && self.steps.has_unsent()
             && let Err(error) = self.send_next_part(call)
         {
             return Some(Err(error));
         }
-        let step = self.steps.pop_front()?;
-        self.may_have_written = step.kind.may_write;
+        let step = self.steps.pop()?;
+        self.writes = step.kind.facts.writes;
         let taken = self.take_step(&step, call);
-        if self.steps.is_empty() {
-            self.explained = None;
-        }
+        self.steps.note_answered();
         self.written = match taken {
             Ok(BatchStep::Done(result)) => {
                 // The columns belong to the previous statement.
@@ -189,7 +201,7 @@ impl DqliteSession {
         let mut missing: Vec<(&str, Kind)> = Vec::new();
         for (item, kind) in items {
             let text = &*item.sql;
-            if kind.preparable
+            if kind.is_preparable()
                 && self.statements.get(text).is_none()
                 && !missing.iter().any(|(other, _)| *other == text)
             {
@@ -208,12 +220,12 @@ impl DqliteSession {
                 stmt: prepared.id,
             })?;
         }
-        self.finalizing += dropped.len();
+        self.ahead.note_finalizing(dropped.len());
         for (sql, _) in &missing {
             self.channel.queue(&Request::Prepare {
                 db: u64::from(DB),
                 sql,
-                schema: self.prepare_schema,
+                schema: self.abilities.prepare_schema(),
             })?;
         }
         self.channel.stream.expect(ResponsePattern::Many);
@@ -228,7 +240,7 @@ impl DqliteSession {
                     return Err(as_not_sent(error));
                 }
                 if self.is_unknown_schema(&error) {
-                    self.prepare_schema = PREPARE_SCHEMA_SINGLE;
+                    self.abilities.note_schema_refused();
                 } else {
                     may_lag_behind |= self.may_lag_behind(&error);
                 }
@@ -245,9 +257,9 @@ impl DqliteSession {
     ) -> Result<()> {
         let (mut has_other_columns, mut changes_schema) = (false, self.schema.has_uncommitted());
         for (index, ((item, kind), savepoint)) in items.iter().zip(savepoints).enumerate() {
-            if kind.is_empty {
+            if kind.facts.is_empty() {
                 check_count(0, item.params.len()).map_err(|error| error.with_item(index))?;
-                self.steps.push_back(Step {
+                self.steps.push(Step {
                     end: self.channel.stream.queued(),
                     kind: *kind,
                     statement: None,
@@ -256,26 +268,25 @@ impl DqliteSession {
                 });
                 continue;
             }
-            let mut statement = self.statement_of(item, *kind);
-            if has_other_columns && kind.rows {
-                // What was prepared before the change would return the old columns.
-                statement.prepared = None;
-            }
-            let may_undo = matches!(kind.effect, Effect::RollbackTo | Effect::End);
-            changes_schema |= kind.changes_schema;
-            has_other_columns |= kind.changes_columns || may_undo && changes_schema;
+            // What was prepared before the change would return the old columns.
+            let is_outdated = has_other_columns && kind.rows;
+            let may_undo = matches!(kind.facts.effect, Effect::RollbackTo | Effect::End);
+            changes_schema |= kind.facts.defines;
+            has_other_columns |= kind.facts.redefines || may_undo && changes_schema;
             let queued = item.params.with_values(|params| {
-                statement.bind(params, |params| {
+                let statement = self.statement_of(item, *kind, is_outdated, params)?;
+                let end = statement.bind(params, |params| {
                     let request = statement.request(kind.rows, params);
                     self.queue_within(savepoint, statement.without_end(), &request)
-                })
+                })?;
+                Ok((end, statement.id))
             });
-            let end = queued.map_err(|error| error.with_item(index))?;
-            self.steps.push_back(Step {
+            let (end, statement) = queued.map_err(|error| error.with_item(index))?;
+            self.steps.push(Step {
                 end,
                 kind: *kind,
-                statement: statement.id(),
-                write: kind.may_fail_partly.then(|| Arc::clone(&item.sql)),
+                statement,
+                write: kind.may_fail_partly().then(|| Arc::clone(&item.sql)),
                 savepoint,
             });
         }
@@ -283,14 +294,14 @@ impl DqliteSession {
     }
 
     fn take_step(&mut self, step: &Step, call: &Call<'_>) -> Result<BatchStep> {
-        if step.kind.is_empty {
+        if step.kind.facts.is_empty() {
             return Ok(BatchStep::Done(ExecResult::default()));
         }
         // The last answer arrives like the one before it, whose acknowledgement it may wait for.
         if !self.steps.is_empty() {
             self.expect_steps();
         }
-        self.savepoint = step.savepoint;
+        self.savepoints.expect(step.savepoint);
         self.receive(call).map_err(|error| {
             self.schema.note_unanswered(step.kind);
             self.give_up();

@@ -13,73 +13,6 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::sql::Effect;
 
-/// The transaction of a session, as its statements have left it.
-#[derive(Default)]
-pub(super) struct Transaction {
-    pub(super) is_open: bool,
-    /// Whether it has held the write lock since it began.
-    pub(super) holds_lock: bool,
-    /// Whether one of its statements has changed rows, and so has taken that lock.
-    pub(super) has_written: bool,
-    /// The write that was last examined in it, and whether a conflict of that may roll it back.
-    pub(super) examined: Option<(String, bool)>,
-    /// Whether a savepoint opened it.
-    pub(super) by_savepoint: bool,
-    /// The savepoints of such a transaction, by the hashes of their names.
-    savepoints: Vec<u64>,
-    /// The number of transactions that statements have ended.
-    pub(super) ended: u64,
-}
-
-impl Transaction {
-    fn end(&mut self) {
-        self.is_open = false;
-        self.has_written = false;
-        self.by_savepoint = false;
-        self.ended += 1;
-    }
-
-    fn apply(&mut self, kind: Kind) {
-        if kind.changes_schema || kind.effect != Effect::None {
-            self.examined = None;
-        }
-        self.has_written =
-            self.is_open && kind.effect != Effect::Begin && (self.has_written || kind.counts);
-        match kind.effect {
-            Effect::Begin => {
-                // Within a transaction, only a text that has ended it before can begin one.
-                self.ended += u64::from(self.is_open);
-                self.is_open = true;
-                self.holds_lock = kind.locks;
-                self.by_savepoint = false;
-            }
-            Effect::Savepoint => {
-                if !self.is_open {
-                    self.by_savepoint = true;
-                    self.savepoints.clear();
-                }
-                self.savepoints.push(kind.savepoint);
-                self.holds_lock &= self.is_open;
-                self.is_open = true;
-            }
-            Effect::End => self.end(),
-            Effect::Release | Effect::RollbackTo if self.by_savepoint => {
-                // The last one of that name. It is not found if a text of several statements has set it; then a
-                // rollback when the connection is returned settles whether the transaction is open.
-                let is_named = |name: &u64| *name == kind.savepoint && *name != 0;
-                if let Some(index) = self.savepoints.iter().rposition(is_named) {
-                    let is_kept = kind.effect == Effect::RollbackTo;
-                    self.savepoints.truncate(index + usize::from(is_kept));
-                    if self.savepoints.is_empty() {
-                        self.end();
-                    }
-                }
-            }
-            Effect::None | Effect::Release | Effect::RollbackTo => {}
-        }
-    }
-}
-
 /// How a statement or a transaction has changed the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum Change {
@@ -126,8 +59,8 @@ impl SchemaChanges {
 
     /// Counts the change of a statement that the server has not answered, because it may have been committed.
     pub(super) fn note_unanswered(&mut self, kind: Kind) {
-        let may_commit = kind.effect == Effect::End && self.uncommitted == Change::OfColumns;
-        if kind.changes_columns || may_commit {
+        let may_commit = kind.facts.effect == Effect::End && self.uncommitted == Change::OfColumns;
+        if kind.facts.redefines || may_commit {
             self.is_in_doubt = true;
             self.committed.fetch_add(1, Ordering::AcqRel);
         }
@@ -155,7 +88,7 @@ impl DqliteSession {
     /// Processes the effect of a statement that has run.
     pub(super) fn apply(&mut self, kind: Kind) {
         self.transaction.apply(kind);
-        if kind.changes_schema || !matches!(self.schema.uncommitted, Change::None) {
+        if kind.facts.defines || !matches!(self.schema.uncommitted, Change::None) {
             self.note_schema(kind);
         }
     }
@@ -164,7 +97,9 @@ impl DqliteSession {
     /// reads the old one.
     #[inline]
     pub(super) fn has_old_schema(&self) -> bool {
-        self.schema.has_changed_elsewhere() && !self.transaction.is_open && self.submitted.is_none()
+        self.schema.has_changed_elsewhere()
+            && !self.transaction.is_open()
+            && !self.ahead.has_submitted()
     }
 
     /// Drops the prepared statements, and lets the server read the schema that another session has changed.
@@ -180,31 +115,31 @@ impl DqliteSession {
 
     fn forget_schema(&mut self) {
         self.statements.clear();
-        self.schema_traits = None;
+        self.savepoints.forget_traits();
         self.guards.clear();
     }
 
     /// Processes the effect of a statement on the schema, after its effect on the transaction.
     fn note_schema(&mut self, kind: Kind) {
         let change = match kind {
-            _ if kind.changes_columns => Change::OfColumns,
-            _ if kind.changes_schema => Change::Other,
+            _ if kind.facts.redefines => Change::OfColumns,
+            _ if kind.facts.defines => Change::Other,
             _ => Change::None,
         };
         let all = change.max(self.schema.uncommitted);
-        self.schema_traits = None;
-        let may_undo = !self.transaction.is_open || kind.effect == Effect::RollbackTo;
+        self.savepoints.forget_traits();
+        let may_undo = !self.transaction.is_open() || kind.facts.effect == Effect::RollbackTo;
         match change {
             Change::OfColumns => self.forget_schema(),
             _ if may_undo => self.forget_schema(),
             _ => self.guards.clear(),
         }
-        self.schema.uncommitted = if self.transaction.is_open {
+        self.schema.uncommitted = if self.transaction.is_open() {
             all
         } else {
             Change::None
         };
-        if !self.transaction.is_open && all == Change::OfColumns {
+        if !self.transaction.is_open() && all == Change::OfColumns {
             self.schema.committed.fetch_add(1, Ordering::AcqRel);
         }
     }

@@ -12,7 +12,7 @@ use crate::dqlite::wire::request::Request;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::pool::driver::NextRow;
-use crate::sql::{self, Dialect, Effect};
+use crate::sql::{self, Dialect, Effect, Facts, Keyword, Work, Writes};
 use crate::value::row::Row;
 
 impl DqliteSession {
@@ -40,9 +40,9 @@ impl DqliteSession {
         doubt: Doubt,
         call: &Call<'_>,
     ) -> bool {
-        let program = match self.steps.is_empty() && self.explained.is_none() {
-            true => self.program(sql, Some(error), call),
-            false => self.program_in_batch(sql, error, doubt, call),
+        let program = match self.steps.is_under_way() {
+            false => self.program(sql, Some(error), call),
+            true => self.program_in_batch(sql, error, doubt, call),
         };
         program.is_some_and(|program| program.has_undone(doubt))
     }
@@ -58,14 +58,14 @@ impl DqliteSession {
         // A clause that a later statement has removed would be missing, and one that it has added would bring a journal.
         let is_uncommitted = self.schema.has_uncommitted();
         let may_remove = |kind: Kind| {
-            kind.changes_columns
-                || kind.changes_schema && doubt == Doubt::NoJournal
-                || is_uncommitted && matches!(kind.effect, Effect::End | Effect::RollbackTo)
+            kind.facts.redefines
+                || kind.facts.defines && doubt == Doubt::NoJournal
+                || is_uncommitted && matches!(kind.facts.effect, Effect::End | Effect::RollbackTo)
         };
         if self.steps.iter().any(|step| may_remove(step.kind)) {
             return None;
         }
-        if let Some((_, program)) = self.explained.as_ref().filter(|(known, _)| known == sql) {
+        if let Some(program) = self.steps.program_of(sql) {
             return Some(program.clone());
         }
         let ahead = self.channel.read_ahead(call);
@@ -78,7 +78,7 @@ impl DqliteSession {
         self.channel.put_back(ahead);
         self.expect_steps();
         let program = program.filter(|_| !self.schema.has_changed_elsewhere())?;
-        self.explained = Some((sql.to_owned(), program.clone()));
+        self.steps.keep_program(sql, &program);
         Some(program)
     }
 
@@ -150,8 +150,16 @@ impl DqliteSession {
             sql,
             params: &[],
         };
+        let kind = match sql.split_once(' ') {
+            Some(("EXPLAIN", _)) => Kind::of(
+                sql,
+                Facts::own(Keyword::Explain, Writes::Nothing, Work::Read),
+            )?,
+            Some(("PRAGMA", _)) => Kind::of(sql, Facts::PRAGMA)?,
+            _ => Kind::QUERY,
+        };
         self.converse(&request, call)?;
-        self.begin_rows(Kind::of(sql)?, None)?;
+        self.begin_rows(kind, None)?;
         let mut taken = Ok(());
         let mut read = || loop {
             match self.step_row()? {

@@ -7,11 +7,13 @@ use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::ExecResult;
-use crate::sql::{self, Attached};
+use crate::sql::{self, Attached, Facts, Keyword, Text, Work, Writes};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
 const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
+/// The facts of VACUUM, and of the DETACH that undoes an ATTACH.
+const COMMAND: Facts = Facts::own(Keyword::Other, Writes::Perhaps, Work::Other);
 
 fn cannot_attach(reason: &str) -> Error {
     let message = format!(
@@ -29,19 +31,20 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let sql = statement.bind(params, |values| with_literal_name(statement.sql, values))?;
-        let result = self.exec_unchecked(&sql, NO_PARAMS, call)?;
+        let sql = statement.bind(params, |values| with_literal_name(&statement.sql, values))?;
+        let result = self.exec_unchecked(&Text::new(&sql), NO_PARAMS, call)?;
         if sql::attached(&sql) == Some(Attached::Temporary) {
             return Ok(result);
         }
-        self.has_attached = true;
+        self.setup.note_attached();
         // The statement has run, and is not to be retried.
         let unknown = |error: Error| error.with_outcome(Outcome::Unknown);
         let Some(schema) = self.empty_attachment(call).map_err(unknown)? else {
             return Ok(result);
         };
         // This fails in a transaction, which has read the database now.
-        let outcome = match self.exec_unchecked(&format!("DETACH {schema}"), NO_PARAMS, call) {
+        let detach = format!("DETACH {schema}");
+        let outcome = match self.exec_unchecked(&Text::known(&detach, COMMAND), NO_PARAMS, call) {
             Ok(_) => Outcome::Rejected,
             Err(_) => Outcome::Unknown,
         };
@@ -72,7 +75,7 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let result = self.exec_unchecked(sql, params, call)?;
+        let result = self.exec_unchecked(&Text::new(sql), params, call)?;
         let value = sql::pragma(sql).and_then(|pragma| pragma.argument);
         let is_wanted = matches!(value.as_deref(), Some("full" | "incremental" | "1" | "2"));
         if is_wanted != (self.integer("PRAGMA auto_vacuum", call)? != 0) && self.is_empty(call)? {
@@ -81,7 +84,7 @@ impl DqliteSession {
                 let message = "with auto_vacuum, this build of dqlite may crash at a snapshot: leave the pragma out";
                 return Err(Error::new(ErrorKind::Unsupported, message));
             }
-            self.exec_unchecked("VACUUM", NO_PARAMS, call)?;
+            self.exec_unchecked(&Text::known("VACUUM", COMMAND), NO_PARAMS, call)?;
         }
         Ok(result)
     }
@@ -101,15 +104,15 @@ impl DqliteSession {
     /// Runs a statement without rows, whatever its hazard.
     fn exec_unchecked(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let mut statement = Statement::of(sql)?;
-        statement.kind = Kind {
+        let kind = Kind {
             hazard: None,
-            ..statement.kind
+            ..Kind::of(sql, self.texts.facts(sql))?
         };
+        let statement = Statement::new(sql.as_str().into(), kind, None, params, &self.texts)?;
         self.exec_statement(&statement, params, call)
     }
 }

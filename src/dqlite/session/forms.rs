@@ -5,30 +5,31 @@ use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::error::Result;
-use crate::sql::{self, Dialect, Placeholders};
+use crate::sql::{Placeholders, Text};
 use crate::value::params::BatchItem;
 
 impl DqliteSession {
     /// Sets both options.
     pub(crate) fn with_forms(mut self, placeholders: Placeholders, convert_types: bool) -> Self {
         // The other styles are SQLite's own.
-        self.reads_pyformat = placeholders == Placeholders::Pyformat;
-        self.reading.is_as_stored = !convert_types;
+        self.setup
+            .set_pyformat(placeholders == Placeholders::Pyformat);
+        self.reading.set_as_stored(!convert_types);
         self
     }
 
     /// Returns a text with SQLite's own placeholders.
     #[inline]
-    pub(super) fn native<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>> {
-        match self.reads_pyformat && sql.contains('%') {
-            true => Ok(sql::rewrite(sql, Placeholders::Pyformat, Dialect::Sqlite)?.sql),
-            false => Ok(Cow::Borrowed(sql)),
+    pub(super) fn native<'a>(&self, sql: &Text<'a>) -> Result<Cow<'a, str>> {
+        match self.setup.reads_pyformat() && !sql.is_own() && sql.contains('%') {
+            true => Ok(self.texts.get(sql).without_pyformat()?.to_owned().into()),
+            false => Ok(Cow::Borrowed(sql.as_str())),
         }
     }
 
     /// Like [`native`](Self::native), for the statements of a batch.
     pub(super) fn native_items<'a>(&self, items: &'a [BatchItem]) -> Result<Cow<'a, [BatchItem]>> {
-        if !self.reads_pyformat {
+        if !self.setup.reads_pyformat() {
             return Ok(Cow::Borrowed(items));
         }
         let mut all = items.to_vec();
@@ -38,7 +39,7 @@ impl DqliteSession {
             item.sql = match last {
                 Some((before, native)) if Arc::ptr_eq(before, &written.sql) => native,
                 _ => self
-                    .native(&written.sql)
+                    .native(&Text::new(&written.sql))
                     .map_err(|error| error.with_item(index))?
                     .into(),
             };

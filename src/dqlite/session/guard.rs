@@ -9,12 +9,12 @@ use std::collections::HashMap;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::driver::NextRow;
-use crate::sql;
-use crate::sql::Target;
+use crate::sql::{self, Target, Writes};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
@@ -82,10 +82,18 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<()> {
         let kind = statement.kind;
-        if self.has_attached && kind.may_write && !kind.pragma && !kind.several {
-            self.check_attached(statement.sql, call)?;
+        if self.setup.has_attached()
+            && kind.facts.writes != Writes::Nothing
+            && !kind.pragma
+            && !kind.facts.has_several()
+        {
+            self.check_attached(&statement.sql, call)?;
         }
-        if !kind.counts || kind.several || params.is_empty() || !may_crash_server(params) {
+        if !kind.has_counts()
+            || kind.facts.has_several()
+            || params.is_empty()
+            || !may_crash_server(params)
+        {
             return Ok(());
         }
         self.check_written(statement, params, call)
@@ -97,7 +105,7 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
-        let (sql, id) = (statement.sql, statement.id());
+        let (sql, id) = (&*statement.sql, statement.id);
         let known = id.and_then(|id| self.guards.statements.get(&id));
         let found = match known {
             Some(guarded) => find_crashing_value(statement, guarded, params)?,
@@ -134,7 +142,7 @@ impl DqliteSession {
         });
         let is_known = known.is_some();
         // Reading within a deferred transaction would fix its snapshot, and its first write could fail for that reason.
-        let may_read = !self.transaction.is_open || self.transaction.holds_lock;
+        let may_read = !self.transaction.is_open() || self.transaction.holds_lock();
         if !may_read && !is_known {
             return Ok(None);
         }
@@ -162,8 +170,9 @@ impl DqliteSession {
     /// Returns the columns of a table, or none if the server does not tell them.
     fn columns_of(&mut self, table: &str, call: &Call<'_>) -> Result<Vec<Column>> {
         let params = [ValueRef::Text(table)];
-        let asked =
-            self.query_statement(&Statement::of(TYPES)?, ParamsRef::Positional(&params), call);
+        let mut statement = Statement::plain(TYPES, Kind::QUERY);
+        statement.parameters = params.len();
+        let asked = self.query_statement(&statement, ParamsRef::Positional(&params), call);
         let mut columns = Vec::new();
         let read = asked.and_then(|()| {
             loop {

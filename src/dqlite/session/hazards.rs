@@ -8,6 +8,7 @@ use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, Session};
+use crate::sql::Text;
 use crate::value::params::ParamsRef;
 
 /// The value of `PRAGMA auto_vacuum` with which `PRAGMA incremental_vacuum` has an effect.
@@ -24,7 +25,8 @@ impl DqliteSession {
     /// Reports whether a statement can be sent without a look at its hazard.
     #[inline]
     pub(super) fn is_harmless(&self, kind: Kind) -> bool {
-        kind.hazard.is_none() || kind.hazard == Some(Hazard::WideRows) && self.has_large_buffer
+        kind.hazard.is_none()
+            || kind.hazard == Some(Hazard::WideRows) && self.abilities.has_large_buffer()
     }
 
     /// Makes a statement harmless, or fails.
@@ -47,7 +49,7 @@ impl DqliteSession {
             Some(Hazard::WideRows | Hazard::WritingQuery) => {
                 // The buffer doubles for this row, and never shrinks.
                 self.run_internal("SELECT zeroblob(4096)", call)?;
-                self.has_large_buffer = true;
+                self.abilities.note_large_buffer();
                 Ok(())
             }
             Some(Hazard::Optimize) if !self.may_optimize(call)? => refused(
@@ -105,14 +107,14 @@ impl DqliteSession {
 
     /// Reports whether the transaction makes `PRAGMA optimize` harmless. From 1.18.2 on, it must hold the lock.
     fn may_optimize(&mut self, call: &Call<'_>) -> Result<bool> {
-        Ok(self.transaction.is_open
-            && (self.transaction.holds_lock || !self.needs_savepoints(call)?))
+        Ok(self.transaction.is_open()
+            && (self.transaction.holds_lock() || !self.needs_savepoints(call)?))
     }
 
     /// Reports whether a statement needs [`run_in_steps`](Self::run_in_steps).
     pub(super) fn runs_in_steps(&self, kind: Kind) -> bool {
         match kind.hazard {
-            Some(Hazard::Optimize | Hazard::AutoVacuum) => !self.transaction.is_open,
+            Some(Hazard::Optimize | Hazard::AutoVacuum) => !self.transaction.is_open(),
             hazard => hazard == Some(Hazard::Attach),
         }
     }
@@ -127,8 +129,8 @@ impl DqliteSession {
     ) -> Result<ExecResult> {
         match statement.kind.hazard {
             Some(Hazard::Attach) => self.attach(statement, params, call),
-            Some(Hazard::AutoVacuum) => self.set_auto_vacuum(statement.sql, params, call),
-            _ => self.optimize(statement.sql, params, call),
+            Some(Hazard::AutoVacuum) => self.set_auto_vacuum(&statement.sql, params, call),
+            _ => self.optimize(&statement.sql, params, call),
         }
     }
 
@@ -139,10 +141,10 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        (self.exec("BEGIN IMMEDIATE", NO_PARAMS, call)).map_err(as_not_sent)?;
-        let done =
-            (self.exec(sql, params, call)).and_then(|_| self.exec("COMMIT", NO_PARAMS, call));
-        if done.is_err() && self.exec("ROLLBACK", NO_PARAMS, call).is_err() {
+        (self.exec(&Text::begin_immediate(), NO_PARAMS, call)).map_err(as_not_sent)?;
+        let done = (self.exec(&Text::new(sql), params, call))
+            .and_then(|_| self.exec(&Text::commit(), NO_PARAMS, call));
+        if done.is_err() && self.exec(&Text::rollback(), NO_PARAMS, call).is_err() {
             // The end of the connection ends the transaction.
             self.channel.set_broken();
         }
@@ -153,18 +155,17 @@ impl DqliteSession {
     /// RETURNING with an error in the middle of the write, and aborts. It gives the same error without harm for the rows
     /// of an EXPLAIN of a write.
     pub(super) fn returns_rows_of_writes(&mut self, call: &Call<'_>) -> Result<bool> {
-        if let Some(known) = self.has_returning {
+        if let Some(known) = self.abilities.has_returning() {
             return Ok(known);
         }
         // From 1.18.2 on, the EXPLAIN would need the lock.
-        if self.needs_savepoints(call)? {
-            return Ok(*self.has_returning.insert(true));
-        }
-        let has_returning = match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
-            Ok(()) => true,
-            Err(error) if error.code() == Some(SQLITE_ROW) => false,
-            Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
-        };
-        Ok(*self.has_returning.insert(has_returning))
+        let has_returning = self.needs_savepoints(call)?
+            || match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
+                Ok(()) => true,
+                Err(error) if error.code() == Some(SQLITE_ROW) => false,
+                Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
+            };
+        self.abilities.note_returning(has_returning);
+        Ok(has_returning)
     }
 }

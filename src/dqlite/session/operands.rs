@@ -11,7 +11,7 @@ use std::fmt::Write;
 use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
 
 use crate::error::Result;
-use crate::sql::{self, Dialect, Role};
+use crate::sql::{Role, Scanned, Texts};
 use crate::value::ValueRef;
 use crate::value::decimal::check_range;
 use crate::value::params::{
@@ -24,28 +24,40 @@ use crate::value::params::{
 ///
 /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) for a list in `IN (…)`, and for a decimal number out of range.
 #[inline]
-pub(super) fn adapted<'a>(sql: &'a str, params: ParamsRef<'_>) -> Result<Cow<'a, str>> {
+pub(super) fn adapted<'a>(
+    sql: Cow<'a, str>,
+    params: ParamsRef<'_>,
+    texts: &Texts,
+) -> Result<Cow<'a, str>> {
     let matters = |value: &ValueRef<'_>| {
         matches!(
             value,
             ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_)
         )
     };
-    match params {
-        ParamsRef::Positional(values) if values.iter().any(matters) => adapt(sql, values),
-        ParamsRef::Named(named) if named.iter().any(|(_, value)| matters(value)) => {
-            let list = sql::parameters(sql, Dialect::Sqlite)?;
-            adapt(sql, &by_position(named, &list)?)
+    let other = match params {
+        ParamsRef::Positional(values) if values.iter().any(matters) => {
+            adapt(&sql, &texts.get(&sql), values)?
         }
-        _ => Ok(Cow::Borrowed(sql)),
-    }
+        ParamsRef::Named(named) if named.iter().any(|(_, value)| matters(value)) => {
+            let scanned = texts.get(&sql);
+            adapt(&sql, &scanned, &by_position(named, scanned.parameters()?)?)?
+        }
+        _ => None,
+    };
+    Ok(other.map_or(sql, Cow::Owned))
 }
 
 /// Like [`adapted`], for the statements of a batch.
-pub(super) fn adapted_items(items: &[BatchItem]) -> Result<Cow<'_, [BatchItem]>> {
+pub(super) fn adapted_items<'a>(
+    items: &'a [BatchItem],
+    texts: &Texts,
+) -> Result<Cow<'a, [BatchItem]>> {
     let mut all = Cow::Borrowed(items);
     for (index, item) in items.iter().enumerate() {
-        let sql = item.params.with_values(|params| adapted(&item.sql, params));
+        let sql = item
+            .params
+            .with_values(|params| adapted(Cow::Borrowed(&item.sql), params, texts));
         if let Cow::Owned(sql) = sql.map_err(|error| error.with_item(index))?
             && let Some(item) = all.to_mut().get_mut(index)
         {
@@ -55,7 +67,8 @@ pub(super) fn adapted_items(items: &[BatchItem]) -> Result<Cow<'_, [BatchItem]>>
     Ok(all)
 }
 
-fn adapt<'a>(sql: &'a str, values: &[ValueRef<'_>]) -> Result<Cow<'a, str>> {
+#[inline(never)]
+fn adapt(sql: &str, scanned: &Scanned, values: &[ValueRef<'_>]) -> Result<Option<String>> {
     for (index, value) in values.iter().enumerate() {
         if let ValueRef::Decimal(text) = value {
             check_range(text).map_err(|error| at(index, error))?;
@@ -63,7 +76,7 @@ fn adapt<'a>(sql: &'a str, values: &[ValueRef<'_>]) -> Result<Cow<'a, str>> {
     }
     let part = |place| sql.get(place).unwrap_or_default();
     let (mut out, mut copied) = (String::new(), 0);
-    for operand in sql::operands(sql, Dialect::Sqlite) {
+    for operand in scanned.operands().iter().cloned() {
         let time = match (values.get(operand.index), &operand.role) {
             (Some(value), Role::Member | Role::InnerMember) if is_list(value) => {
                 let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
@@ -74,8 +87,8 @@ fn adapt<'a>(sql: &'a str, values: &[ValueRef<'_>]) -> Result<Cow<'a, str>> {
         };
         let texts = match part(operand.place.clone()) {
             // It is needed several times, and keeps its number.
-            "?" => Texts::of(time, format!("?{}", operand.index + 1)),
-            name => Texts::of(time, name.to_owned()),
+            "?" => Spellings::of(time, format!("?{}", operand.index + 1)),
+            name => Spellings::of(time, name.to_owned()),
         };
         let (place, text) = match operand.role {
             Role::Equal {
@@ -95,10 +108,10 @@ fn adapt<'a>(sql: &'a str, values: &[ValueRef<'_>]) -> Result<Cow<'a, str>> {
         copied = place.end;
     }
     if out.is_empty() {
-        return Ok(Cow::Borrowed(sql));
+        return Ok(None);
     }
     out.push_str(part(copied..sql.len()));
-    Ok(Cow::Owned(out))
+    Ok(Some(out))
 }
 
 // The lengths of the beginnings of `2024-03-01 10:00:00`.
@@ -110,7 +123,7 @@ const SECOND: usize = 19;
 const NANOS: usize = 9;
 
 /// Expressions for the texts of one time. They depend only on how precise it is, so few statements are prepared.
-struct Texts {
+struct Spellings {
     /// The placeholder, whose value is `2024-03-01 10:00:00.5+00:00`, with no zero at the end of the fraction.
     parameter: String,
     /// The number of digits in that fraction.
@@ -121,15 +134,15 @@ struct Texts {
     is_utc: bool,
 }
 
-impl Texts {
-    fn of(time: &DateTime<FixedOffset>, parameter: String) -> Texts {
+impl Spellings {
+    fn of(time: &DateTime<FixedOffset>, parameter: String) -> Spellings {
         let time = crate::value::time::with_whole_minutes(*time);
         // chrono counts a leap second in the nanoseconds.
         let fraction = time.nanosecond() % 1_000_000_000;
         let zeros =
             (1..=NANOS as u32).take_while(|power| fraction.is_multiple_of(10_u32.pow(*power)));
         let digits = NANOS - zeros.count();
-        Texts {
+        Spellings {
             parameter,
             digits,
             shortest: match digits {
@@ -177,7 +190,7 @@ impl Texts {
         }
     }
 
-    /// Like [`least`](Texts::least), for the last one.
+    /// Like [`least`](Spellings::least), for the last one.
     fn greatest(&self) -> String {
         format!("{}||{}", self.local(NANOS, ' '), self.offset())
     }

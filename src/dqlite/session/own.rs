@@ -1,12 +1,9 @@
 //! Transactions that the driver runs itself, and the write that is sent with its receipt.
 
-use std::borrow::Cow;
-
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::operands::adapted;
-use crate::dqlite::session::statements::{Prepared, Statement};
+use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -15,6 +12,7 @@ use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::{Recorded, Recording};
 use crate::pool::driver::{ExecResult, NextRow, Session};
+use crate::sql::Text;
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
@@ -36,7 +34,7 @@ pub(super) fn request<'a>(sql: &'a str, params: &'a [ValueRef<'a>]) -> Request<'
 impl DqliteSession {
     /// See [`SingleWriter::roll_back`](crate::pool::capabilities::SingleWriter::roll_back).
     pub(super) fn end_by_rollback(&mut self, call: &Call<'_>) -> Result<bool> {
-        match self.exec(ROLLBACK, NO_PARAMS, call) {
+        match self.exec(&Text::rollback(), NO_PARAMS, call) {
             Ok(_) => Ok(true),
             Err(error) if error.code() == Some(SQLITE_ERROR) => {
                 self.apply(Kind::COMMIT);
@@ -52,16 +50,7 @@ impl DqliteSession {
     /// Runs a write and COMMIT as one text, which stops at an error. Whichever fails, the error says of the commit what it
     /// would say of a COMMIT alone.
     pub(super) fn commit_with(&mut self, write: &str, call: &Call<'_>) -> Result<ExecResult> {
-        let sql = &[write, ";COMMIT"].concat();
-        let kind = Kind {
-            end: sql.len(),
-            ..Kind::COMMIT
-        };
-        let statement = Statement {
-            sql,
-            kind,
-            prepared: None,
-        };
+        let statement = Statement::plain([write, ";COMMIT"].concat(), Kind::COMMIT);
         self.exec_statement(&statement, NO_PARAMS, call)
     }
 
@@ -73,44 +62,35 @@ impl DqliteSession {
             .map_err(as_not_sent)
     }
 
-    /// Does what precedes the run of any write, and returns the parts of its [`Statement`].
+    /// Does what precedes the run of any write, and returns its statement.
     pub(super) fn check_write<'a>(
         &mut self,
-        sql: &'a str,
+        sql: &Text<'a>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
-    ) -> Result<(Cow<'a, str>, Kind, Option<Prepared>)> {
+    ) -> Result<Statement<'a>> {
         self.channel.note_statement(sql, 1);
-        let sql = match self.native(sql)? {
-            Cow::Borrowed(sql) => adapted(sql, params)?,
-            Cow::Owned(sql) => adapted(&sql, params)?.into_owned().into(),
-        };
-        let statement = self.look_up(&sql, call)?;
+        let statement = self.look_up(sql, params, call)?;
         statement.bind(params, |_| Ok(()))?;
         self.check_values(&statement, params, call)?;
-        let Statement { kind, prepared, .. } = statement;
+        let kind = statement.kind;
         self.check_support(kind, params.len(), call)?;
         if self.may_need_settings(kind) {
             self.send_settings(call)?;
         }
-        self.has_session_state |= kind.marks;
-        Ok((sql, kind, prepared))
+        self.setup.note_sent(&kind.facts);
+        Ok(statement)
     }
 
     /// See [`SingleWriter::exec_recorded`](crate::pool::capabilities::SingleWriter::exec_recorded).
     pub(super) fn record(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded> {
-        let (sql, kind, prepared) = self.check_write(sql, params, call)?;
-        let statement = Statement {
-            sql: &sql,
-            kind,
-            prepared,
-        };
+        let statement = self.check_write(sql, params, call)?;
         // If it were refused behind the driver's back, the write would be committed without its receipt.
         self.begin_own(BEGIN, call)?;
         let start = self.channel.stream.queued();
@@ -146,7 +126,9 @@ impl DqliteSession {
             return Err(error);
         }
         match Doubt::of(&error, false) {
-            Some(doubt) if !self.has_undone(&sql, &error, doubt, call) => Ok(Recorded::KeepsRows),
+            Some(doubt) if !self.has_undone(&statement.sql, &error, doubt, call) => {
+                Ok(Recorded::KeepsRows)
+            }
             _ => Err(error),
         }
     }

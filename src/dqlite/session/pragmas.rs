@@ -10,7 +10,7 @@ use crate::sql::{self, Dialect, Pragma};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Treatment {
     Send,
-    /// Runs this text instead. An empty one is not sent.
+    /// Runs this text instead: a SELECT, or a PRAGMA that sets a value. An empty one is not sent.
     Replace(&'static str),
     /// Reads or sets the time for which the driver retries a statement that meets a lock.
     BusyTimeout(Option<Duration>),

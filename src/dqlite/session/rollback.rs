@@ -4,29 +4,29 @@
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::kind::Kind;
 use crate::error::{ErrorKind, Result};
 use crate::net::call::Call;
-use crate::sql;
+use crate::sql::{self, Text, Writes};
 
 impl DqliteSession {
     /// See [`SingleWriter::may_roll_back`](crate::pool::capabilities::SingleWriter::may_roll_back).
-    pub(super) fn may_end_transaction(&mut self, sql: &str, call: &Call<'_>) -> Result<bool> {
-        let known = self.transaction.examined.as_ref();
-        if let Some((_, may_roll_back)) = known.filter(|(known, _)| known == sql) {
-            return Ok(*may_roll_back);
+    pub(super) fn may_end_transaction(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
+        if let Some(known) = self.transaction.may_roll_back(sql) {
+            return Ok(known);
         }
+        let facts = self.texts.facts(sql);
         // A text that cannot be read is refused when it is sent.
-        if !self.transaction.is_open || !Kind::of(sql).is_ok_and(|kind| kind.counts) {
+        let is_write = (facts.writes == Writes::Rows || facts.has_several()) && !facts.has_nul;
+        if !self.transaction.is_open() || !is_write {
             return Ok(false);
         }
         // A read would fix the snapshot of a deferred transaction, and its first write could fail for that reason.
-        if !self.transaction.holds_lock && !self.transaction.has_written {
+        if !self.transaction.holds_lock() && !self.transaction.has_written() {
             return Ok(true);
         }
-        let may_roll_back =
-            sql::has_conflict_clause(sql, "rollback") || self.reaches_clause(sql, call)?;
-        self.transaction.examined = Some((sql.to_owned(), may_roll_back));
+        let may_roll_back = facts.names_rollback && sql::has_conflict_clause(sql, "rollback")
+            || self.reaches_clause(sql, call)?;
+        self.transaction.note_examined(sql, may_roll_back);
         Ok(may_roll_back)
     }
 

@@ -34,18 +34,22 @@ pub(super) struct Reading {
     after_rows: Option<Result<RowStep, WireError>>,
     /// The number of rows in the earlier parts.
     rows_before: u64,
-    writes: bool,
+    are_changed: bool,
     statement: Option<u32>,
     /// Whether booleans and times are returned as the integers and texts that SQLite stores.
-    pub(super) is_as_stored: bool,
+    is_as_stored: bool,
 }
 
 impl Reading {
+    pub(super) fn set_as_stored(&mut self, is_as_stored: bool) {
+        self.is_as_stored = is_as_stored;
+    }
+
     /// Starts reading a result set with its first part.
     pub(super) fn begin(
         &mut self,
         part: &RowsPart<'_>,
-        writes: bool,
+        are_changed: bool,
         statement: Option<u32>,
     ) -> Result<(), WireError> {
         let (names, cursor) = (part.columns()?, part.cursor());
@@ -53,15 +57,20 @@ impl Reading {
         self.head.clear();
         let head = part.body().get(..cursor.offset).unwrap_or_default();
         self.head.extend_from_slice(head);
-        self.begin_known(cursor, writes, statement);
+        self.begin_known(cursor, are_changed, statement);
         Ok(())
     }
 
     /// Starts reading a result set whose columns are those of the last one.
-    pub(super) fn begin_known(&mut self, cursor: RowCursor, writes: bool, statement: Option<u32>) {
+    pub(super) fn begin_known(
+        &mut self,
+        cursor: RowCursor,
+        are_changed: bool,
+        statement: Option<u32>,
+    ) {
         self.go_on(cursor);
         self.rows_before = cursor.row;
-        self.writes = writes;
+        self.are_changed = are_changed;
         self.statement = statement;
     }
 
@@ -172,9 +181,9 @@ impl Reading {
         self.rows.current()
     }
 
-    /// Reports whether the statement also writes.
-    pub(super) fn writes(&self) -> bool {
-        self.writes
+    /// Reports whether the rows are those that the statement changes.
+    pub(super) fn are_changed_rows(&self) -> bool {
+        self.are_changed
     }
 
     /// Returns the prepared statement that the rows belong to.
@@ -189,8 +198,9 @@ impl DqliteSession {
     #[cold]
     pub(super) fn give_up(&mut self) {
         self.channel.set_broken();
-        let frees_lock = self.channel.has_own_engine() || self.since_1_15 == Some(false);
-        let may_change_columns = self.steps.iter().any(|step| step.kind.changes_columns)
+        let frees_lock =
+            self.channel.has_own_engine() || self.abilities.since_1_15() == Some(false);
+        let may_change_columns = self.steps.iter().any(|step| step.kind.facts.redefines)
             || self.schema.has_uncommitted() && !self.steps.is_empty()
             || self.schema.unanswered().is_some();
         if frees_lock && !may_change_columns {
@@ -205,13 +215,13 @@ impl DqliteSession {
         {
             // This is usually the same statement as before.
             self.reading
-                .begin_known(cursor, kind.writes_and_returns_rows, statement);
+                .begin_known(cursor, kind.facts.returning, statement);
             return Ok(());
         }
         match self.channel.response()? {
             Response::Rows(part) => self
                 .reading
-                .begin(&part, kind.writes_and_returns_rows, statement)
+                .begin(&part, kind.facts.returning, statement)
                 .map_err(violation),
             _ => Err(self.statement_failure("ROWS", kind)),
         }
@@ -277,7 +287,7 @@ impl DqliteSession {
                 break;
             }
             dropped += self.channel.body().len();
-            if dropped > DROP_LIMIT && !self.transaction.is_open {
+            if dropped > DROP_LIMIT && !self.transaction.is_open() {
                 self.give_up();
                 return Ok(());
             }
@@ -286,7 +296,7 @@ impl DqliteSession {
             self.give_up();
             return Err(error.with_outcome(Outcome::Unknown));
         }
-        if self.since_1_15 != Some(true)
+        if self.abilities.since_1_15() != Some(true)
             && let Some(statement) = self.reading.statement()
         {
             // 1.11 leaves an interrupted statement in the middle of its run, where it holds a read transaction and
@@ -336,7 +346,7 @@ impl DqliteSession {
             }
             error.with_outcome(Outcome::Unknown)
         })?;
-        if let Some(savepoint) = self.savepoint
+        if let Some(savepoint) = self.savepoints.current()
             && self.channel.is_answered()
         {
             let has_failed = self.channel.is_failure();
@@ -356,7 +366,7 @@ impl DqliteSession {
                 _ => {
                     self.end_rows();
                     let error = self.channel.unexpected("ROWS");
-                    return Err(match self.reading.writes() {
+                    return Err(match self.reading.are_changed_rows() {
                         true => error.with_outcome(Outcome::Unknown),
                         false => error,
                     });
@@ -381,7 +391,7 @@ impl DqliteSession {
         }
         // A statement that writes is complete when its last row has arrived, and a request pipelined after this one
         // would be answered before the interrupt.
-        if self.reading.writes() || !self.steps.is_empty() {
+        if self.reading.are_changed_rows() || !self.steps.is_empty() {
             return self.drain(call).map(drop);
         }
         let closed = self.interrupt(call);

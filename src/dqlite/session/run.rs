@@ -5,14 +5,14 @@ use std::borrow::Cow;
 use crate::dqlite::outcome::{SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
-use crate::dqlite::session::savepoint::Savepoint;
+use crate::dqlite::session::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::Idle;
 use crate::pool::driver::{ExecResult, Session};
-use crate::sql::{self, Dialect, Effect};
+use crate::sql::{self, Dialect, Effect, Text};
 use crate::value::params::ParamsRef;
 
 const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
@@ -28,7 +28,7 @@ impl DqliteSession {
     ) -> Result<()> {
         let kind = statement.kind;
         let savepoint =
-            kind.may_fail_partly && self.may_autocommit() && self.needs_savepoints(call)?;
+            kind.may_fail_partly() && self.may_autocommit() && self.needs_savepoints(call)?;
         let savepoint = match savepoint {
             true => Some(Savepoint::alone(kind, self.schema_traits(call)?)),
             false => None,
@@ -42,15 +42,15 @@ impl DqliteSession {
             )
             .inspect_err(|_| self.schema.note_unanswered(kind))
         })?;
-        match kind.may_fail_partly {
-            true => self.conclude_write(statement.sql, kind, call),
+        match kind.may_fail_partly() {
+            true => self.conclude_write(&statement.sql, kind, call),
             false => Ok(()),
         }
     }
 
     /// Fails if the write `sql`, whose first response has been received, or its commit has failed.
     pub(super) fn conclude_write(&mut self, sql: &str, kind: Kind, call: &Call<'_>) -> Result<()> {
-        match self.savepoint {
+        match self.savepoints.current() {
             Some(savepoint) if self.channel.is_answered() => self
                 .end_savepoint(savepoint, Some(sql), call)
                 .inspect_err(|error| {
@@ -60,7 +60,7 @@ impl DqliteSession {
                 }),
             None if self.channel.is_failure() => {
                 let error = self.statement_failure("RESULT", kind);
-                Err(self.settle(sql, error, self.transaction.is_open, call))
+                Err(self.settle(sql, error, self.transaction.is_open(), call))
             }
             _ => Ok(()),
         }
@@ -69,16 +69,14 @@ impl DqliteSession {
     /// Returns the error of an unsuccessful answer to a statement of `kind`.
     pub(super) fn statement_failure(&mut self, wanted: &str, kind: Kind) -> Error {
         let error = self.channel.unexpected(wanted);
-        if !kind.several {
+        if !kind.facts.has_several() {
             return match kind.pragma {
                 true => error,
                 // Of the other queries, only an EXPLAIN is not prepared. That of a write waits for the lock too.
-                false => {
-                    correct_tail_error(error, kind.writes_and_returns_rows || !kind.preparable)
-                }
+                false => correct_tail_error(error, kind.facts.returning || !kind.is_preparable()),
             };
         }
-        if kind.effect != Effect::None {
+        if kind.facts.effect != Effect::None {
             // It is unknown whether the transaction was begun or ended.
             self.channel.set_broken();
         }
@@ -102,11 +100,11 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<ExecResult> {
         let kind = statement.kind;
-        if kind.several {
-            check_no_returning(statement.sql)?;
+        if kind.facts.has_several() {
+            check_no_returning(&statement.sql)?;
         }
-        self.has_session_state |= kind.marks;
-        if kind.effect == Effect::End && self.channel.idle() == Idle::Closed {
+        self.setup.note_sent(&kind.facts);
+        if kind.facts.effect == Effect::End && self.channel.idle() == Idle::Closed {
             // Once a commit is written, it is impossible to tell whether it has arrived.
             self.channel.set_broken();
             return Err(Error::new(
@@ -118,19 +116,13 @@ impl DqliteSession {
         if self.may_need_settings(kind) {
             self.send_settings(call)?;
         }
-        if kind.several
-            && (self.may_autocommit() || kind.effect != Effect::None)
+        if kind.facts.has_several()
+            && (self.may_autocommit() || kind.facts.effect != Effect::None)
             && self.needs_savepoints(call)?
-            && let Cow::Owned(sql) = self.with_savepoints(statement.sql, call)?
+            && let Cow::Owned(sql) = self.with_savepoints(&statement.sql, call)?
         {
-            let script = Statement {
-                sql: &sql,
-                kind: Kind {
-                    end: sql.len(),
-                    ..kind
-                },
-                prepared: None,
-            };
+            let facts = kind.facts.trimmed();
+            let script = Statement::plain(sql, Kind { facts, ..kind });
             return (self.send(&script, false, params, call))
                 .and_then(|()| self.take_result(kind))
                 .inspect_err(|error| self.end_script(error, call));
@@ -148,12 +140,12 @@ impl DqliteSession {
         else {
             return Err(self.statement_failure("RESULT", kind));
         };
-        self.has_caught_up = true;
+        self.abilities.note_run();
         self.apply(kind);
         Ok(ExecResult {
             // Row ids are signed, and sent as their two's complement.
             last_insert_id: last_insert_id as i64,
-            rows_affected: if kind.counts { rows_affected } else { 0 },
+            rows_affected: if kind.has_counts() { rows_affected } else { 0 },
         })
     }
 
@@ -167,7 +159,7 @@ impl DqliteSession {
         let mut result = ExecResult::default();
         for (index, (one, share)) in shares(sql, params)?.into_iter().enumerate() {
             result = self
-                .exec(one, ParamsRef::Positional(&share), call)
+                .exec(&Text::new(one), ParamsRef::Positional(&share), call)
                 .map_err(|error| match index {
                     0 => error,
                     _ => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
@@ -182,12 +174,17 @@ impl DqliteSession {
         let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
         let mut result = ExecResult::default();
         for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {
-            result = (self.exec(&part.join(";"), ParamsRef::Positional(&[]), call)).map_err(
-                |error| match index == 0 || error.message().contains(SOME_APPLIED) {
+            result = (self.exec(
+                &Text::new(&part.join(";")),
+                ParamsRef::Positional(&[]),
+                call,
+            ))
+            .map_err(|error| {
+                match index == 0 || error.message().contains(SOME_APPLIED) {
                     true => error,
                     false => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
-                },
-            )?;
+                }
+            })?;
         }
         Ok(result)
     }
@@ -200,14 +197,14 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<()> {
         self.written = ExecResult::default();
-        self.has_session_state |= statement.kind.marks;
+        self.setup.note_sent(&statement.kind.facts);
         self.check_support(statement.kind, params.len(), call)?;
         if self.may_need_settings(statement.kind) && !statement.kind.pragma {
             self.send_settings(call)?;
         }
         self.send(statement, true, params, call)?;
-        self.begin_rows(statement.kind, statement.id())?;
-        self.has_caught_up = true;
+        self.begin_rows(statement.kind, statement.id)?;
+        self.abilities.note_run();
         Ok(())
     }
 }

@@ -13,14 +13,15 @@ use std::borrow::Cow;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_AUTH, SQLITE_ERROR, correct_tail_error};
-use crate::dqlite::session::kind::{Kind, names};
+use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::savepoint_state::{Release, Savepoint, SchemaTraits};
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
-use crate::sql::{self, Dialect, Effect};
+use crate::sql::{self, Dialect, Effect, Facts};
 
 const SAVEPOINT: &str = "SAVEPOINT quorate_write";
 const RELEASE: &str = "RELEASE quorate_write";
@@ -29,80 +30,12 @@ const ROLLBACK_TO: &str = "ROLLBACK TO quorate_write";
 /// The fault itself cannot be tried without harm.
 const REFUSED_SINCE_1_18_2: &str = "ATTACH 'quorate' AS quorate";
 
+/// The memory that is kept for the text of the next write.
+const KEPT_BYTES: usize = 4096;
+
 /// The definitions that [`SchemaTraits`] depend on.
 const TRAITS: &str = "SELECT sql FROM (SELECT sql FROM sqlite_master UNION ALL SELECT sql FROM sqlite_temp_master) \
                                  WHERE sql LIKE 'CREATE VIRTUAL %' OR sql LIKE '%fail%'";
-
-/// The requests that surround a write, while their answers are outstanding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Savepoint {
-    pub(super) has_rows: bool,
-    release: Release,
-    /// Whether SAVEPOINT has succeeded, once it is answered.
-    is_set: Option<bool>,
-}
-
-/// When RELEASE is sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Release {
-    /// In the text of the write, so that it runs only if the write succeeds, in the same round trip.
-    Joined,
-    /// After the answer. A text with rows has only one statement, and DROP TABLE IF EXISTS may take no lock.
-    Later,
-    /// Like `Joined`, in a batch, whose next statement does not wait for a decision of the driver. A rollback to the
-    /// savepoint and another RELEASE follow as requests, and fail if the write has succeeded.
-    JoinedOrUndone,
-}
-
-/// What the schema has that a joined RELEASE does not go with.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct SchemaTraits {
-    /// Full-text search writes at a RELEASE, after which SQLite counts those changes instead of the statement's.
-    has_virtual_table: bool,
-    /// The rows before a FAIL are to be kept.
-    has_fail: bool,
-}
-
-impl SchemaTraits {
-    pub(super) const UNKNOWN: Self = SchemaTraits {
-        has_virtual_table: true,
-        has_fail: true,
-    };
-}
-
-impl Savepoint {
-    /// Returns the savepoint of a write that is sent by itself.
-    pub(super) fn alone(kind: Kind, schema: SchemaTraits) -> Self {
-        match kind.counts && !kind.rows && !schema.has_virtual_table {
-            true => Savepoint::new(kind, Release::Joined),
-            false => Savepoint::new(kind, Release::Later),
-        }
-    }
-
-    /// Returns the savepoint of the write `sql` in a batch.
-    pub(super) fn in_batch(sql: &str, kind: Kind, schema: SchemaTraits) -> Self {
-        let has_fail = || names(sql, b"fail") && sql::has_conflict_clause(sql, "fail");
-        match Savepoint::alone(kind, schema).release {
-            Release::Joined if !schema.has_fail && !has_fail() => {
-                Savepoint::new(kind, Release::JoinedOrUndone)
-            }
-            _ => Savepoint::new(kind, Release::Later),
-        }
-    }
-
-    /// Reports whether no other statement may be sent before the write is answered.
-    pub(super) fn awaits_answer(self) -> bool {
-        self.release == Release::Later
-    }
-
-    fn new(kind: Kind, release: Release) -> Self {
-        Savepoint {
-            has_rows: kind.rows,
-            release,
-            is_set: None,
-        }
-    }
-}
 
 fn request(sql: &str) -> Request<'_> {
     Request::ExecSql {
@@ -116,27 +49,26 @@ impl DqliteSession {
     /// Reports whether the server may commit the next statement by itself. The end of a transaction that a savepoint
     /// has opened is not always noticed.
     pub(super) fn may_autocommit(&self) -> bool {
-        !self.transaction.is_open || self.transaction.by_savepoint
-    }
-
-    /// Returns whether the server needs the savepoint, if that is known.
-    pub(super) fn known_to_need_savepoints(&self) -> Option<bool> {
-        match self.since_1_15 {
-            Some(false) => Some(false),
-            _ => self.since_1_18_2,
-        }
+        !self.transaction.is_open() || self.transaction.by_savepoint()
     }
 
     /// Reports whether the server is 1.18.2 or later, and so needs the savepoint. Asks it if that is not known yet.
     pub(super) fn needs_savepoints(&mut self, call: &Call<'_>) -> Result<bool> {
-        self.is_since_1_15(call)?;
-        if let Some(known) = self.known_to_need_savepoints() {
-            return Ok(known);
+        match self.abilities.needs_savepoints() {
+            Some(known) => Ok(known),
+            None => self.ask_for_savepoints(call),
+        }
+    }
+
+    #[cold]
+    fn ask_for_savepoints(&mut self, call: &Call<'_>) -> Result<bool> {
+        if !self.is_since_1_15(call)? {
+            return Ok(false);
         }
         let probe = Request::Prepare {
             db: u64::from(DB),
             sql: REFUSED_SINCE_1_18_2,
-            schema: self.prepare_schema,
+            schema: self.abilities.prepare_schema(),
         };
         self.converse(&probe, call).map_err(as_not_sent)?;
         let is_refused = match self.channel.response().map_err(as_not_sent)? {
@@ -145,30 +77,26 @@ impl DqliteSession {
             Response::Failure { code, .. } if code == SQLITE_AUTH as u64 => true,
             _ => return Err(as_not_sent(self.channel.unexpected("STMT"))),
         };
-        Ok(*self.since_1_18_2.insert(is_refused))
+        self.abilities.note_needs_savepoints(is_refused);
+        Ok(is_refused)
     }
 
     /// Returns the traits of the schema. Asks the server if a write was prepared or the schema changed since it last did.
     pub(super) fn schema_traits(&mut self, call: &Call<'_>) -> Result<SchemaTraits> {
-        if let Some(known) = self.schema_traits {
+        if let Some(known) = self.savepoints.traits() {
             return Ok(known);
         }
         // A read would fix the snapshot of a deferred transaction, and its first write could fail for that reason.
-        if self.transaction.is_open {
+        if self.transaction.is_open() {
             return Ok(SchemaTraits::UNKNOWN);
         }
-        let (mut has_virtual_table, mut has_fail) = (false, false);
+        let mut traits = SchemaTraits::default();
         self.each_row(TRAITS, call, |row| {
-            let definition: &str = row.get(0)?;
-            has_virtual_table |= definition.starts_with("CREATE VIRTUAL ");
-            has_fail |= sql::has_conflict_clause(definition, "fail");
-            Ok(())
+            row.get(0).map(|definition| traits.add(definition))
         })
         .map_err(as_not_sent)?;
-        Ok(*self.schema_traits.insert(SchemaTraits {
-            has_virtual_table,
-            has_fail,
-        }))
+        self.savepoints.keep_traits(traits);
+        Ok(traits)
     }
 
     /// Queues the request that runs `sql`, which has no `;` at its end, within the savepoint if there is one, and returns
@@ -185,18 +113,27 @@ impl DqliteSession {
         let start = self.channel.stream.queued();
         let mut queue = || {
             self.channel.queue(&request(SAVEPOINT))?;
-            let end = match (savepoint.release, statement) {
+            let end = match (savepoint.release(), statement) {
                 (
                     Release::Joined | Release::JoinedOrUndone,
                     Request::Exec { params, .. } | Request::ExecSql { params, .. },
-                ) => self.channel.queue(&Request::ExecSql {
-                    db: u64::from(DB),
-                    sql: &[sql, ";", RELEASE].concat(),
-                    params,
-                })?,
+                ) => {
+                    let joined = &mut self.joined;
+                    joined.push_str(sql);
+                    joined.push(';');
+                    joined.push_str(RELEASE);
+                    let queued = self.channel.queue(&Request::ExecSql {
+                        db: u64::from(DB),
+                        sql: joined,
+                        params,
+                    });
+                    joined.clear();
+                    joined.shrink_to(KEPT_BYTES);
+                    queued?
+                }
                 _ => self.channel.queue(statement)?,
             };
-            if savepoint.release == Release::JoinedOrUndone {
+            if savepoint.release() == Release::JoinedOrUndone {
                 self.channel.queue(&request(ROLLBACK_TO))?;
                 self.channel.queue(&request(RELEASE))?;
             }
@@ -208,10 +145,10 @@ impl DqliteSession {
 
     /// Receives the answer to SAVEPOINT, if that is the next one.
     pub(super) fn receive_savepoint(&mut self, call: &Call<'_>) -> Result<()> {
-        if let Some(savepoint) = self.savepoint.as_mut().filter(|one| one.is_set.is_none()) {
+        if self.savepoints.is_unanswered() {
             self.channel.stream.expect(ResponsePattern::Many);
             self.channel.receive(call)?;
-            savepoint.is_set = Some(!self.channel.is_failure());
+            self.savepoints.note_answer(!self.channel.is_failure());
         }
         Ok(())
     }
@@ -228,18 +165,16 @@ impl DqliteSession {
         sql: Option<&str>,
         call: &Call<'_>,
     ) -> Result<()> {
-        if savepoint.release == Release::Joined && !self.channel.is_failure() {
-            self.savepoint = None;
+        if savepoint.release() == Release::Joined && !self.channel.is_failure() {
+            self.savepoints.expect(None);
             return Ok(());
         }
         let response = self.channel.hold();
         let failure = (self.channel.is_failure())
             .then(|| correct_tail_error(self.channel.unexpected("RESULT"), true));
-        // The queries that follow are not within a savepoint of their own.
-        self.savepoint = None;
-        self.is_ending_savepoint = true;
+        self.savepoints.note_written(true);
         let ended = self.commit_or_undo(savepoint, sql, failure, call);
-        self.is_ending_savepoint = self.channel.is_broken();
+        self.savepoints.note_written(self.channel.is_broken());
         self.expect_steps();
         self.channel.restore(&response);
         ended
@@ -253,8 +188,8 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<()> {
         // Without the savepoint, the server has run the write as it runs any other.
-        let is_set = savepoint.is_set == Some(true);
-        let is_pipelined = savepoint.release == Release::JoinedOrUndone;
+        let is_set = savepoint.is_set();
+        let is_pipelined = savepoint.release() == Release::JoinedOrUndone;
         let mut is_undone = false;
         if is_pipelined {
             self.channel.stream.expect(ResponsePattern::Many);
@@ -307,7 +242,7 @@ impl DqliteSession {
 
     /// Rolls back to the savepoint and releases it, or breaks the connection, whose end does the same.
     fn undo(&mut self, call: &Call<'_>) {
-        let undone = match self.transaction.is_open {
+        let undone = match self.transaction.is_open() {
             true => self.roll_back_and_release(call),
             // Releasing a savepoint after a rollback to it would write unchanged pages to the log.
             false => self.run_result("ROLLBACK", call),
@@ -361,17 +296,17 @@ impl DqliteSession {
         let mut autocommits = self.may_autocommit();
         let (mut text, mut has_savepoint) = (String::new(), false);
         for statement in sql::statements(script, Dialect::Sqlite) {
-            let kind = Kind::of(statement)?;
+            let kind = Kind::of(statement, Facts::of(statement, Dialect::Sqlite))?;
             if !text.is_empty() {
                 text.push(';');
             }
-            if autocommits && kind.may_fail_partly {
+            if autocommits && kind.may_fail_partly() {
                 text.extend([SAVEPOINT, ";", statement, ";", RELEASE]);
                 has_savepoint = true;
             } else {
                 text.push_str(statement);
             }
-            match kind.effect {
+            match kind.facts.effect {
                 Effect::Begin => autocommits = false,
                 Effect::End => autocommits = true,
                 _ => {}

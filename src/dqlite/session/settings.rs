@@ -1,6 +1,7 @@
 //! The settings of a session: those that the server needs for large writes, and the [`pragmas`] that the driver answers.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
@@ -10,6 +11,7 @@ use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{ErrorKind, Result};
 use crate::net::call::Call;
+use crate::sql::{Facts, Keyword};
 use crate::value::params::BatchItem;
 
 /// Keeps in memory what SQLite would otherwise write to the log before the commit, or to temporary files. The former fails
@@ -20,7 +22,7 @@ const SETTINGS: [&str; 2] = ["PRAGMA cache_spill = OFF", "PRAGMA temp_store = ME
 impl DqliteSession {
     /// Reports whether a statement needs [`SETTINGS`] that the server does not have yet.
     pub(super) fn may_need_settings(&self, kind: Kind) -> bool {
-        (!kind.rows || kind.writes_and_returns_rows) && !self.has_settings
+        (!kind.rows || kind.facts.returning) && !self.setup.has_settings()
     }
 
     /// Sends [`SETTINGS`]: before the first write, and so before a transaction.
@@ -29,7 +31,7 @@ impl DqliteSession {
         let requests = match self.is_since_1_15(call)? {
             // Both take effect when they are prepared. From 1.18.2 on, running them as one text would wait for the lock.
             true => {
-                let schema = self.prepare_schema;
+                let schema = self.abilities.prepare_schema();
                 Vec::from(SETTINGS.map(|sql| Request::Prepare { db, sql, schema }))
             }
             false => vec![Request::ExecSql {
@@ -55,34 +57,45 @@ impl DqliteSession {
                 }
             }
         }
-        self.has_settings = true;
+        self.setup.note_settings();
         Ok(())
     }
 
-    /// Returns the text that the server runs for `sql`, and applies a pragma that is the driver's own.
-    #[inline]
-    pub(super) fn answered<'a>(&mut self, sql: &'a str) -> Cow<'a, str> {
-        match pragmas::treatment(sql) {
-            Treatment::Send | Treatment::Refuse(_) => sql.into(),
-            Treatment::Replace(other) => other.into(),
-            Treatment::BusyTimeout(wanted) => {
-                if let Some(wanted) = wanted.filter(|wanted| *wanted != self.busy_timeout) {
-                    self.busy_timeout = wanted;
-                    self.has_session_state = true;
-                }
-                format!("SELECT {} AS timeout", self.busy_timeout.as_millis()).into()
+    /// Returns the text that the server runs in place of a pragma, if that is another one. Applies a pragma that is the
+    /// driver's own.
+    pub(super) fn answered(&mut self, sql: &str) -> Option<(Cow<'static, str>, Facts)> {
+        Some(match pragmas::treatment(sql) {
+            Treatment::Send | Treatment::Refuse(_) => return None,
+            Treatment::Replace("") => ("".into(), Facts::EMPTY),
+            Treatment::Replace(other) if other.starts_with("SELECT") => {
+                (other.into(), Facts::QUERY)
             }
-        }
+            // It stands for a setting of the program.
+            Treatment::Replace(other) => (other.into(), self.texts.facts_of(other)),
+            Treatment::BusyTimeout(wanted) => {
+                if let Some(wanted) = wanted {
+                    self.setup.set_busy_timeout(wanted);
+                }
+                let time = self.setup.busy_timeout().as_millis();
+                (format!("SELECT {time} AS timeout").into(), Facts::QUERY)
+            }
+        })
     }
 
     /// Like [`answered`](Self::answered), for the statements of a batch.
     pub(super) fn answered_items<'a>(&mut self, items: &'a [BatchItem]) -> Cow<'a, [BatchItem]> {
         let mut all = Cow::Borrowed(items);
+        let (mut before, mut is_pragma) = (None, false);
         for (index, item) in items.iter().enumerate() {
-            if pragmas::treatment(&item.sql) != Treatment::Send
+            // Many batches repeat a single statement.
+            if !(before.replace(&item.sql)).is_some_and(|before| Arc::ptr_eq(before, &item.sql)) {
+                is_pragma = self.texts.facts_of(&item.sql).verb == Keyword::Pragma;
+            }
+            if is_pragma
+                && let Some((sql, _)) = self.answered(&item.sql)
                 && let Some(other) = all.to_mut().get_mut(index)
             {
-                other.sql = self.answered(&item.sql).into();
+                other.sql = sql.into();
             }
         }
         all

@@ -8,18 +8,21 @@
 //! If one of several statements in a text fails, the outcome is `Unknown`: the statements before it were applied, and
 //! "not leader" may come from any of them.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ERROR;
 use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::{Request, params_schema};
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::{ERROR_PARSE, PARAMS_SCHEMA_U8, PREPARE_SCHEMA_SINGLE};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::sql;
 use crate::sql::statement_cache::Cached;
-use crate::sql::{Dialect, ParameterList};
+use crate::sql::{self, Dialect, Facts, Keyword, ParameterList, Text, Texts};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
 
@@ -33,38 +36,58 @@ pub(super) struct Prepared {
 
 /// A text that is about to run, with what is known of it.
 pub(super) struct Statement<'a> {
-    pub(super) sql: &'a str,
+    /// The text as the server gets it.
+    pub(super) sql: Cow<'a, str>,
     pub(super) kind: Kind,
-    /// What the server has prepared for the text, if anything.
-    pub(super) prepared: Option<Prepared>,
+    /// The server's id, if it has prepared the text.
+    pub(super) id: Option<u32>,
+    pub(super) parameters: usize,
+    /// Its parameters, if the call gives its values by name or the server has not counted them.
+    names: Option<Arc<ParameterList>>,
 }
 
 impl<'a> Statement<'a> {
-    /// Returns the statement of a text that the server has not prepared.
-    pub(super) fn of(sql: &'a str) -> Result<Self> {
-        Ok(Statement {
-            sql,
-            kind: Kind::of(sql)?,
-            prepared: None,
-        })
-    }
-
-    pub(super) fn prepared(sql: &'a str, prepared: Prepared) -> Self {
+    /// Returns the statement of a text without parameters that the server has not prepared.
+    pub(super) fn plain(sql: impl Into<Cow<'a, str>>, kind: Kind) -> Self {
         Statement {
-            sql,
-            kind: prepared.kind,
-            prepared: Some(prepared),
+            sql: sql.into(),
+            kind,
+            id: None,
+            parameters: 0,
+            names: None,
         }
     }
 
-    /// Returns the text without the `;` and the comments at its end, so that another statement can follow.
-    pub(super) fn without_end(&self) -> &'a str {
-        self.sql.get(..self.kind.end).unwrap_or(self.sql)
+    /// Returns the statement of a text that is to run with `params`.
+    #[inline]
+    pub(super) fn new(
+        sql: Cow<'a, str>,
+        kind: Kind,
+        prepared: Option<&Prepared>,
+        params: ParamsRef<'_>,
+        texts: &Texts,
+    ) -> Result<Self> {
+        let mut statement = Statement::plain(sql, kind);
+        if let Some(prepared) = prepared {
+            (statement.id, statement.parameters) = (Some(prepared.id), prepared.parameters);
+        }
+        // Several statements with parameters are sent one by one.
+        let is_uncounted =
+            prepared.is_none() && kind.facts.has_parameters && !kind.facts.has_several();
+        if is_uncounted || matches!(params, ParamsRef::Named(_)) {
+            let names = Arc::clone(texts.get(&statement.sql).parameters()?);
+            if is_uncounted {
+                statement.parameters = names.count();
+            }
+            statement.names = Some(names);
+        }
+        Ok(statement)
     }
 
-    /// Returns the server's id of the prepared statement.
-    pub(super) fn id(&self) -> Option<u32> {
-        self.prepared.map(|prepared| prepared.id)
+    /// Returns the text without the `;` and the comments at its end. 1.11 treats these as one more statement, and returns
+    /// the counts of that one, which are 0.
+    pub(super) fn without_end(&self) -> &str {
+        self.kind.facts.without_end(&self.sql)
     }
 
     /// Puts the parameters into the order of the statement, checks their number, and calls `run` with them.
@@ -81,35 +104,26 @@ impl<'a> Statement<'a> {
         params: ParamsRef<'_>,
         run: impl FnOnce(&[ValueRef<'_>]) -> Result<R>,
     ) -> Result<R> {
-        let list = || sql::parameters(self.sql, Dialect::Sqlite);
-        match params {
-            ParamsRef::Positional(values) => {
-                let wanted = match self.prepared {
-                    Some(prepared) => prepared.parameters,
-                    // Several statements with parameters are sent one by one.
-                    None if self.kind.several => 0,
-                    None => list()?.count(),
-                };
-                check_count(wanted, values.len())?;
+        match (params, &self.names) {
+            (ParamsRef::Positional(values), _) => {
+                check_count(self.parameters, values.len())?;
                 run(values)
             }
-            ParamsRef::Named(named) => run(&by_position(named, &list()?)?),
+            (ParamsRef::Named(named), Some(names)) => run(&by_position(named, names)?),
+            (ParamsRef::Named(named), None) => run(&by_position(named, &ParameterList::default())?),
         }
     }
 
     /// Returns the request that runs the statement, as a query or not.
-    pub(super) fn request<'p>(&self, is_query: bool, params: &'p [ValueRef<'p>]) -> Request<'p>
-    where
-        'a: 'p,
-    {
-        let (sql, db) = (self.sql, u64::from(DB));
-        match (self.prepared, is_query) {
-            (Some(Prepared { id: stmt, .. }), true) => Request::Query {
+    pub(super) fn request<'p>(&'p self, is_query: bool, params: &'p [ValueRef<'p>]) -> Request<'p> {
+        let (sql, db) = (&*self.sql, u64::from(DB));
+        match (self.id, is_query) {
+            (Some(stmt), true) => Request::Query {
                 db: DB,
                 stmt,
                 params,
             },
-            (Some(Prepared { id: stmt, .. }), false) => Request::Exec {
+            (Some(stmt), false) => Request::Exec {
                 db: DB,
                 stmt,
                 params,
@@ -126,7 +140,7 @@ impl<'a> Statement<'a> {
 
 impl Cached for Prepared {
     fn is_preparable(&self) -> bool {
-        self.kind.preparable
+        self.kind.is_preparable()
     }
 }
 
@@ -169,23 +183,64 @@ pub(super) fn shares<'a, 'v>(
 }
 
 impl DqliteSession {
-    /// Returns the statement of a text. Prepares it first if it is likely to be run again.
-    pub(super) fn look_up<'a>(&mut self, sql: &'a str, call: &Call<'_>) -> Result<Statement<'a>> {
+    /// Returns the statement that the server runs for a text with these parameters. Prepares it first if it is likely to be
+    /// run again.
+    #[inline]
+    pub(super) fn look_up<'a>(
+        &mut self,
+        text: &Text<'a>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Statement<'a>> {
+        let sql = adapted(self.native(text)?, params, &self.texts)?;
+        if !self.has_old_schema()
+            && let Some(prepared) = self.statements.get(&sql)
+        {
+            return Statement::new(sql, prepared.kind, Some(prepared), params, &self.texts);
+        }
+        let facts = self.facts_of(text, &sql);
+        self.look_up_new(sql, facts, params, call)
+    }
+
+    /// Returns the facts of `sql`, which the server gets for `text`.
+    #[expect(clippy::ptr_arg, reason = "a text that is borrowed is unchanged")]
+    pub(super) fn facts_of(&self, text: &Text<'_>, sql: &Cow<'_, str>) -> Facts {
+        match sql {
+            Cow::Borrowed(_) => self.texts.facts(text),
+            Cow::Owned(other) => self.texts.facts_of(other),
+        }
+    }
+
+    #[inline(never)]
+    fn look_up_new<'a>(
+        &mut self,
+        mut sql: Cow<'a, str>,
+        mut facts: Facts,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Statement<'a>> {
+        if facts.verb == Keyword::Pragma
+            && !facts.is_own
+            && let Some(other) = self.answered(&sql)
+        {
+            (sql, facts) = other;
+        }
+        if facts.is_empty() {
+            return Ok(Statement::plain(sql, Kind::EMPTY));
+        }
         if self.has_old_schema() {
             self.read_schema(call)?;
         }
-        if let Some(prepared) = self.statements.get(sql).copied() {
-            return Ok(Statement::prepared(sql, prepared));
-        }
-        let mut statement = Statement::of(sql)?;
-        if !statement.kind.several {
+        let kind = Kind::of(&sql, facts)?;
+        if !facts.has_several() {
             // This comes first, so that a program can ask with a statement that the server would not prepare.
-            self.check_returning(statement.kind, call)?;
+            self.check_returning(kind, call)?;
         }
-        if statement.kind.preparable && self.statements.size() > 0 {
-            statement.prepared = Some(self.prepare_text(sql, statement.kind, call)?);
+        let mut prepared = self.statements.get(&sql).copied();
+        if prepared.is_none() && kind.is_preparable() && self.statements.size() > 0 {
+            prepared = Some(self.prepare_text(&sql, kind, call)?);
         }
-        Ok(statement)
+        Statement::new(sql, kind, prepared.as_ref(), params, &self.texts)
     }
 
     pub(super) fn prepare_text(
@@ -199,12 +254,12 @@ impl DqliteSession {
             let request = Request::Prepare {
                 db: u64::from(DB),
                 sql,
-                schema: self.prepare_schema,
+                schema: self.abilities.prepare_schema(),
             };
             self.converse(&request, call).map_err(as_not_sent)?;
             match self.take_prepared(sql, kind) {
                 Err(error) if self.is_unknown_schema(&error) => {
-                    self.prepare_schema = PREPARE_SCHEMA_SINGLE;
+                    self.abilities.note_schema_refused();
                 }
                 Err(error) if self.may_lag_behind(&error) => self.catch_up(call)?,
                 other => return other,
@@ -216,7 +271,7 @@ impl DqliteSession {
     /// applied its whole log, and does not find a table that was just created (dqlite, `handle_prepare` in
     /// `src/gateway.c`).
     pub(super) fn may_lag_behind(&self, error: &Error) -> bool {
-        !self.has_caught_up
+        !self.abilities.has_caught_up()
             && !self.channel.is_broken()
             && error.primary_code() == Some(SQLITE_ERROR)
     }
@@ -228,15 +283,19 @@ impl DqliteSession {
 
     /// Runs a query of the driver's own, and discards its rows.
     pub(super) fn run_internal(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
-        self.query_statement(&Statement::of(sql)?, ParamsRef::Positional(&[]), call)
-            .and_then(|()| self.drain(call))
-            .map_err(|error| as_not_sent(error).with_outcome(Outcome::NotSent))?;
+        self.query_statement(
+            &Statement::plain(sql, Kind::QUERY),
+            ParamsRef::Positional(&[]),
+            call,
+        )
+        .and_then(|()| self.drain(call))
+        .map_err(|error| as_not_sent(error).with_outcome(Outcome::NotSent))?;
         self.reading.clear();
         Ok(())
     }
 
     pub(super) fn is_unknown_schema(&self, error: &Error) -> bool {
-        self.prepare_schema != PREPARE_SCHEMA_SINGLE
+        self.abilities.prepare_schema() != PREPARE_SCHEMA_SINGLE
             && error.code().is_some_and(|code| code as u64 == ERROR_PARSE)
     }
 
@@ -244,11 +303,11 @@ impl DqliteSession {
     pub(super) fn take_prepared(&mut self, sql: &str, kind: Kind) -> Result<Prepared> {
         let (id, parameters) = match self.channel.response().map_err(as_not_sent)? {
             Response::Stmt { id, params, .. } => {
-                self.since_1_15 = Some(false);
+                self.abilities.note_prepared(false);
                 (id, params)
             }
             Response::StmtWithOffset { id, params, .. } => {
-                self.since_1_15 = Some(true);
+                self.abilities.note_prepared(true);
                 (id, params)
             }
             _ => return Err(as_not_sent(self.channel.unexpected("STMT"))),
@@ -259,9 +318,9 @@ impl DqliteSession {
             kind,
         };
         self.guards.forget(id);
-        if kind.counts {
+        if kind.has_counts() {
             // The write may be for a table that is new.
-            self.schema_traits = None;
+            self.savepoints.forget_traits();
         }
         self.statements.put(sql, prepared);
         Ok(prepared)
@@ -269,12 +328,11 @@ impl DqliteSession {
 
     /// Reports whether the server is 1.15 or later. Asks the server if that is not known yet.
     pub(super) fn is_since_1_15(&mut self, call: &Call<'_>) -> Result<bool> {
-        if self.since_1_15.is_none() {
+        if self.abilities.since_1_15().is_none() {
             // No statement has been prepared yet, or none could be.
-            let probe = "SELECT 1";
-            self.prepare_text(probe, Kind::of(probe)?, call)?;
+            self.prepare_text("SELECT 1", Kind::QUERY, call)?;
         }
-        Ok(self.since_1_15 == Some(true))
+        Ok(self.abilities.since_1_15() == Some(true))
     }
 
     /// Fails if the server does not support what a statement needs.
@@ -303,7 +361,7 @@ impl DqliteSession {
 
     /// Fails if a statement writes and returns rows, and the server does not support that.
     fn check_returning(&mut self, kind: Kind, call: &Call<'_>) -> Result<()> {
-        if kind.writes_and_returns_rows {
+        if kind.facts.returning {
             let fault = if !self.is_since_1_15(call)? {
                 Some(
                     "runs a writing statement with RETURNING on the leader alone and does not replicate it",
@@ -327,7 +385,7 @@ impl DqliteSession {
 
 /// Fails if a text has several statements where one is required.
 pub(super) fn one_statement(sql: &str, kind: Kind) -> Result<()> {
-    if !kind.several {
+    if !kind.facts.has_several() {
         return Ok(());
     }
     let end = sql::shape(sql, Dialect::Sqlite).first_end;
@@ -365,6 +423,10 @@ mod tests {
     use super::*;
     use crate::sql::Effect;
 
+    fn kind_of(text: &str) -> Result<Kind> {
+        Kind::of(text, Facts::of(text, Dialect::Sqlite))
+    }
+
     #[test]
     fn a_pragma_that_ends_the_server_is_refused() {
         for text in [
@@ -376,7 +438,7 @@ mod tests {
             "pragma main.Journal_Mode('off')",
             "SELECT 1; PRAGMA journal_mode=TRUNCATE",
         ] {
-            let error = Kind::of(text).unwrap_err();
+            let error = kind_of(text).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Unsupported, "{text}");
         }
         for text in [
@@ -386,43 +448,35 @@ mod tests {
             "PRAGMA user_version=1",
             "SELECT 'journal_mode=off'; SELECT 2",
         ] {
-            assert!(Kind::of(text).is_ok(), "{text}");
+            assert!(kind_of(text).is_ok(), "{text}");
         }
     }
 
     #[test]
     fn kinds_are_recognised_by_their_text() {
-        let kind = |text| Kind::of(text).unwrap();
-        assert!(kind("SELECT 1").rows && kind("SELECT 1").preparable);
+        let kind = |text| kind_of(text).unwrap();
+        assert!(kind("SELECT 1").rows && kind("SELECT 1").is_preparable());
         assert!(!kind("INSERT INTO t VALUES (1)").rows);
-        assert!(kind("INSERT INTO t VALUES (1) RETURNING id").writes_and_returns_rows);
+        assert!(
+            kind("INSERT INTO t VALUES (1) RETURNING id")
+                .facts
+                .returning
+        );
         assert!(!kind("PRAGMA user_version = 2").rows);
-        assert!(kind("PRAGMA user_version").rows && !kind("PRAGMA user_version").preparable);
+        assert!(kind("PRAGMA user_version").rows && !kind("PRAGMA user_version").is_preparable());
         let deletes = kind("PRAGMA main.Delete_Database");
         assert!(!deletes.rows && !deletes.pragma);
         assert!(kind("PRAGMA table_info(delete_database)").rows);
-        assert!(!kind("CREATE TABLE t (a)").preparable);
-        assert!(kind("SELECT 1; SELECT 2").several);
-        assert_eq!(kind("BEGIN IMMEDIATE").effect, Effect::Begin);
-        assert!(kind("").is_empty && kind(" ; -- nothing\n;").is_empty);
+        assert!(!kind("CREATE TABLE t (a)").is_preparable());
+        assert!(kind("SELECT 1; SELECT 2").facts.has_several());
+        assert_eq!(kind("BEGIN IMMEDIATE").facts.effect, Effect::Begin);
+        assert!(kind("").facts.is_empty() && kind(" ; -- nothing\n;").facts.is_empty());
         assert!(
-            Kind::of("SELECT 'a\0b'")
+            kind_of("SELECT 'a\0b'")
                 .unwrap_err()
                 .message()
                 .contains("byte 9")
         );
-    }
-
-    #[test]
-    fn the_kinds_of_the_drivers_own_statements_are_those_of_their_texts() {
-        for (text, kind) in [
-            ("SELECT a FROM t", Kind::QUERY),
-            ("BEGIN", Kind::BEGIN),
-            ("COMMIT", Kind::COMMIT),
-        ] {
-            let end = text.len();
-            assert_eq!(Kind::of(text).unwrap(), Kind { end, ..kind });
-        }
     }
 
     /// Binds the parameters of a text, of which the server has counted `parameters`.
@@ -432,13 +486,13 @@ mod tests {
         params: ParamsRef<'_>,
         run: impl FnOnce(&[ValueRef<'_>]) -> Result<R>,
     ) -> Result<R> {
-        let mut statement = Statement::of(text)?;
-        let kind = statement.kind;
-        statement.prepared = parameters.map(|parameters| Prepared {
+        let (kind, texts) = (kind_of(text)?, Texts::new(Dialect::Sqlite));
+        let prepared = parameters.map(|parameters| Prepared {
             id: 0,
             parameters,
             kind,
         });
+        let statement = Statement::new(text.into(), kind, prepared.as_ref(), params, &texts)?;
         statement.bind(params, run)
     }
 

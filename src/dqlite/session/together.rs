@@ -15,7 +15,6 @@
 //! | `RELEASE quorate_group` | commits, but only the transaction that has all the writes |
 //! | `ROLLBACK` | ends any other one |
 
-use std::borrow::Cow;
 use std::fmt::Write;
 
 use crate::dqlite::channel::as_not_sent;
@@ -23,12 +22,13 @@ use crate::dqlite::outcome::SQLITE_ERROR;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::own::{BEGIN, ROLLBACK, request};
-use crate::dqlite::session::statements::{Prepared, Statement};
+use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::{GroupRecording, Shared, Together};
 use crate::pool::driver::ExecResult;
+use crate::sql::Text;
 use crate::value::params::{BatchItem, Params};
 
 const GROUP: &str = "SAVEPOINT quorate_group";
@@ -43,9 +43,7 @@ struct Member<'a> {
     /// Its place in the group.
     index: usize,
     item: &'a BatchItem,
-    sql: Cow<'a, str>,
-    kind: Kind,
-    prepared: Option<Prepared>,
+    statement: Statement<'a>,
 }
 
 /// The answers to one transaction.
@@ -126,15 +124,13 @@ impl DqliteSession {
     ) -> Result<Vec<Member<'a>>> {
         let mut members = Vec::with_capacity(writes.len());
         for (index, item) in writes.iter().enumerate() {
-            let checked =
-                (item.params).with_values(|params| self.check_write(&item.sql, params, call));
+            let checked = (item.params)
+                .with_values(|params| self.check_write(&Text::new(&item.sql), params, call));
             match checked {
-                Ok((sql, kind, prepared)) => members.push(Member {
+                Ok(statement) => members.push(Member {
                     index,
                     item,
-                    sql,
-                    kind,
-                    prepared,
+                    statement,
                 }),
                 Err(error) if error.is_retryable() || self.channel.is_broken() => {
                     return Err(as_not_sent(error));
@@ -209,11 +205,7 @@ impl DqliteSession {
             if position > 0 {
                 self.channel.queue(&request(BEGIN, &[]))?;
             }
-            let statement = Statement {
-                sql: &member.sql,
-                kind: member.kind,
-                prepared: member.prepared,
-            };
+            let statement = &member.statement;
             // Every version binds the values to the first statement of a text.
             text.clear();
             text.push_str(statement.without_end());

@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn an_engine_in_a_folder_of_a_stranger_is_not_used() {
         if !rustix::process::geteuid().is_root() {
-            eprintln!("NOT RUN: only root can give a file to another user");
+            crate::postgres::tests::basic::not_run("only root can give a file to another user");
             return;
         }
         let prefix = tempfile::tempdir().unwrap();

@@ -2,6 +2,7 @@
 //! server.
 
 use crate::pool::node_pool::*;
+use crate::sql::{Text, Texts};
 
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -68,6 +69,10 @@ impl World {
 struct Server(Arc<World>);
 
 impl Backend for Server {
+    fn texts(&self) -> &Arc<Texts> {
+        unreachable!("these tests run no statement")
+    }
+
     fn route(&self, _: &Target<'_>, _: &Call<'_>) -> Result<Option<Route>> {
         unreachable!()
     }
@@ -127,15 +132,15 @@ impl Session for Idler {
         0
     }
 
-    fn prepare(&mut self, _: &str, _: &Call<'_>) -> Result<Description> {
+    fn prepare(&mut self, _: &Text<'_>, _: &Call<'_>) -> Result<Description> {
         unreachable!()
     }
 
-    fn exec(&mut self, _: &str, _: ParamsRef<'_>, _: &Call<'_>) -> Result<ExecResult> {
+    fn exec(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Result<ExecResult> {
         unreachable!()
     }
 
-    fn query(&mut self, _: &str, _: ParamsRef<'_>, _: &Call<'_>) -> Result<()> {
+    fn query(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Result<()> {
         unreachable!()
     }
 

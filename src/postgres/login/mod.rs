@@ -36,6 +36,7 @@ use crate::postgres::options::{ConnectOptions, PrepareObserver};
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
+use crate::sql::Texts;
 use crate::system;
 
 /// The SQLSTATEs with which PostgreSQL, or a pooler in front of it, refuses a start-up
@@ -277,6 +278,10 @@ impl Login {
 
     pub(crate) fn user(&self) -> &str {
         &self.options.user
+    }
+
+    pub(crate) fn texts(&self) -> &Arc<Texts> {
+        &self.options.texts
     }
 
     pub(crate) fn cancellations(&self) -> &Cancellations {

@@ -3,10 +3,8 @@
 //! An error alone proves nothing. It counts together with what the response had shown before it, and with the kind of
 //! statement. File names are those of PostgreSQL's `src/backend`. Picodata's proofs are in [`picodata`].
 
-pub(crate) mod picodata;
-
 use crate::error::{ErrorField, Outcome};
-use crate::postgres::outcome::picodata::Reach;
+use crate::postgres::picodata::outcome::{self as picodata, Reach};
 use crate::postgres::server_error::ServerError;
 use crate::sql::Commits;
 

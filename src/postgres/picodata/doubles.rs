@@ -5,14 +5,13 @@ use std::borrow::Cow;
 
 use postgres_types::Type;
 
-use crate::postgres::server::Server;
 use crate::sql::with_cast_doubles;
 use crate::value::ValueRef;
 
 /// Returns the text to send in place of one whose parameters have these type numbers, if it needs casts.
-pub(crate) fn cast(text: &str, types: &[u32], server: Server) -> Option<String> {
+pub(crate) fn cast(text: &str, types: &[u32]) -> Option<String> {
     let double = Type::FLOAT8.oid();
-    if server != Server::Picodata || !types.contains(&double) {
+    if !types.contains(&double) {
         return None;
     }
     with_cast_doubles(text, |index| types.get(index) == Some(&double))
@@ -22,11 +21,7 @@ pub(crate) fn cast(text: &str, types: &[u32], server: Server) -> Option<String> 
 ///
 /// The server has a plan for each exact text (`query_id`). So white space at the end tells which values have a fraction:
 /// a plan then gets only whole values for a parameter, or none.
-pub(crate) fn by_fractions<'a>(
-    text: Cow<'a, str>,
-    values: &[ValueRef<'_>],
-    server: Server,
-) -> Cow<'a, str> {
+pub(crate) fn by_fractions<'a>(text: Cow<'a, str>, values: &[ValueRef<'_>]) -> Cow<'a, str> {
     let has_fraction = |value: &ValueRef<'_>| match value {
         ValueRef::Float(number) => number.fract() != 0.0,
         ValueRef::Text(text) | ValueRef::Decimal(text) => {
@@ -34,7 +29,7 @@ pub(crate) fn by_fractions<'a>(
         }
         _ => false,
     };
-    if server != Server::Picodata || !values.iter().any(has_fraction) {
+    if !values.iter().any(has_fraction) {
         return text;
     }
     let marks = (values.iter()).map(|value| if has_fraction(value) { '\t' } else { ' ' });

@@ -11,10 +11,10 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{GatheredInserts, InsertPlan};
 use crate::pool::driver::ExecResult;
-use crate::postgres::doubles;
+use crate::postgres::picodata::doubles;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{Prepared, StatementParams, ToDescribe, in_order, rewritten};
-use crate::sql::RowInsert;
+use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 use crate::value::{Value, ValueRef};
 
@@ -28,6 +28,7 @@ impl GatheredInserts for PostgresSession {
         let Some(BatchItem { sql, params }) = rows.first() else {
             return Ok(None);
         };
+        let sql = &Text::new(sql);
         let (style, dialect) = (self.options.placeholders, self.dialect);
         let (text, names) = params.with_values(|params| rewritten(sql, params, style, dialect))?;
         let Some(mut insert) = RowInsert::of(&text) else {
@@ -40,7 +41,7 @@ impl GatheredInserts for PostgresSession {
         }
         let prepared = params.with_values(|params| self.look_up(sql, params, call))?;
         let types: Vec<_> = prepared.params.iter().map(|kind| kind.oid()).collect();
-        if let Some(text) = doubles::cast(&text, &types, self.options.server) {
+        if let Some(text) = doubles::cast(&text, &types) {
             let Some(cast) = RowInsert::of(&text) else {
                 return Ok(None);
             };
@@ -72,7 +73,7 @@ impl GatheredInserts for PostgresSession {
             text: Cow::Borrowed(&text),
             names: None,
             // An error proves the same for any number of rows above one.
-            kind: self.kind_of(&plan.insert.text(rows.len().min(2)))?,
+            kind: self.kind_of(&Text::new(&plan.insert.text(rows.len().min(2))))?,
             name: None,
         };
         let types = rows.iter().flat_map(|_| plan.types.iter().cloned());
@@ -81,7 +82,7 @@ impl GatheredInserts for PostgresSession {
         let values: Vec<_> = values.flatten().map(Value::as_ref).collect();
         let params = StatementParams::Values(ParamsRef::Positional(&values));
         let response = (self.channel).queue(|requests| prepared.request(params, requests))?;
-        self.note_sent(prepared.kind);
+        self.note_sent(&prepared.kind);
         // What the socket does not accept now is sent while the response is awaited.
         self.channel.send_now();
         self.submitted = Some((Arc::new(prepared), response));
@@ -94,6 +95,6 @@ impl GatheredInserts for PostgresSession {
         };
         let count = self.finish(&mut response, call);
         let count = count.map_err(|failure| failure.error)?;
-        self.completed(prepared.kind, &response, count)
+        self.completed(&prepared.kind, &response, count)
     }
 }

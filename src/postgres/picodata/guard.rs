@@ -1,34 +1,83 @@
-//! Applies the option `crash_guard` to the texts of a session with Picodata. `hazards` says what is refused.
+//! What a text means on Picodata, and the option `crash_guard`. `hazards` says what is refused.
 
-use crate::error::{Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::postgres::hazards::{
+use crate::pool::copying::no_copy;
+use crate::pool::inbox::no_notifications;
+use crate::postgres::kind::Kind;
+use crate::postgres::options::ConnectOptions;
+use crate::postgres::outcome::Atomicity;
+use crate::postgres::picodata::hazards::{
     UuidGuard, check_text, damaging_uuid, is_about_procedure, with_parameters,
 };
-use crate::postgres::outcome::Atomicity;
-use crate::postgres::outcome::picodata::Reach;
+use crate::postgres::picodata::outcome::Reach;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{Kind, ToDescribe, rewritten};
-use crate::value::params::ParamsRef;
+use crate::postgres::statements::{ToDescribe, rewritten};
+use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text};
+use crate::value::params::{BatchItem, Params, ParamsRef};
+
+/// Returns the kind of a text with these facts, with the checks that its values need.
+///
+/// # Errors
+///
+/// [`ErrorKind::Unsupported`] for what Picodata does not have, and for a text that is a hazard.
+pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Result<Kind> {
+    if facts.copies {
+        return Err(no_copy("picodata"));
+    }
+    let (mut kind, reach) = (Kind::of(sql, facts)?, Reach::of(sql, &facts));
+    if facts.effect != Effect::None && !options.allow_transactions {
+        return Err(Error::new(
+            ErrorKind::Unsupported,
+            "picodata has no transactions: it accepts begin, commit and rollback but does nothing, so \
+             that what seems to be rolled back stays; each statement is committed by itself",
+        ));
+    }
+    if facts.listens && facts.verb == Keyword::Other {
+        return Err(no_notifications("picodata"));
+    }
+    kind.atomicity = Atomicity::Picodata(reach);
+    // A block takes parameters.
+    kind.preparable |= facts.verb == Keyword::Do && !facts.has_several();
+    // It keeps no state for a session.
+    kind.facts.leaves = SessionEffect::None;
+    (
+        kind.facts.marks,
+        kind.facts.drops_prepared,
+        kind.facts.listens,
+    ) = (false, false, false);
+    if !options.crash_guard || reach == Reach::Nowhere {
+        return Ok(kind);
+    }
+    check_text(sql)?;
+    if kind.preparable || is_about_procedure(sql) {
+        let uuids = kind.uuids.insert(UuidGuard::of(sql));
+        // CALL and CREATE PROCEDURE cannot be prepared with parameters, so the type of the literal stays unknown.
+        if uuids.has_literal && !kind.preparable {
+            return Err(damaging_uuid());
+        }
+    }
+    Ok(kind)
+}
 
 impl PostgresSession {
-    /// Returns the kind of a text with the checks that its values need, or an error if the text itself is a hazard.
-    pub(crate) fn guarded(&self, sql: &str, mut kind: Kind) -> Result<Kind> {
-        let Atomicity::Picodata(reach) = kind.atomicity else {
-            return Ok(kind);
-        };
-        if !self.options.crash_guard || reach == Reach::Nowhere {
-            return Ok(kind);
-        }
-        check_text(sql)?;
-        if !kind.preparable && !is_about_procedure(sql) {
-            return Ok(kind);
-        }
-        kind.uuids = UuidGuard::of(sql);
-        // CALL and CREATE PROCEDURE cannot be prepared with parameters, so the type of the literal stays unknown.
-        match kind.uuids.has_literal && !kind.preparable {
-            true => Err(damaging_uuid()),
-            false => Ok(kind),
+    /// Does the same as [`check_literals`](Self::check_literals) for a statement of a batch. `has_defined` says whether one
+    /// before it changes the schema.
+    pub(crate) fn check_literals_of(
+        &mut self,
+        item: &BatchItem,
+        kind: Kind,
+        has_defined: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        match kind.uuids {
+            // The server would tell the type that the literal has before that change.
+            Some(uuids) if uuids.has_literal && has_defined => Err(damaging_uuid()),
+            Some(uuids) if uuids.has_literal && self.statements.get(&item.sql).is_none() => {
+                let sql = &Text::new(&item.sql);
+                (item.params).with_values(|params| self.check_literals(sql, kind, params, call))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -36,14 +85,14 @@ impl PostgresSession {
     /// nothing. Costs a round trip if there is such a literal.
     pub(crate) fn check_literals(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         kind: Kind,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
-        if !kind.uuids.has_literal {
+        let Some(uuids) = kind.uuids.filter(|uuids| uuids.has_literal) else {
             return Ok(());
-        }
+        };
         let (text, _) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
         let (text, own) = with_parameters(&text);
         self.drain(call)?;
@@ -57,7 +106,7 @@ impl PostgresSession {
         let refusal = match self.describe(vec![asked], false, false, call)?.pop() {
             Some(Ok(described)) => {
                 let added = described.params.get(own..).unwrap_or_default();
-                if !added.is_empty() && !added.iter().any(|one| kind.uuids.may_be_uuid(one)) {
+                if !added.is_empty() && !added.iter().any(|one| uuids.may_be_uuid(one)) {
                     return Ok(());
                 }
                 damaging_uuid()
@@ -69,5 +118,45 @@ impl PostgresSession {
             None => damaging_uuid(),
         };
         Err(refusal.with_outcome(Outcome::NotSent))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::postgres::server::Server;
+    use crate::sql::Dialect;
+
+    fn kind(text: &str, allow_transactions: bool) -> Result<Kind> {
+        let options = ConnectOptions {
+            allow_transactions,
+            ..ConnectOptions::new(Server::Picodata, "user")
+        };
+        kind_of(text, Facts::of(text, Dialect::Postgres), &options)
+    }
+
+    #[test]
+    fn picodata_gets_no_transaction() {
+        for text in [
+            "BEGIN",
+            "commit",
+            "ROLLBACK;",
+            "START TRANSACTION",
+            "SAVEPOINT a",
+        ] {
+            assert_eq!(
+                kind(text, false).unwrap_err().kind(),
+                ErrorKind::Unsupported,
+                "{text}"
+            );
+            assert!(kind(text, true).is_ok());
+        }
+        assert!(kind("SELECT 'begin'", false).is_ok());
+    }
+
+    #[test]
+    fn a_block_takes_parameters() {
+        let block = "DO $$ BEGIN UPDATE t SET a = $1 WHERE b = $2; END $$";
+        assert!(kind(block, false).unwrap().preparable);
     }
 }

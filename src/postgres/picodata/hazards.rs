@@ -21,11 +21,9 @@ use crate::sql::{self, Dialect};
 use crate::value::ValueRef;
 use crate::value::params::at;
 
-/// Which of a statement's values must be no damaging UUID.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+/// Which values of a write must be no damaging UUID, besides those for parameters of that type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct UuidGuard {
-    /// The parameters that may become UUIDs.
-    checks_params: bool,
     /// The text casts something to UUID, so a text may become one too.
     casts: bool,
     /// The text has a literal that would be such a UUID. The server has to tell its type: see [`with_parameters`].
@@ -120,7 +118,6 @@ impl UuidGuard {
         };
         let lower = sql.to_ascii_lowercase();
         UuidGuard {
-            checks_params: true,
             casts: lower
                 .match_indices("uuid")
                 .any(|(at, _)| is_target(&lower[..at])),
@@ -131,22 +128,18 @@ impl UuidGuard {
     /// Reports whether a value for a parameter of this type may be stored as a UUID.
     pub(crate) fn may_be_uuid(self, kind: &Type) -> bool {
         match *element_of(kind).unwrap_or(kind) {
-            Type::UUID | Type::UNKNOWN => self.checks_params,
+            Type::UUID | Type::UNKNOWN => true,
             Type::TEXT | Type::VARCHAR => self.casts,
             _ => false,
         }
     }
 
     /// Returns an error that names the parameter whose value would be stored as a damaging UUID.
-    #[inline]
     pub(crate) fn check<'t>(
         self,
         types: impl Iterator<Item = &'t Type>,
         values: &[ValueRef<'_>],
     ) -> Result<()> {
-        if !self.checks_params {
-            return Ok(());
-        }
         let mut params = values.iter().zip(types);
         let found = params.position(|(value, kind)| {
             self.may_be_uuid(kind)

@@ -8,8 +8,9 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
+use crate::postgres::kind::Kind;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::Kind;
+use crate::sql::Writes;
 
 /// Returns a row if the instance knows no leader. Its WHERE accepts no such function.
 const NO_LEADER: &str = "SELECT id FROM (SELECT pico_raft_leader_id() AS id) AS raft WHERE id = 0";
@@ -18,10 +19,10 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_
 
 impl PostgresSession {
     /// Reports whether a prepared text writes to a global table, and the pool has found no leader when it last looked.
-    #[inline]
-    pub(crate) fn may_lack_leader(&self, sql: &str, kind: Kind) -> bool {
+    pub(crate) fn may_lack_leader(&self, sql: &str, kind: &Kind) -> bool {
         let observer = self.options.observer.as_ref();
-        kind.changes_rows && observer.is_some_and(|observer| observer.lacks_leader(sql))
+        kind.facts.writes == Writes::Rows
+            && observer.is_some_and(|observer| observer.lacks_leader(sql))
     }
 
     /// Waits until the instance knows a leader, or cannot tell.

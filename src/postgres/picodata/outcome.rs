@@ -14,10 +14,10 @@ mod tests;
 pub(crate) use message::innermost;
 
 use crate::error::{Error, ErrorKind, Outcome};
-use crate::postgres::outcome::picodata::message::{Origin, Unwrapped};
+use crate::postgres::picodata::outcome::message::{Origin, Unwrapped};
 use crate::postgres::server_error::ServerError;
 use crate::sql;
-use crate::sql::{Dialect, Keyword};
+use crate::sql::{Dialect, Facts, Keyword};
 
 /// The SQLSTATE of an internal error, which Picodata returns for nearly every error of a statement.
 pub(crate) const INTERNAL_ERROR: &str = "XX000";
@@ -37,14 +37,14 @@ pub(crate) enum Reach {
 }
 
 impl Reach {
-    pub(crate) fn of(sql: &str) -> Reach {
+    pub(crate) fn of(sql: &str, facts: &Facts) -> Reach {
         // A text with a comment is a syntax error.
         let mut words = sql.split(|letter: char| !letter.is_ascii_alphabetic());
         let mut next_is = |wanted: &str| {
             let word = words.find(|word| !word.is_empty());
             word.is_some_and(|word| word.eq_ignore_ascii_case(wanted))
         };
-        match sql::shape(sql, Dialect::Postgres).verb {
+        match facts.verb {
             Keyword::Select | Keyword::Values => Reach::Nowhere,
             Keyword::Do => Reach::Block,
             _ if sql::inserts_one_row(sql, Dialect::Postgres) => Reach::OneRow,
@@ -225,7 +225,7 @@ const PEER_CLOSED: &str = "Peer closed";
 
 /// Reports whether the error of a statement proves that nothing of it was applied. `has_begun` says that the server has
 /// bound the statement, or was sent it as a simple query.
-pub(super) fn proves_unapplied(answer: &ServerError, reach: Reach, has_begun: bool) -> bool {
+pub(crate) fn proves_unapplied(answer: &ServerError, reach: Reach, has_begun: bool) -> bool {
     match &*answer.code {
         // A proxy that gives up on a statement has this code too.
         "08P01" => answer.message.starts_with("protocol violation: "),

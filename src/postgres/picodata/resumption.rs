@@ -1,34 +1,69 @@
 //! What a session keeps of a batch in order to send its rest again; see `resume`.
 
-use crate::error::Error;
-use crate::postgres::server::Server;
+use crate::error::{Error, Outcome};
 use crate::value::params::BatchItem;
 
-/// What it takes to send the rest of a batch again.
-#[derive(Default)]
+/// How often the rest of a batch is sent with a Flush behind each statement. After that each has its own Sync, so that a
+/// batch of failing statements takes time in proportion to its length.
+const ROUNDS: u8 = 4;
+
 pub(crate) struct Resumption {
     /// The statements that were sent last, if the server skips the rest of them after an error.
-    pub(super) items: Vec<BatchItem>,
-    pub(super) rounds: u8,
-    /// The number of results that were left when a statement was last retried. None is retried twice.
-    pub(super) retried: usize,
+    items: Vec<BatchItem>,
+    rounds: u8,
+    /// The number of results that were left when a statement was last retried.
+    retried: usize,
     /// The number of statements that could not be sent again, and the reason.
-    pub(super) unsent: Option<(usize, Error)>,
+    unsent: Option<(usize, Error)>,
 }
 
 impl Resumption {
-    pub(crate) fn of(items: &[BatchItem], server: Server) -> Self {
+    pub(crate) fn of(items: &[BatchItem]) -> Self {
         Resumption {
-            items: match server {
-                Server::Picodata => items.to_vec(),
-                Server::Postgres => Vec::new(),
-            },
-            ..Resumption::default()
+            items: items.to_vec(),
+            rounds: 0,
+            retried: 0,
+            unsent: None,
         }
     }
 
     /// Reports whether the statements end with a Flush, but for the last.
     pub(crate) fn flushes(&self) -> bool {
         !self.items.is_empty()
+    }
+
+    /// Reports whether the statement may be retried before which `left` results were left, and counts that as done. None is
+    /// retried twice.
+    pub(super) fn try_retry(&mut self, left: usize) -> bool {
+        self.flushes() && std::mem::replace(&mut self.retried, left) != left
+    }
+
+    /// Forgets the statements, and returns the last `count` of them.
+    pub(super) fn take_last(&mut self, count: usize) -> Vec<BatchItem> {
+        let mut items = std::mem::take(&mut self.items);
+        items.drain(..items.len().saturating_sub(count));
+        items
+    }
+
+    /// Records that these statements are sent again.
+    pub(super) fn begin_round(&mut self, items: &[BatchItem]) {
+        self.rounds += 1;
+        if self.rounds < ROUNDS {
+            self.items = items.to_vec();
+        }
+    }
+
+    /// Records why `count` statements could not be sent again.
+    pub(super) fn note_unsent(&mut self, count: usize, mut error: Error) {
+        // The number would count from the first of these statements.
+        error.take_item();
+        self.unsent = Some((count, error.with_outcome(Outcome::NotSent)));
+    }
+
+    /// Returns the error of the next of those.
+    pub(super) fn next_unsent(&mut self) -> Option<Error> {
+        let (count, error) = self.unsent.as_mut().filter(|(count, _)| *count > 0)?;
+        *count -= 1;
+        Some(error.copy())
     }
 }

@@ -6,9 +6,11 @@ use crate::error::{Outcome, Result};
 use crate::pool::driver::{ExecResult, NextRow};
 use crate::postgres::channel::{Channel, Head};
 use crate::postgres::error::Failure;
+use crate::postgres::kind::Kind;
 use crate::postgres::response::{Progress, Response};
-use crate::postgres::statements::{Kind, RowShape};
+use crate::postgres::statements::RowShape;
 use crate::postgres::value::decode::read_row;
+use crate::sql::Writes;
 use crate::value::row::Cell;
 
 /// The state of reading a result set.
@@ -36,13 +38,13 @@ pub(crate) struct RowReader {
 const KEEP_SIZE: usize = 256 * 1024;
 
 impl RowReader {
-    pub(crate) fn begin(&mut self, shape: RowShape, response: Response, kind: Kind) {
+    pub(crate) fn begin(&mut self, shape: RowShape, response: Response, kind: &Kind) {
         self.shape = shape;
         self.response = Some(response);
         self.failure = None;
         self.writes_nothing = kind.has_written_nothing(None);
         self.plain_read = None;
-        self.has_changed_rows = kind.changes_rows;
+        self.has_changed_rows = kind.facts.writes == Writes::Rows;
         self.clear();
     }
 
@@ -55,11 +57,11 @@ impl RowReader {
     }
 
     /// Begins the result set of a statement that has returned no rows, but `result`.
-    pub(crate) fn begin_ended(&mut self, shape: RowShape, kind: Kind, result: ExecResult) {
+    pub(crate) fn begin_ended(&mut self, shape: RowShape, kind: &Kind, result: ExecResult) {
         self.end();
         self.shape = shape;
         self.writes_nothing = kind.has_written_nothing(Some(result.rows_affected));
-        self.has_changed_rows = kind.changes_rows;
+        self.has_changed_rows = kind.facts.writes == Writes::Rows;
     }
 
     pub(crate) fn end(&mut self) {

@@ -7,50 +7,36 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::iter::{repeat, repeat_n};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
+use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::PostgresProtocol;
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::postgres::channel::Requests;
-use crate::postgres::doubles;
 use crate::postgres::error::{Cause, Failure, placed};
-use crate::postgres::hazards::damaging_uuid;
+use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::outcome::Evidence;
+use crate::postgres::picodata::doubles;
+use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::session::resumption::Resumption;
 use crate::postgres::session::run::retryable;
-use crate::postgres::session::shared_sync::{Planned, SyncPlan, count_syncs, is_quick};
+use crate::postgres::session::shared_sync::{Planned, SyncPlan, count_syncs};
+use crate::postgres::session::steps::BatchStatement;
 use crate::postgres::settings::{sets_other_encoding, sets_search_path};
 use crate::postgres::statements::{
-    Kind, Prepared, StatementParams, ToDescribe, format_of_text, in_order, rewritten, style_of,
+    Prepared, StatementParams, ToDescribe, format_of_text, in_order, rewritten, style_of,
 };
 use crate::postgres::value::encode::check_doubles;
-use crate::sql::{Dialect, Placeholders};
+use crate::sql::{Dialect, Placeholders, Text};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
-
-/// A statement of the batch in progress.
-pub(crate) struct BatchStatement {
-    /// The pending response; `None` for an empty statement, which is not sent.
-    pub(crate) response: Option<Response>,
-    /// The number of ReadyForQuery messages from this response to the end of the batch.
-    pub(crate) syncs: u64,
-    sql: Arc<str>,
-    /// The placeholder style of its parameters.
-    style: Placeholders,
-    kind: Kind,
-    /// `None` if the statement runs as SQL text.
-    prepared: Option<Arc<Prepared>>,
-}
 
 impl PostgresSession {
     pub(crate) fn begin_batch(
@@ -61,8 +47,8 @@ impl PostgresSession {
     ) -> Result<()> {
         self.begin(call)?;
         self.finish_reset(call)?;
-        self.stops_at_error = stops_at_error;
-        self.resumption = Resumption::of(items, self.options.server);
+        self.batch.begin(stops_at_error);
+        self.resumption = self.is_picodata().then(|| Box::new(Resumption::of(items)));
         self.send_batch(items, call)
     }
 
@@ -72,27 +58,23 @@ impl PostgresSession {
         let (mut kinds, mut has_defined) = (Vec::with_capacity(items.len()), false);
         for equal in items.chunk_by(has_same_text) {
             let index = kinds.len();
-            let kind = self.kind_within(&equal[0].sql, index + 1 < items.len());
+            let kind = self.kind_within(&Text::new(&equal[0].sql), index + 1 < items.len());
             let kind = kind.map_err(|error| error.with_item(index))?;
-            // The server would tell the type that the literal has before that change.
-            if kind.uuids.has_literal && has_defined {
-                return Err(damaging_uuid().with_item(index));
-            }
-            has_defined |= kind.defines;
-            if kind.uuids.has_literal && self.statements.get(&equal[0].sql).is_none() {
-                let BatchItem { sql, params } = &equal[0];
-                let checked =
-                    params.with_values(|params| self.check_literals(sql, kind, params, call));
+            if kind.uuids.is_some() {
+                let checked = self.check_literals_of(&equal[0], kind, has_defined, call);
                 checked.map_err(|error| error.with_item(index))?;
             }
+            has_defined |= kind.facts.defines;
             kinds.extend(equal.iter().map(|item| (item, kind)));
         }
         for (item, kind) in &kinds {
-            self.note_sent(*kind);
+            self.note_sent(kind);
             self.forget_if_narrow(&item.sql, &item.params);
         }
         let once = self.prepare_batch(&kinds, call)?;
-        if (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, *kind)) {
+        if self.is_picodata()
+            && (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, kind))
+        {
             self.wait_for_leader(call)?;
         }
         self.drain(call)?;
@@ -121,9 +103,7 @@ impl PostgresSession {
         {
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
         }
-        self.steps = steps;
-        self.batch_sent = Moment::recent();
-        self.answered = 0;
+        self.batch.note_sent(steps);
         Ok(())
     }
 
@@ -146,25 +126,23 @@ impl PostgresSession {
             let known = self.statements.get(&item.sql);
             let known = known.or_else(|| once.get(&*item.sql));
             let known = known.filter(|_| !may_be_stale).cloned();
-            let is_quick = match &known {
-                Some(known) => known.is_quick.load(Ordering::Relaxed),
-                None => in_transaction && self.quick_texts.contain(&item.sql),
-            };
+            let is_quick = (known.is_some() || in_transaction)
+                && self.batch.was_quick(&item.sql, known.as_deref());
             planned.extend(repeat_n(Planned { kind, is_quick }, equal.len()));
             found.extend(repeat_n(known, equal.len()));
             // The server refuses to run a prepared statement whose columns have changed, or which it has dropped. In
             // another schema, a table of the same name may have other columns.
-            may_be_stale |= kind.defines
-                || kind.rolls_back
-                || kind.drops_prepared
-                || (kind.marks || !kind.preparable) && sets_search_path(&item.sql);
+            may_be_stale |= kind.facts.defines
+                || kind.rolls_back()
+                || kind.facts.drops_prepared
+                || (kind.facts.marks || !kind.preparable) && sets_search_path(&item.sql);
         }
-        let plan = match self.stops_at_error {
+        let plan = match self.batch.stops_at_error() {
             true => SyncPlan::single(&planned),
             false => SyncPlan::new(&planned, options.server, in_transaction),
         };
-        let last = kinds.iter().rposition(|(_, kind)| !kind.is_empty);
-        let flushed = last.filter(|_| self.resumption.flushes()).unwrap_or(0);
+        let last = kinds.iter().rposition(|(_, kind)| !kind.facts.is_empty());
+        let flushed = last.filter(|_| self.flushes()).unwrap_or(0);
         let mut steps = self.channel.queue(|requests| {
             let mut steps = VecDeque::with_capacity(kinds.len());
             for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
@@ -212,17 +190,18 @@ impl PostgresSession {
             return Ok(false);
         }
         self.forget_stale(&item.sql);
-        let again = (item.params).with_values(|params| self.look_up(&item.sql, params, call))?;
+        let again = (item.params)
+            .with_values(|params| self.look_up(&Text::new(&item.sql), params, call))?;
         Ok(again.params != old.params)
     }
 
     /// Returns the kind of a statement of a batch, which may not be the last one.
-    fn kind_within(&mut self, sql: &str, has_later: bool) -> Result<Kind> {
+    fn kind_within(&mut self, sql: &Text<'_>, has_later: bool) -> Result<Kind> {
         let kind = match self.statements.get(sql) {
             Some(known) => known.kind,
             None => self.kind_of(sql)?.one(sql, self.dialect)?,
         };
-        if has_later && kind.marks && sets_other_encoding(sql) {
+        if has_later && kind.facts.marks && sets_other_encoding(sql) {
             // The statements after it are sent before its response arrives.
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -261,7 +240,7 @@ impl PostgresSession {
         // More statements than the cache holds would evict one another before they run.
         let is_named = missing.len() <= self.statements.size();
         if !is_named {
-            missing.retain(|(item, kind)| kind.answers || item.params.len() > 0);
+            missing.retain(|(item, kind)| kind.may_have_rows() || item.params.len() > 0);
         }
         if missing.is_empty() {
             return Ok(HashMap::new());
@@ -270,7 +249,7 @@ impl PostgresSession {
         for (item, kind) in missing {
             let (style, dialect) = (self.options.placeholders, self.dialect);
             let (text, names) = item.params.with_values(|params| {
-                rewritten(&item.sql, params, style, dialect)
+                rewritten(&Text::new(&item.sql), params, style, dialect)
                     .map(|(text, names)| (text.into_owned(), names))
             })?;
             asked.push(ToDescribe {
@@ -294,12 +273,23 @@ impl PostgresSession {
         Ok(once)
     }
 
-    /// Reads the response to a statement of the batch, up to its first row or its end.
-    pub(crate) fn take_step(
-        &mut self,
-        mut statement: BatchStatement,
-        call: &Call<'_>,
-    ) -> Result<BatchStep> {
+    /// Reports whether the statements of the batch end with a Flush, but for the last.
+    pub(crate) fn flushes(&self) -> bool {
+        self.resumption.as_ref().is_some_and(|one| one.flushes())
+    }
+
+    /// Reads the response to the next statement of the batch, up to its first row or its end.
+    pub(crate) fn next_answer(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
+        let statement = self.batch.pop()?;
+        let after = match self.flushes() {
+            true => self.batch.len(),
+            false => self.channel.outstanding().saturating_sub(1) as usize,
+        };
+        self.channel.stream.expect(ResponsePattern::before(after));
+        Some(self.take_step(statement, call))
+    }
+
+    fn take_step(&mut self, mut statement: BatchStatement, call: &Call<'_>) -> Result<BatchStep> {
         let kind = statement.kind;
         self.channel.command_tag.clear();
         let passed_over = self.check_passed_over(&statement);
@@ -311,17 +301,12 @@ impl PostgresSession {
         // Responses that arrived before the connection broke can still be read.
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.step_failed(failure, &statement, &response))?;
-        let is_quick = is_quick(Moment::recent().since(self.batch_sent), self.answered);
-        match &statement.prepared {
-            Some(prepared) => prepared.is_quick.store(is_quick, Ordering::Relaxed),
-            None => self.quick_texts.note(&statement.sql, is_quick),
-        }
-        self.answered += 1;
+        self.batch.note_answered(&statement);
         let count = match first {
             Progress::End(count) => Some(count),
             Progress::Row(_) | Progress::Wait => None,
         };
-        let result = self.completed(kind, &response, count.unwrap_or(0))?;
+        let result = self.completed(&kind, &response, count.unwrap_or(0))?;
         let columns = std::mem::take(&mut response.columns);
         let shape = match &statement.prepared {
             Some(prepared) => (prepared.check_columns(&columns))
@@ -345,13 +330,13 @@ impl PostgresSession {
         };
         let has_columns = !shape.columns.is_empty();
         if count.is_none() {
-            self.reading.begin(shape, response, kind);
+            self.reading.begin(shape, response, &kind);
             self.reading.plain_read = statement
                 .prepared
                 .and_then(|known| known.plain_read.clone());
             return Ok(BatchStep::Rows);
         }
-        self.reading.begin_ended(shape, kind, result);
+        self.reading.begin_ended(shape, &kind, result);
         match has_columns {
             true => Ok(BatchStep::Rows),
             false => Ok(BatchStep::Done(result)),
@@ -395,13 +380,13 @@ impl PostgresSession {
     /// to be sent in another way.
     pub(crate) fn run_each(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         sets: &[&[ValueRef<'_>]],
         call: &Call<'_>,
     ) -> Result<Option<ExecResult>> {
         // On Picodata, each statement is a transaction of its own.
         let [first, ..] = sets else { return Ok(None) };
-        if self.options.server == Server::Picodata || !self.kind_of(sql)?.preparable {
+        if self.is_picodata() || !self.kind_of(sql)?.preparable {
             return Ok(None);
         }
         let values = ParamsRef::Positional(first);
@@ -419,7 +404,7 @@ impl PostgresSession {
             done.map_err(|failure| self.error_of(sql, &again, failure))
         });
         let (response, count) = done?;
-        self.completed(prepared.kind, &response, count).map(Some)
+        self.completed(&prepared.kind, &response, count).map(Some)
     }
 
     /// Runs a named statement with each of the sets. Returns the response, and the sum of the counts in it.
@@ -430,7 +415,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<(Response, u64), Failure> {
         self.drain(call).map_err(Failure::waiting)?;
-        self.note_sent(prepared.kind);
+        self.note_sent(&prepared.kind);
         let queued = self.queue_prepared(|requests| {
             for (index, set) in sets.iter().enumerate() {
                 let written = prepared.write(ParamsRef::Positional(set), requests.messages);
@@ -485,15 +470,20 @@ fn request(
             let response = prepared.request(StatementParams::Values(params), requests)?;
             return Ok((Some(response), prepared.style(option)));
         }
-        if kind.is_empty {
+        if kind.facts.is_empty() {
             return check_count(0, params.len()).map(|()| (None, option));
         }
-        let (text, names) = rewritten(&item.sql, params, option, dialect)?;
+        let (text, names) = rewritten(&Text::new(&item.sql), params, option, dialect)?;
         let values = in_order(params, names.as_ref())?;
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
-        kind.uuids.check(repeat(&Type::UNKNOWN), &values)?;
+        if let Some(uuids) = kind.uuids {
+            uuids.check(repeat(&Type::UNKNOWN), &values)?;
+        }
         let format = [format_of_text(server)];
-        let text = doubles::by_fractions(text, &values, server);
+        let text = match server {
+            Server::Picodata => doubles::by_fractions(text, &values),
+            Server::Postgres => text,
+        };
         message::write_text(&text, &values, server, &format, requests.messages)?;
         let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());
         Ok((Some(response), style_of(params, option)))

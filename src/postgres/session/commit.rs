@@ -31,7 +31,7 @@ impl JoinedCommit for PostgresSession {
         let mut response = response.of(evidence);
         match self.finish(&mut response, call) {
             Ok(_) => {
-                self.in_transaction = false;
+                self.transaction.note_status(false);
                 Ok(Ok(()))
             }
             Err(failure)

@@ -16,13 +16,12 @@ use crate::net::deadline::Deadline;
 use crate::pool::copying::{CopyRequest, CopyStart, Copying, RowEncoder, no_copy, not_copying};
 use crate::pool::driver::Session;
 use crate::postgres::error::{Cause, Failure};
+use crate::postgres::kind::Kind;
 use crate::postgres::message::{self, CopyFormat};
 use crate::postgres::response::{Progress, Response, TO_COPY_IN, TO_COPY_OUT, TO_PARSE};
-use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::Kind;
 use crate::postgres::value::copy::{Encoder, prefers_binary};
-use crate::sql::{self, CopyDirection, CopyStatement};
+use crate::sql::{self, CopyDirection, CopyStatement, Text};
 
 /// How long the rows of an aborted COPY TO are discarded before it is cancelled, outside of a transaction.
 const DRAIN_TIME: Duration = Duration::from_millis(10);
@@ -231,12 +230,12 @@ fn ended_early() -> Failure {
 
 impl Copying for PostgresSession {
     fn start_copy(&mut self, request: &CopyRequest<'_>, call: &Call<'_>) -> Result<CopyStart> {
-        if self.options.server == Server::Picodata {
+        if self.is_picodata() {
             return Err(no_copy("picodata"));
         }
         self.begin(call)?;
         let (text, dialect) = (request.sql, self.dialect);
-        let kind = Kind::of_any(text, dialect, Server::Postgres, true)?.one(text, dialect)?;
+        let kind = Kind::of(text, self.facts_of(&Text::new(text)))?.one(text, dialect)?;
         let statement = sql::copy_statement(text, dialect).ok_or_else(|| {
             misuse("the statement is neither COPY … FROM STDIN nor COPY … TO STDOUT; run it as any other statement")
         })?;
@@ -261,7 +260,7 @@ impl Copying for PostgresSession {
             true => " (FORMAT binary)",
             false => "",
         };
-        self.note_sent(kind);
+        self.note_sent(&kind);
         let response = self.channel.queue(|requests| {
             message::query(&[text, options].concat(), requests.messages)?;
             Ok::<_, Error>(Response::new(parts, requests.end()).of(kind.evidence()))
@@ -313,7 +312,7 @@ impl Copying for PostgresSession {
         let count = self
             .finish(&mut copy.response, call)
             .map_err(|failure| failure.error)?;
-        self.completed(copy.kind, &copy.response, count)
+        self.completed(&copy.kind, &copy.response, count)
             .map(|_| count)
     }
 

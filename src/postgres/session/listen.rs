@@ -9,7 +9,6 @@ use crate::pool::driver::Session;
 use crate::pool::inbox::{Inbox, no_notifications};
 use crate::postgres::channel::given_up;
 use crate::postgres::error::Failure;
-use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 
 /// The number of reads that a call makes after it has ended. They take in a notification of the greatest size.
@@ -18,9 +17,6 @@ const LATE_READS: usize = 8;
 impl PostgresSession {
     /// Refuses a LISTEN whose notifications no caller could read.
     pub(super) fn check_listen(&self) -> Result<()> {
-        if self.options.server == Server::Picodata {
-            return Err(no_notifications("picodata"));
-        }
         match self.channel.unasked.inbox.upgrade() {
             Some(inbox) if inbox.accepts_listen() => Ok(()),
             _ => Err(Error::new(
@@ -68,7 +64,7 @@ impl Asynchronous for PostgresSession {
     }
 
     fn receive_notification(&mut self, inbox: &Inbox, call: &Call<'_>) -> Result<()> {
-        if self.options.server == Server::Picodata {
+        if self.is_picodata() {
             return Err(no_notifications("picodata"));
         }
         if self.channel.is_broken {

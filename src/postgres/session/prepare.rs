@@ -7,12 +7,14 @@ use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::Session;
 use crate::postgres::channel::Channel;
-use crate::postgres::doubles;
 use crate::postgres::error::{Cause, Failure, placed};
+use crate::postgres::kind::Kind;
 use crate::postgres::message;
+use crate::postgres::picodata::doubles;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{Kind, Prepared, ToDescribe, rewritten, style_of};
+use crate::postgres::statements::{Prepared, ToDescribe, rewritten, style_of};
+use crate::sql::Text;
 use crate::value::params::{Params, ParamsRef};
 
 /// Generates the names of a session's prepared statements, which are unique among all sessions on all machines:
@@ -59,7 +61,7 @@ impl PostgresSession {
     /// Returns the prepared statement of a text. Has the text described first if it is not known yet.
     pub(crate) fn look_up(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
@@ -74,13 +76,15 @@ impl PostgresSession {
     /// the statement has not run.
     pub(crate) fn prepare_text(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         kind: Kind,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
         let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
-        self.check_literals(sql, kind, params, call)?;
+        if kind.uuids.is_some() {
+            self.check_literals(sql, kind, params, call)?;
+        }
         self.drain(call)?;
         let is_named = kind.preparable && self.statements.size() > 0;
         let asked = ToDescribe {
@@ -128,7 +132,9 @@ impl PostgresSession {
             }
         }
         let mut said = self.ask(&asked, &[], in_savepoints, call)?;
-        self.cast_doubles(&mut asked, &mut said, call)?;
+        if self.is_picodata() {
+            self.cast_doubles(&mut asked, &mut said, call)?;
+        }
         let oids = said.iter().flatten().flat_map(|response| {
             let columns = response.columns.iter().map(|column| column.oid);
             response.params.iter().copied().chain(columns)
@@ -152,7 +158,7 @@ impl PostgresSession {
         let (mut again, mut places) = (Vec::new(), Vec::new());
         for (asked, said) in asked.iter_mut().zip(said) {
             let types = said.as_ref().map_or(&[][..], |said| &said.params);
-            if let Some(text) = doubles::cast(&asked.text, types, self.options.server) {
+            if let Some(text) = doubles::cast(&asked.text, types) {
                 asked.text = text.into();
                 again.push(asked.clone());
                 places.push(said);

@@ -14,30 +14,29 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::opening::RunningThread;
+use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::pooler;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::Kind;
 use crate::sql::SessionEffect;
 use crate::thread;
 
 impl PostgresSession {
     /// Records that a statement is sent in the session.
     #[inline]
-    pub(crate) fn note_sent(&mut self, kind: Kind) {
-        self.has_session_state |= kind.marks;
-        if kind.listens {
+    pub(crate) fn note_sent(&mut self, kind: &Kind) {
+        self.leftovers.note_sent(&kind.facts);
+        if kind.facts.listens {
             self.note_listening();
         }
-        self.left_behind = self.left_behind.max(kind.leaves);
     }
 
     /// Sends the reset if one is due. Returns false if the session cannot be reset.
     #[inline]
     pub(crate) fn start_reset(&mut self) -> bool {
-        let is_due = self.left_behind >= self.options.reset.after
-            || self.has_session_state
+        let is_due = self.leftovers.most() >= self.options.reset.after
+            || self.leftovers.is_visible()
             || self.channel.has_changed_settings();
         !is_due || self.send_reset()
     }
@@ -51,7 +50,7 @@ impl PostgresSession {
             return false;
         };
         let is_idle = self.channel.is_at_rest() && !self.channel.is_resetting();
-        if self.left_behind == SessionEffect::Lasting || !is_idle {
+        if self.leftovers.most() == SessionEffect::Lasting || !is_idle {
             return false;
         }
         // BEGIN is a request of its own, so that a text which the server cannot parse fails the transaction too.
@@ -62,12 +61,11 @@ impl PostgresSession {
         if self.channel.send_reset(2, write).is_err() {
             return false;
         }
-        if self.left_behind == SessionEffect::Visible {
+        if self.leftovers.most() == SessionEffect::Visible {
             // They may have been prepared for the tables of another schema.
             self.statements.clear();
         }
-        self.left_behind = SessionEffect::None;
-        self.has_session_state = false;
+        self.leftovers.clear();
         !self.channel.is_broken
     }
 
@@ -75,9 +73,11 @@ impl PostgresSession {
     /// transaction. That costs the server a process, so it is kept for what the program has certainly changed.
     #[cold]
     fn leave_pooler(&mut self) {
-        if self.left_behind >= SessionEffect::Visible && self.channel.is_at_rest() {
+        if self.leftovers.most() >= SessionEffect::Visible && self.channel.is_at_rest() {
             let begun = (self.channel).send_reset(1, |out| message::query("BEGIN", out));
-            self.is_leaving = begun.is_ok() && !self.channel.is_broken;
+            if begun.is_ok() && !self.channel.is_broken {
+                self.leftovers.note_leaving();
+            }
         }
         self.channel.is_broken = true;
     }

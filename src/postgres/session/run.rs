@@ -2,58 +2,72 @@
 //! A statement can also be sent ahead of the call that runs it, so that the caller can wait for the response elsewhere.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
 use crate::postgres::error::{Cause, Failure, is_transient, placed};
+use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{Kind, Prepared, StatementParams};
-use crate::sql::Effect;
+use crate::postgres::statements::{Prepared, StatementParams};
+use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
-
-/// The first and the longest pause before retrying a read that a Picodata instance could not run yet.
-const READ_RETRY_PAUSES: (Duration, Duration) =
-    (Duration::from_millis(10), Duration::from_millis(250));
 
 /// A statement that has been sent: how it was prepared, its response, and the first row or the end of that.
 pub(crate) type Started = (Arc<Prepared>, Response, Progress);
 
+/// One statement that a call runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Run<'a> {
+    pub(crate) sql: &'a Text<'a>,
+    pub(crate) given: StatementParams<'a>,
+    /// Whether the caller reads only the first row.
+    pub(crate) wants_first_row: bool,
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn new(sql: &'a Text<'a>, given: StatementParams<'a>) -> Self {
+        Run {
+            sql,
+            given,
+            wants_first_row: false,
+        }
+    }
+}
+
 impl PostgresSession {
-    /// Runs a text of one statement, and discards its rows.
+    /// Runs a text of one statement, and discards its rows. `known` is what the session has prepared for it.
     pub(crate) fn run_to_end(
         &mut self,
-        sql: &str,
-        given: StatementParams<'_>,
+        run: &Run<'_>,
+        known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let (prepared, mut response, first) = self.run(sql, given, call)?;
+        let (prepared, mut response, first) = self.run(run, known, call)?;
         let count = match first {
             Progress::End(count) => count,
             Progress::Row(_) | Progress::Wait => {
                 let finished = self.finish(&mut response, call);
-                finished.map_err(|failure| self.error_of(sql, &prepared, failure))?
+                finished.map_err(|failure| self.error_of(run.sql, &prepared, failure))?
             }
         };
-        self.completed(prepared.kind, &response, count)
+        self.completed(&prepared.kind, &response, count)
     }
 
     /// Runs a text of one statement, and begins to read its rows.
     #[inline]
     pub(crate) fn run_for_rows(
         &mut self,
-        sql: &str,
-        given: StatementParams<'_>,
+        run: &Run<'_>,
+        known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
-        let (prepared, response, first) = self.run(sql, given, call)?;
-        let (shape, kind) = (prepared.shape.clone(), prepared.kind);
+        let (prepared, response, first) = self.run(run, known, call)?;
+        let (shape, kind) = (prepared.shape.clone(), &prepared.kind);
         if let Progress::End(count) = first {
             self.written = self.completed(kind, &response, count)?;
             self.reading.begin_ended(shape, kind, self.written);
@@ -65,58 +79,31 @@ impl PostgresSession {
     }
 
     /// Runs a text of one statement, up to its first row or its end.
-    pub(crate) fn run(
+    #[inline]
+    fn run(
         &mut self,
-        sql: &str,
-        given: StatementParams<'_>,
+        run: &Run<'_>,
+        known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<Started> {
-        match self.run_once(sql, given, call) {
-            Err(error) if is_transient(&error) => self.retry_read(error, sql, given, call),
-            started => started,
+        let mut started = self.run_once(run, known, call);
+        if started.as_ref().is_err_and(is_transient) {
+            self.retry_read(&mut started, run, call);
         }
-    }
-
-    /// Retries a text that only reads while Picodata's instances are in a transient state, until the call ends.
-    #[cold]
-    fn retry_read(
-        &mut self,
-        mut error: Error,
-        sql: &str,
-        given: StatementParams<'_>,
-        call: &Call<'_>,
-    ) -> Result<Started> {
-        let mut backoff = Backoff::new(READ_RETRY_PAUSES.0, READ_RETRY_PAUSES.1);
-        loop {
-            let may_retry = self.options.waits_for_cluster
-                && !self.is_broken()
-                && !self.in_transaction()
-                && self.kind_of(sql)?.reads;
-            if !may_retry || backoff.pause(call).is_err() {
-                return Err(error);
-            }
-            let node = self.node().unwrap_or_default();
-            self.options
-                .logger
-                .debug(format_args!("{node}: {error}; reading again"));
-            self.recoveries.retries = self.recoveries.retries.saturating_add(1);
-            error = match self.run_once(sql, given, call) {
-                Err(error) if is_transient(&error) => error,
-                started => return started,
-            };
-        }
+        started
     }
 
     /// Runs a text. Retries it once if the server found the prepared statement outdated and cannot have run it.
-    fn run_once(
+    pub(crate) fn run_once(
         &mut self,
-        sql: &str,
-        given: StatementParams<'_>,
+        run: &Run<'_>,
+        known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<Started> {
+        let Run { sql, given, .. } = *run;
         let (prepared, was_known, sent) = match self.submitted.take() {
             Some((prepared, response)) => (prepared, false, Some(response)),
-            None => match self.statements.get(sql).map(Arc::clone) {
+            None => match known {
                 Some(known) if !self.must_check_types(&known, given.values()) => {
                     (known, true, None)
                 }
@@ -126,15 +113,15 @@ impl PostgresSession {
                 }
             },
         };
-        if sent.is_none() && self.may_lack_leader(sql, prepared.kind) {
+        if sent.is_none() && self.is_picodata() && self.may_lack_leader(sql, &prepared.kind) {
             self.wait_for_leader(call)?;
         }
-        let failure = match self.start(&prepared, sent, given, call) {
+        let failure = match self.start(&prepared, sent, run, call) {
             Ok((response, first)) => return Ok((prepared, response, first)),
             Err(failure) => failure,
         };
         let again = self.renew(sql, &prepared, was_known, failure, given.values(), call)?;
-        match self.start(&again, None, given, call) {
+        match self.start(&again, None, run, call) {
             Ok((response, first)) => Ok((again, response, first)),
             Err(failure) => Err(self.error_of(sql, &again, failure)),
         }
@@ -149,7 +136,7 @@ impl PostgresSession {
     #[cold]
     pub(crate) fn renew(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         old: &Prepared,
         was_known: bool,
         failure: Failure,
@@ -192,7 +179,7 @@ impl PostgresSession {
         &mut self,
         prepared: &Prepared,
         sent: Option<Response>,
-        given: StatementParams<'_>,
+        run: &Run<'_>,
         call: &Call<'_>,
     ) -> Result<(Response, Progress), Failure> {
         let mut response = match sent {
@@ -201,12 +188,12 @@ impl PostgresSession {
                 // Anything received since the statement was prepared is not part of its response.
                 self.drain(call).map_err(Failure::waiting)?;
                 // In a transaction, a query runs to its end, as it does if its rows are closed.
-                let is_limited = self.wants_first_row
-                    && prepared.kind.may_stop_at_first_row
-                    && !self.begins
+                let is_limited = run.wants_first_row
+                    && prepared.kind.may_stop_at_first_row()
+                    && !self.transaction.is_due()
                     && !self.in_transaction();
                 let queued = self.queue_prepared(|requests| {
-                    let mut response = prepared.request(given, requests)?;
+                    let mut response = prepared.request(run.given, requests)?;
                     if is_limited {
                         message::limit_to_one_row(requests.messages);
                         response.is_limited = true;
@@ -216,7 +203,7 @@ impl PostgresSession {
                 queued.map_err(Failure::unsendable)?
             }
         };
-        self.note_sent(prepared.kind);
+        self.note_sent(&prepared.kind);
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.failed_request(failure, &mut response))?;
         if let Err(error) = prepared.check_columns(&response.columns) {
@@ -237,22 +224,23 @@ impl PostgresSession {
         kind: Kind,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        if kind.effect == Effect::End && self.channel.idle() == Idle::Closed {
+        if kind.facts.effect == Effect::End && self.channel.idle() == Idle::Closed {
             // Once a commit has been written, there is no way to tell whether it has arrived.
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
         }
-        if kind.several {
+        if kind.facts.has_several() {
             self.finish_reset(call)?;
         }
-        self.note_sent(kind);
+        self.note_sent(&kind);
         let response = self.send_text(sql).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
         match self.finish(&mut response, call) {
-            Ok(count) => self.completed(kind, &response, count),
-            Err(Failure { error, .. }) if kind.several && response.has_kept() => Err(error
-                .context(
+            Ok(count) => self.completed(&kind, &response, count),
+            Err(Failure { error, .. }) if kind.facts.has_several() && response.has_kept() => {
+                Err(error.context(
                     "one of several statements failed, and those before it may have been applied",
-                )),
+                ))
+            }
             Err(failure) => Err(failure.error),
         }
     }
@@ -302,7 +290,7 @@ impl PostgresSession {
     /// [`Session::submit`](crate::pool::driver::Session::submit).
     pub(crate) fn send_ahead(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
         let is_at_rest =
-            self.channel.is_at_rest() && !self.reading.is_open() && self.steps.is_empty();
+            self.channel.is_at_rest() && !self.reading.is_open() && self.batch.is_empty();
         if !is_at_rest || !self.follows_settings() {
             return None;
         }
@@ -311,12 +299,13 @@ impl PostgresSession {
             return None;
         }
         let prepared = self.statements.get(sql).map(Arc::clone)?;
-        if self.must_check_types(&prepared, params) || self.may_lack_leader(sql, prepared.kind) {
+        if self.must_check_types(&prepared, params)
+            || self.is_picodata() && self.may_lack_leader(sql, &prepared.kind)
+        {
             return None;
         }
-        self.wants_first_row = false;
         self.channel.command_tag.clear();
-        self.in_transaction = self.in_transaction();
+        self.keep_status();
         self.channel.stream.expect(ResponsePattern::One);
         let queued = self
             .channel

@@ -6,68 +6,21 @@
 //! the transaction anyway. A skipped statement gets the error that the server would have returned. Outside of one, each
 //! has its own, since even a SELECT may write, unless the program wants the batch to stop at its first error.
 //!
-//! They share only if they were answered quickly in their last batch ([`is_quick`]): each answer has a time limit of its
+//! They share only if they were answered quickly in their last batch (`steps`): each answer has a time limit of its
 //! own, which a slow statement after it must not use up.
-
-use std::collections::VecDeque;
-use std::hash::{BuildHasher, RandomState};
-use std::time::Duration;
 
 use crate::error::Result;
 use crate::postgres::error::Failure;
+use crate::postgres::kind::Kind;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::session::batch::BatchStatement;
-use crate::postgres::statements::Kind;
+use crate::postgres::session::steps::BatchStatement;
 use crate::sql::Effect;
 
 /// The error that PostgreSQL returns in a failed transaction.
 const ABORTED: &[u8] =
     b"SERROR\0VERROR\0C25P02\0Mcurrent transaction is aborted, commands ignored until end of \
                          transaction block\0\0";
-
-/// How long the answers of a quick batch take at most: a fixed part for the round trip, and a part for each statement.
-const QUICK: (Duration, Duration) = (Duration::from_millis(20), Duration::from_micros(200));
-
-/// Reports whether a batch is quick that has taken `elapsed` for its first `answered` statements.
-pub(crate) fn is_quick(elapsed: Duration, answered: usize) -> bool {
-    let (round_trip, each) = QUICK;
-    let answered = u32::try_from(answered).unwrap_or(u32::MAX);
-    elapsed <= round_trip.saturating_add(each.saturating_mul(answered))
-}
-
-/// The texts of statements that were answered quickly in their last batch, although they were not prepared: in a
-/// transaction, a batch prepares only those that have parameters.
-#[derive(Default)]
-pub(crate) struct QuickTexts {
-    hasher: RandomState,
-    /// The hashes of the last few. If two texts have the same hash, one of them only gets the wrong Sync.
-    hashes: VecDeque<u64>,
-}
-
-impl QuickTexts {
-    /// The number of texts that are remembered.
-    const SIZE: usize = 16;
-
-    pub(crate) fn contain(&self, sql: &str) -> bool {
-        !self.hashes.is_empty() && self.hashes.contains(&self.hasher.hash_one(sql))
-    }
-
-    pub(crate) fn note(&mut self, sql: &str, is_quick: bool) {
-        let hash = self.hasher.hash_one(sql);
-        let known = self.hashes.iter().position(|known| *known == hash);
-        match (known, is_quick) {
-            (Some(index), false) => {
-                self.hashes.remove(index);
-            }
-            (None, true) => {
-                self.hashes.truncate(Self::SIZE - 1);
-                self.hashes.push_front(hash);
-            }
-            _ => {}
-        }
-    }
-}
 
 /// A statement of a batch, as far as it matters for its Sync.
 #[derive(Clone, Copy)]
@@ -96,12 +49,12 @@ impl SyncPlan {
                 let kind = one.kind;
                 kind.preparable
                     || matches!(
-                        kind.effect,
+                        kind.facts.effect,
                         Effect::Savepoint | Effect::Release | Effect::RollbackTo
                     )
             });
             let may_share = |one: &Planned| {
-                one.is_quick && one.kind.effect == Effect::None && !one.kind.is_empty
+                one.is_quick && one.kind.facts.effect == Effect::None && !one.kind.facts.is_empty()
             };
             shares.push(in_transaction && pair.iter().all(may_share));
         }
@@ -110,7 +63,7 @@ impl SyncPlan {
 
     /// Returns the plan in which only the last statement that is sent has a Sync.
     pub(crate) fn single(batch: &[Planned]) -> Self {
-        let last = batch.iter().rposition(|one| !one.kind.is_empty);
+        let last = batch.iter().rposition(|one| !one.kind.facts.is_empty());
         SyncPlan {
             shares: vec![true; last.unwrap_or_default()],
         }
@@ -146,41 +99,18 @@ impl PostgresSession {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sql::Dialect;
+    use crate::sql::{Dialect, Facts};
 
     /// Returns the indices of the statements without a Sync of their own.
     fn planned(server: Server, in_transaction: bool, texts: &[&str]) -> Vec<usize> {
         let planned = |text: &&str| Planned {
-            kind: Kind::of(text, Dialect::Postgres, server, true).unwrap(),
+            kind: Kind::of(text, Facts::of(text, Dialect::Postgres)).unwrap(),
             is_quick: !text.contains("slow"),
         };
         let batch: Vec<_> = texts.iter().map(planned).collect();
         let plan = SyncPlan::new(&batch, server, in_transaction);
         let shares = (0..texts.len()).filter(|index| plan.shares(*index));
         shares.collect()
-    }
-
-    #[test]
-    fn a_batch_is_quick_by_its_round_trip_and_its_length() {
-        assert!(is_quick(Duration::from_millis(15), 0));
-        assert!(!is_quick(Duration::from_millis(30), 10));
-        assert!(is_quick(Duration::from_millis(150), 1000));
-        assert!(is_quick(Duration::from_secs(3600), usize::MAX));
-    }
-
-    #[test]
-    fn the_last_quick_texts_are_remembered() {
-        let mut texts = QuickTexts::default();
-        assert!(!texts.contain("a"));
-        texts.note("a", true);
-        texts.note("a", true);
-        assert!(texts.contain("a") && !texts.contain("b"));
-        texts.note("a", false);
-        assert!(!texts.contain("a"));
-        for n in 0..=QuickTexts::SIZE {
-            texts.note(&n.to_string(), true);
-        }
-        assert!(!texts.contain("0") && texts.contain("1") && texts.contain("16"));
     }
 
     #[test]

@@ -14,9 +14,10 @@ use crate::pool::capabilities::TypedParams;
 use crate::pool::driver::ExecResult;
 use crate::postgres::session::PostgresSession;
 #[cfg(feature = "postgres")]
-use crate::postgres::statements::StatementParams;
+use crate::postgres::session::run::Run;
 #[cfg(feature = "postgres")]
-use crate::sql::is_blank;
+use crate::postgres::statements::StatementParams;
+use crate::sql::Text;
 use crate::value::ValueRef;
 #[cfg(feature = "postgres")]
 use crate::value::params::check_count;
@@ -25,31 +26,34 @@ impl TypedParams for PostgresSession {
     #[cfg(feature = "postgres")]
     fn exec_own(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: OwnParams<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
         self.begin(call)?;
-        if is_blank(sql, self.dialect) {
+        let known = self.statements.get(sql).map(Arc::clone);
+        if known.is_none() && self.facts_of(sql).is_empty() {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
-        self.run_to_end(sql, StatementParams::Own(params), call)
+        self.run_to_end(&Run::new(sql, StatementParams::Own(params)), known, call)
     }
 
     #[cfg(feature = "postgres")]
     fn query_own(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: OwnParams<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<[Type]>> {
         self.begin(call)?;
         self.written = ExecResult::default();
-        if is_blank(sql, self.dialect) {
+        let known = self.statements.get(sql).map(Arc::clone);
+        if known.is_none() && self.facts_of(sql).is_empty() {
             self.reading.begin_empty();
             return check_count(0, params.len()).map(|()| Arc::default());
         }
-        let prepared = self.run_for_rows(sql, StatementParams::Own(params), call)?;
+        let prepared =
+            self.run_for_rows(&Run::new(sql, StatementParams::Own(params)), known, call)?;
         self.reading.shape = prepared.shape.as_sent();
         let columns = &prepared.shape.columns;
         let types = (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
@@ -58,7 +62,7 @@ impl TypedParams for PostgresSession {
 
     fn exec_each(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         sets: &[&[ValueRef<'_>]],
         call: &Call<'_>,
     ) -> Result<Option<ExecResult>> {

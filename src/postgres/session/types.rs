@@ -18,6 +18,7 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{RowShape, form_of_text};
 use crate::postgres::value::array::with_delimiter;
 use crate::postgres::value::decode::Form;
+use crate::sql::{Facts, Text};
 use crate::value::convert::FromRow;
 use crate::value::row::Row;
 
@@ -200,9 +201,11 @@ impl PostgresSession {
         let shape = columns
             .into_iter()
             .map(|column| (column, Type::TEXT, Form::Text));
-        let kind = self.kind_of(sql).map_err(Failure::unsendable)?;
+        let kind = self
+            .kind_of(&Text::known(sql, Facts::QUERY))
+            .map_err(Failure::unsendable)?;
         let mut rows = RowReader::default();
-        rows.begin(shape.collect(), response, kind);
+        rows.begin(shape.collect(), response, &kind);
         let mut found = Vec::new();
         loop {
             match rows.next(&mut self.channel).map_err(of_answer)? {

@@ -18,7 +18,7 @@ use crate::postgres::options::ConnectOptions;
 use crate::postgres::outcome::QUERY_CANCELLED;
 use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
-use crate::sql::Placeholders;
+use crate::sql::{Facts, Placeholders, Text};
 use crate::system;
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
@@ -81,7 +81,7 @@ impl PostgresSession {
 
     /// A cancellation would fail the transaction, or meet the next statement of a batch.
     fn may_cancel(&self) -> bool {
-        self.greeting.key.is_some() && self.steps.is_empty() && !self.in_transaction()
+        self.greeting.key.is_some() && self.batch.is_empty() && !self.in_transaction()
     }
 
     fn cancel_query(&mut self, response: &mut Response, call: &Call<'_>) -> Result<(), Failure> {
@@ -116,7 +116,11 @@ impl PostgresSession {
             let mut other = connect(node, &options, &mut turn, call)?;
             let process = i32::from_be_bytes(key.process);
             let params = [ValueRef::Int(process.into()), ValueRef::Text(text)];
-            other.query(HAS_ONLY_READ, ParamsRef::Positional(&params), call)?;
+            other.query(
+                &Text::known(HAS_ONLY_READ, Facts::QUERY),
+                ParamsRef::Positional(&params),
+                call,
+            )?;
             let has_row = other.next_row()? == NextRow::Row;
             other.close_rows(call).map(|()| has_row)
         };

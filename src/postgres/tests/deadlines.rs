@@ -38,14 +38,25 @@ fn a_deadline_ends_a_statement_and_the_server_stops() {
     let cluster = shared();
     let slow = "INSERT INTO d SELECT 1 FROM pg_sleep(60)";
     let calls: [fn(&mut Testing, &str) -> crate::Error; 3] = [
-        |session, slow| session.0.exec(slow, NOTHING, &millis(100)).unwrap_err(),
+        |session, slow| {
+            session
+                .0
+                .exec(&Text::new(slow), NOTHING, &millis(100))
+                .unwrap_err()
+        },
         |session, _| {
             let sql = "SELECT pg_sleep(60); SELECT 1";
-            session.0.exec(sql, NOTHING, &millis(100)).unwrap_err()
+            session
+                .0
+                .exec(&Text::new(sql), NOTHING, &millis(100))
+                .unwrap_err()
         },
         |session, _| {
             let sql = "SELECT pg_sleep(60)";
-            session.0.query(sql, NOTHING, &millis(100)).unwrap_err()
+            session
+                .0
+                .query(&Text::new(sql), NOTHING, &millis(100))
+                .unwrap_err()
         },
     ];
     for call in calls {
@@ -70,7 +81,7 @@ fn a_deadline_ends_a_statement_and_the_server_stops() {
     let mut session = without_key(&cluster);
     let error = session
         .0
-        .exec(slow.trim(), NOTHING, &millis(0))
+        .exec(&Text::new(slow.trim()), NOTHING, &millis(0))
         .unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
@@ -80,7 +91,7 @@ fn a_deadline_ends_a_statement_and_the_server_stops() {
     let mut session = without_key(&cluster);
     let error = session
         .0
-        .exec("SELECT pg_sleep(60)", NOTHING, &millis(100))
+        .exec(&Text::new("SELECT pg_sleep(60)"), NOTHING, &millis(100))
         .unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
@@ -99,7 +110,10 @@ fn a_statement_that_waits_for_a_lock_is_cancelled() {
     // The lock already blocks the preparation of the statement.
     let mut session = stopped(&cluster, |session| {
         let sql = "SELECT id FROM locked";
-        let error = session.0.query(sql, NOTHING, &millis(100)).unwrap_err();
+        let error = session
+            .0
+            .query(&Text::new(sql), NOTHING, &millis(100))
+            .unwrap_err();
         assert_eq!(
             (error.kind(), error.outcome()),
             (ErrorKind::Timeout, Outcome::NotSent)
@@ -121,7 +135,10 @@ fn a_deadline_ends_the_rows() {
         } else {
             without_key(&cluster)
         };
-        session.0.query(sql, NOTHING, &seconds(20)).unwrap();
+        session
+            .0
+            .query(&Text::new(sql), NOTHING, &seconds(20))
+            .unwrap();
         let start = Instant::now();
         let call = millis(300);
         let error = loop {
@@ -165,7 +182,7 @@ fn another_thread_cancels() {
                 other.cancel();
             });
             let sql = "SELECT pg_sleep(60)";
-            session.0.exec(sql, NOTHING, &call).unwrap_err()
+            session.0.exec(&Text::new(sql), NOTHING, &call).unwrap_err()
         });
         assert!(start.elapsed() < SOON);
         assert_eq!(error.kind(), ErrorKind::Cancelled);
@@ -187,7 +204,7 @@ fn a_frozen_server_delays_no_call() {
     cluster.freeze();
     let start = Instant::now();
     let error = one.0.exec(
-        "SELECT 40 + $1::int",
+        &Text::new("SELECT 40 + $1::int"),
         ParamsRef::Positional(&[crate::ValueRef::Int(2)]),
         &millis(100),
     );
@@ -202,7 +219,10 @@ fn a_frozen_server_delays_no_call() {
         (error.kind(), error.outcome()),
         (ErrorKind::Timeout, Outcome::NotSent)
     );
-    let error = three.0.prepare("SELECT 1", &millis(100)).unwrap_err();
+    let error = three
+        .0
+        .prepare(&Text::new("SELECT 1"), &millis(100))
+        .unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
         (ErrorKind::Timeout, Outcome::NotSent)

@@ -66,7 +66,9 @@ fn each_server_gets_the_tls_that_it_requires() {
         // The cancellation request is encrypted like the session.
         let call = Call::until(Deadline::after(Duration::from_millis(100)));
         let none = ParamsRef::Positional(&[]);
-        let slow = session.0.query("SELECT pg_sleep(60)", none, &call);
+        let slow = session
+            .0
+            .query(&Text::new("SELECT pg_sleep(60)"), none, &call);
         assert_eq!(slow.unwrap_err().kind(), ErrorKind::Timeout);
     }
     for mode in [Allow, Prefer] {

@@ -19,8 +19,8 @@ fn each_way(session: &mut Testing, sql: &str, value: ValueRef<'static>) -> Vec<E
     let mut errors = Vec::new();
     // The statement is prepared the first time, and then run again unless that has failed.
     for _ in 0..2 {
-        errors.push(session.0.exec(sql, params, &call).unwrap_err());
-        errors.push(session.0.query(sql, params, &call).unwrap_err());
+        errors.push(session.0.exec(&Text::new(sql), params, &call).unwrap_err());
+        errors.push(session.0.query(&Text::new(sql), params, &call).unwrap_err());
     }
     errors.push(in_batch(session, sql, params));
     errors
@@ -131,23 +131,38 @@ fn a_position_refers_to_the_given_text() {
         // The error is found when the text is prepared, or in a batch when it is run.
         let text = format!("{before}missing");
         for _ in 0..2 {
-            let error = session.0.query(&text, params, &seconds(20)).unwrap_err();
+            let error = session
+                .0
+                .query(&Text::new(&text), params, &seconds(20))
+                .unwrap_err();
             check(error, &text, "missing");
             check(in_batch(&mut session, &text, params), &text, "missing");
         }
         // The error is found when a prepared statement is run.
         session.exec("CREATE TEMP TABLE gone (a int)", ()).unwrap();
         let text = format!("{before}a FROM gone");
-        session.0.query(&text, params, &seconds(20)).unwrap();
+        session
+            .0
+            .query(&Text::new(&text), params, &seconds(20))
+            .unwrap();
         session.exec("DROP TABLE gone", ()).unwrap();
-        let error = session.0.query(&text, params, &seconds(20)).unwrap_err();
+        let error = session
+            .0
+            .query(&Text::new(&text), params, &seconds(20))
+            .unwrap_err();
         check(error, &text, "gone");
         // The error is at the end of the text.
         let text = format!("{before}a FROM");
-        let error = session.0.query(&text, params, &seconds(20)).unwrap_err();
+        let error = session
+            .0
+            .query(&Text::new(&text), params, &seconds(20))
+            .unwrap_err();
         check(error, &text, "");
         let text = before.replace("SELECT", "SELEC");
-        let error = session.0.query(&text, params, &seconds(20)).unwrap_err();
+        let error = session
+            .0
+            .query(&Text::new(&text), params, &seconds(20))
+            .unwrap_err();
         check(error, &text, "SELEC");
         // A text without parameters is sent as it is.
         let text = "CREATE TABLE \"я\" (a missing)";
@@ -168,7 +183,10 @@ fn a_placeholder_is_found_at_its_position() {
     let values = [ValueRef::Int(1), ValueRef::Int(2)];
     let params = ParamsRef::Positional(&values);
     let text = "SELECT 'яя' WHERE ? ? = 1";
-    let error = session.0.query(text, params, &seconds(20)).unwrap_err();
+    let error = session
+        .0
+        .query(&Text::new(text), params, &seconds(20))
+        .unwrap_err();
     assert_eq!(error.sqlstate(), Some("42601"), "{error}");
     assert_eq!(error.field(Position), Some("21"));
 }

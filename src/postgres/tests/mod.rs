@@ -17,14 +17,14 @@ mod values;
     reason = "integration tests use the rest of it"
 )]
 #[path = "../../../tests/common/basic.rs"]
-mod basic;
+pub(crate) mod basic;
 #[allow(
     dead_code,
     unreachable_pub,
     reason = "integration tests use the rest of it"
 )]
 #[path = "../../../tests/common/postgres.rs"]
-mod postgres;
+pub(crate) mod postgres;
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -37,6 +37,7 @@ use crate::postgres::login::admission::Admission;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
+use crate::sql::Text;
 use crate::value::Value;
 use crate::value::params::{Params, ParamsRef};
 use crate::value::row::Row;
@@ -98,11 +99,13 @@ struct Testing(PostgresSession);
 
 impl Testing {
     fn exec(&mut self, sql: &str, params: impl Params) -> Result<ExecResult> {
-        params.with_values(|params| self.0.exec(sql, params, &seconds(20)))
+        params.with_values(|params| self.0.exec(&Text::new(sql), params, &seconds(20)))
     }
 
     fn query(&mut self, sql: &str, params: impl Params) -> Result<Vec<Vec<Value>>> {
-        params.with_values(|params: ParamsRef<'_>| self.0.query(sql, params, &seconds(20)))?;
+        params.with_values(|params: ParamsRef<'_>| {
+            self.0.query(&Text::new(sql), params, &seconds(20))
+        })?;
         self.rows()
     }
 

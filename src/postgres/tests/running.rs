@@ -78,7 +78,7 @@ fn parameters_have_numbers_or_names() {
     );
     let description = session
         .0
-        .prepare("SELECT $2::int, $1", &seconds(20))
+        .prepare(&Text::new("SELECT $2::int, $1"), &seconds(20))
         .unwrap();
     assert_eq!(description.parameters, 2);
     for (params, part) in [(&[1][..], "takes 2"), (&[1, 2, 3], "takes 2")] {
@@ -295,7 +295,7 @@ fn rows_dropped_early_leave_the_session_in_sync() {
         }
         session
             .0
-            .query(sql, ParamsRef::Positional(&[]), &seconds(20))
+            .query(&Text::new(sql), ParamsRef::Positional(&[]), &seconds(20))
             .unwrap();
         assert!(session.advance(&seconds(20)).unwrap());
         assert_eq!(session.0.idle(), Idle::UnexpectedData);
@@ -308,7 +308,7 @@ fn rows_dropped_early_leave_the_session_in_sync() {
     let sql = "SELECT generate_series(1, 100000)";
     session
         .0
-        .query(sql, ParamsRef::Positional(&[]), &seconds(20))
+        .query(&Text::new(sql), ParamsRef::Positional(&[]), &seconds(20))
         .unwrap();
     session.check();
 }
@@ -320,7 +320,7 @@ fn a_large_response_waits_in_the_socket() {
     let sql = "SELECT repeat('x', 1000) FROM generate_series(1, 200000)";
     session
         .0
-        .query(sql, ParamsRef::Positional(&[]), &seconds(20))
+        .query(&Text::new(sql), ParamsRef::Positional(&[]), &seconds(20))
         .unwrap();
     let before = resident();
     for _ in 0..1000 {
@@ -374,7 +374,11 @@ fn an_error_among_rows_is_returned_after_them() {
         let params = [crate::ValueRef::Int(rows + 1)];
         session
             .0
-            .query(sql, ParamsRef::Positional(&params), &seconds(20))
+            .query(
+                &Text::new(sql),
+                ParamsRef::Positional(&params),
+                &seconds(20),
+            )
             .unwrap();
         for number in 1..=rows {
             assert!(session.advance(&seconds(20)).unwrap());

@@ -185,11 +185,11 @@ fn a_call_to_a_server_without_a_cancellation_key_ends_in_time() {
     let (address, server) = serve(&[]);
     let mut session = open_at(&address);
     let sql = "INSERT INTO t VALUES (1)";
-    session.0.prepare(sql, &seconds(20)).unwrap();
+    session.0.prepare(&Text::new(sql), &seconds(20)).unwrap();
     let call = Call::until(Deadline::after(Duration::from_millis(50)));
     let error = session
         .0
-        .exec(sql, ParamsRef::Positional(&[]), &call)
+        .exec(&Text::new(sql), ParamsRef::Positional(&[]), &call)
         .unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),

@@ -377,8 +377,10 @@ fn types_have_names_and_conversions_fail_with_an_error() {
     session
         .0
         .query(
-            "SELECT 1, 1.5::float8, 'x', '\\x00'::bytea, NULL, true, now(), current_date, \
+            &Text::new(
+                "SELECT 1, 1.5::float8, 'x', '\\x00'::bytea, NULL, true, now(), current_date, \
              gen_random_uuid(), 1.5::numeric, '{}'::jsonb",
+            ),
             ParamsRef::Positional(&[]),
             &seconds(20),
         )

@@ -13,7 +13,7 @@ use crate::value::ValueRef;
 use crate::value::params::{at, is_list, list_as_member};
 
 /// The checks that the parameters of a statement need, each with the index of its parameter. Most statements need none.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Checks(Box<[(usize, Check)]>);
 
 #[derive(Debug, Clone, Copy)]

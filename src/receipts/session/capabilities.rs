@@ -14,8 +14,10 @@ use crate::pool::capabilities::{
 };
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::activity::Activity;
+use crate::receipts::session::state::Opening;
 use crate::receipts::session::{Own, ReceiptSession, Way};
 use crate::receipts::store::IfMissing;
+use crate::sql::Text;
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 
@@ -38,7 +40,7 @@ impl SingleWriter for ReceiptSession {
         &self.endpoint
     }
 
-    fn needs_write_lock(&mut self, sql: &str) -> bool {
+    fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))
     }
@@ -58,7 +60,7 @@ impl SingleWriter for ReceiptSession {
             .is_ok_and(|writer| writer.may_have_kept_rows(error))
     }
 
-    fn may_roll_back(&mut self, sql: &str, call: &Call<'_>) -> Result<bool> {
+    fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
         self.writer()?.may_roll_back(sql, call)
     }
 
@@ -72,7 +74,7 @@ impl SingleWriter for ReceiptSession {
 
     fn exec_recorded(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         recording: &Recording,
         call: &Call<'_>,
@@ -86,7 +88,7 @@ impl SingleWriter for ReceiptSession {
         recording: Option<&GroupRecording>,
         call: &Call<'_>,
     ) -> Result<Together> {
-        match self.owned.is_some() && recording.is_none() {
+        match self.holder.has_receipt() && recording.is_none() {
             true => self.record_group(writes, call),
             false => self.writer()?.exec_together(writes, recording, call),
         }
@@ -94,12 +96,12 @@ impl SingleWriter for ReceiptSession {
 
     fn next_tokens(&mut self, call: &Call<'_>) -> Result<Option<Tokens>> {
         self.get_receipt(IfMissing::Create, call)?;
-        let receipt = self.owned.as_ref().map(|owned| owned.receipt.next());
+        let receipt = self.holder.get().map(|owned| owned.receipt.next());
         Ok(receipt.map(|receipt| Box::new(move |index| receipt.token(Some(index))) as Tokens))
     }
 
     fn retire_receipt(&mut self) {
-        self.owned = None;
+        self.holder.set(None);
     }
 }
 
@@ -111,13 +113,14 @@ impl DeferredBegin for ReceiptSession {
 
     fn begin_with(&mut self, sql: &str) -> bool {
         let later = self.inner().ok().and_then(Session::deferred_begin);
-        self.begins = later.is_some_and(|later| later.begin_with(sql));
-        (self.activity, self.opening) = (Activity::NONE, None);
-        self.begins
+        let is_deferred = later.is_some_and(|later| later.begin_with(sql));
+        (self.activity, self.opening) = (Activity::NONE, Opening::default());
+        self.opening.set_deferred(is_deferred);
+        is_deferred
     }
 
     fn end_begin(&mut self) -> BeginStatus {
-        self.begins = false;
+        self.opening.set_deferred(false);
         let later = self.inner().ok().and_then(Session::deferred_begin);
         later.map_or(BeginStatus::Lost, |later| later.end_begin())
     }
@@ -127,7 +130,7 @@ impl TypedParams for ReceiptSession {
     #[cfg(feature = "postgres")]
     fn exec_own(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: OwnParams<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
@@ -140,7 +143,7 @@ impl TypedParams for ReceiptSession {
     #[cfg(feature = "postgres")]
     fn query_own(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: OwnParams<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<[postgres_types::Type]>> {
@@ -154,14 +157,14 @@ impl TypedParams for ReceiptSession {
 
     fn exec_each(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         sets: &[&[ValueRef<'_>]],
         call: &Call<'_>,
     ) -> Result<Option<ExecResult>> {
         let mut run = |inner: &mut dyn Session| typed(inner)?.exec_each(sql, sets, call);
         let result = match self.way(sql, call)? {
-            (Way::Wrapped, text) => self.run_in_own(sql, text, call, &mut run)?,
-            (Way::Unchanged, text) => return self.pass(text, run),
+            (Way::Wrapped, need) => self.run_in_own(sql, need, call, &mut run)?,
+            (Way::Unchanged, need) => return self.pass(need, run),
             (Way::Commit | Way::Recorded, _) => return Ok(None),
         };
         match result {

@@ -4,10 +4,10 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{ExecResult, Session};
-use crate::receipts::activity::Writes;
+use crate::receipts::activity::HasWritten;
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::settle::{Question, settle};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, Text};
 use crate::value::params::ParamsRef;
 
 pub(super) const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
@@ -22,19 +22,21 @@ pub(super) fn for_answer<'c>(call: &Call<'c>) -> Call<'c> {
 impl ReceiptSession {
     /// Commits the open transaction, with a receipt if it has written.
     pub(super) fn commit(&mut self, call: &Call<'_>) -> Result<ExecResult> {
-        match (self.dialect, self.activity.writes) {
+        match (self.dialect, self.activity.has_written) {
             // SQLite has no function that writes.
-            (Dialect::Sqlite, Writes::No) => {
+            (Dialect::Sqlite, HasWritten::No) => {
                 self.commit_plainly(call).map_err(Error::into_rolled_back)
             }
-            (Dialect::Sqlite, Writes::Perhaps) | (_, Writes::No) => self.commit_plainly(call),
-            (Dialect::Sqlite, Writes::Yes) => self.commit_dqlite(call),
+            (Dialect::Sqlite, HasWritten::Perhaps) | (_, HasWritten::No) => {
+                self.commit_plainly(call)
+            }
+            (Dialect::Sqlite, HasWritten::Yes) => self.commit_dqlite(call),
             _ => self.commit_postgres(call),
         }
     }
 
     pub(super) fn commit_plainly(&mut self, call: &Call<'_>) -> Result<ExecResult> {
-        self.inner()?.exec("COMMIT", NO_PARAMS, call)
+        self.inner()?.exec(&Text::commit(), NO_PARAMS, call)
     }
 
     /// Settles the commit that has ended with `error`, and returns its recorded results if it was applied. The receipt
@@ -61,7 +63,7 @@ impl ReceiptSession {
         logger.debug(format_args!("{error}; asking for the receipt {token}"));
         match settle(&*store.backend, &store.config, question, call) {
             Ok(Some(results)) => {
-                self.ended += 1;
+                self.reported.note_settled();
                 self.recoveries.is_settled = true;
                 Ok(results)
             }
@@ -83,7 +85,7 @@ impl ReceiptSession {
 
     pub(super) fn close_inner(&mut self) {
         if let Some(inner) = self.inner.take() {
-            (self.had_state, self.ended) = (inner.has_session_state(), inner.transactions_ended());
+            self.reported.note_closed(&*inner);
             inner.close();
         }
     }

@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::pool::driver::{ExecResult, read_rows};
+use crate::pool::driver::{ExecResult, schema_version};
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::session::commit::for_answer;
 use crate::receipts::session::receipt::{SQLITE_READONLY, unusable};
 use crate::receipts::settle::Question;
 use crate::receipts::store::Owned;
-use crate::value::ValueRef;
 
 /// The receipts that a transaction has inserted, and the version of the schema after that.
 struct Uncommitted {
@@ -31,8 +30,9 @@ impl ReceiptSession {
                 Err(error) if has_not_written(&error) => {}
                 Err(error) => return Err(unusable(error)),
             }
-            self.owned = uncommitted.as_mut().and_then(|new| new.receipts.pop());
-            if self.owned.is_none() {
+            self.holder
+                .set(uncommitted.as_mut().and_then(|new| new.receipts.pop()));
+            if !self.holder.has_receipt() {
                 return self.commit_plainly(call);
             }
         }
@@ -72,16 +72,10 @@ impl ReceiptSession {
     fn insert_receipts(&mut self, call: &Call<'_>) -> Result<Uncommitted> {
         let (store, if_missing) = (Arc::clone(&self.store), self.activity.if_missing);
         let receipts = store.insert(self.inner()?, if_missing, call)?;
-        let mut schema_version = -1;
-        let read = read_rows(self.inner()?, "PRAGMA schema_version", call, |row| {
-            if let [ValueRef::Int(version)] = row {
-                schema_version = *version;
-            }
-        });
-        read.map_err(Error::into_rolled_back)?;
+        let version = schema_version(self.inner()?, call);
         Ok(Uncommitted {
             receipts,
-            schema_version,
+            schema_version: version.map_err(Error::into_rolled_back)?,
         })
     }
 }

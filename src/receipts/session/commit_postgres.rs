@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, Session, read_rows};
-use crate::receipts::activity::Writes;
+use crate::receipts::activity::HasWritten;
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::session::commit::{NO_PARAMS, for_answer};
 use crate::receipts::session::receipt::unusable;
@@ -20,6 +20,7 @@ use crate::receipts::settle::Question;
 use crate::receipts::store::{IfMissing, Owned};
 use crate::receipts::table::{IDENTITY, Identity, is_missing_table};
 use crate::receipts::token::Receipt;
+use crate::sql::{Facts, Keyword, Text};
 use crate::value::ValueRef;
 
 const SAVEPOINT: &str = "SAVEPOINT quorate_receipt";
@@ -47,14 +48,14 @@ enum Attempt {
 
 impl ReceiptSession {
     pub(super) fn commit_postgres(&mut self, call: &Call<'_>) -> Result<ExecResult> {
-        if self.activity.is_plain && !self.asks_first && !self.has_session_state() {
+        if self.activity.is_plain && !self.holder.asks_first() && !self.has_session_state() {
             match self
-                .owned
+                .holder
                 .take()
                 .map(|owned| self.attempt(owned, false, None, call))
             {
                 Some(Attempt::Ended(result)) => return result,
-                Some(Attempt::Refused(error)) => self.asks_first = !is_missing_table(&error),
+                Some(Attempt::Refused(error)) => self.holder.note_refused(&error),
                 None => {}
             }
         }
@@ -82,7 +83,7 @@ impl ReceiptSession {
     /// The transaction cannot be committed.
     fn commit_after_asking(&mut self, call: &Call<'_>) -> Result<Option<Result<ExecResult>>> {
         // NOTIFY gets its id only at the commit.
-        let (is_write, mut writer) = (self.activity.writes == Writes::Yes, None);
+        let (is_write, mut writer) = (self.activity.has_written == HasWritten::Yes, None);
         read_rows(
             self.inner()?,
             &format!("SELECT {STATE}, {IDENTITY}"),
@@ -100,8 +101,8 @@ impl ReceiptSession {
         // The first receipt may be one of a table that was dropped.
         let mut refusal = None;
         for _ in 0..2 {
-            let is_late = self.owned.is_none();
-            let owned = match self.owned.take().or_else(|| self.store.try_take()) {
+            let is_late = !self.holder.has_receipt();
+            let owned = match self.holder.take().or_else(|| self.store.try_take()) {
                 Some(owned) => owned,
                 // Another session could wait for this one, which may have dropped the table.
                 None if self.activity.if_missing == IfMissing::GoWithout => return Ok(None),
@@ -227,9 +228,13 @@ impl ReceiptSession {
             ErrorKind::Constraint => {}
             _ => self.store.put_back([owned]),
         }
+        let undo = Text::known(
+            UNDO,
+            Facts::of_savepoint(Keyword::Rollback, "quorate_receipt"),
+        );
         match self
             .inner()
-            .and_then(|inner| inner.exec(UNDO, NO_PARAMS, call))
+            .and_then(|inner| inner.exec(&undo, NO_PARAMS, call))
         {
             Ok(_) => Attempt::Refused(error),
             Err(error) => {

@@ -5,6 +5,7 @@ use crate::net::call::Call;
 use crate::pool::copying::{CopyRequest, CopyStart, Copying, not_copying};
 use crate::pool::driver::Session;
 use crate::receipts::session::{Own, ReceiptSession, Way};
+use crate::sql::Text;
 
 fn copying(session: &mut dyn Session) -> Result<&mut dyn Copying> {
     session.copying().ok_or_else(not_copying)
@@ -34,11 +35,12 @@ impl ReceiptSession {
 impl Copying for ReceiptSession {
     fn start_copy(&mut self, request: &CopyRequest<'_>, call: &Call<'_>) -> Result<CopyStart> {
         let mut start = |inner: &mut dyn Session| copying(inner)?.start_copy(request, call);
-        let (way, text) = self.way(request.sql, call)?;
+        let sql = &Text::new(request.sql);
+        let (way, need) = self.way(sql, call)?;
         if way != Way::Wrapped {
-            return self.pass(text, start);
+            return self.pass(need, start);
         }
-        let started = self.run_in_own(request.sql, text, call, &mut start)?;
+        let started = self.run_in_own(sql, need, call, &mut start)?;
         if self.own == Own::Rows {
             self.own = Own::Copy;
         }

@@ -14,12 +14,12 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::pool::driver::Session;
-use crate::receipts::activity::Text;
+use crate::receipts::activity::Need;
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::session::commit::NO_PARAMS;
 use crate::receipts::store::{IfMissing, Owned};
 use crate::receipts::table::{NAME, is_missing_table};
-use crate::sql::{Dialect, Work};
+use crate::sql::{Dialect, Text, Work, Writes};
 
 /// SQLite's codes for a write after `PRAGMA query_only`, and for a full database, from which rows can still be deleted.
 pub(super) const SQLITE_READONLY: i32 = 8;
@@ -28,10 +28,10 @@ const SQLITE_FULL: i32 = 13;
 impl ReceiptSession {
     /// Reports whether the session has a receipt, and takes a free one if it has none. Never blocks.
     pub(super) fn has_receipt(&mut self) -> bool {
-        if !self.owned.as_ref().is_some_and(Owned::is_fresh) {
-            self.owned = self.store.try_take();
+        if !self.holder.get().is_some_and(Owned::is_fresh) {
+            self.holder.set(self.store.try_take());
         }
-        self.owned.is_some()
+        self.holder.has_receipt()
     }
 
     /// Gets a receipt before a write. Returns false if there is none to be had, which the commit then deals with.
@@ -40,8 +40,8 @@ impl ReceiptSession {
     ///
     /// What would also keep the write from running. On dqlite, a table of that name that is not ours.
     pub(super) fn get_receipt(&mut self, if_missing: IfMissing, call: &Call<'_>) -> Result<bool> {
-        if self.has_receipt() || self.cannot_insert {
-            return Ok(self.owned.is_some());
+        if self.has_receipt() || self.holder.cannot_insert() {
+            return Ok(self.holder.has_receipt());
         }
         let (store, is_postgres) = (Arc::clone(&self.store), self.dialect.is_postgres());
         let is_elsewhere = self.in_transaction() || is_postgres && self.has_session_state();
@@ -50,7 +50,7 @@ impl ReceiptSession {
             false => store.take_new(self.inner()?, if_missing, call),
         };
         match taken {
-            Ok(owned) => self.owned = owned,
+            Ok(owned) => self.holder.set(owned),
             Err(error) if self.is_broken() => return Err(error),
             Err(error)
                 if is_postgres
@@ -59,21 +59,21 @@ impl ReceiptSession {
                         || error.kind() == ErrorKind::Busy) =>
             {
                 call.check()?;
-                self.cannot_insert = error.kind() == ErrorKind::Database;
+                self.holder.note_not_inserted(&error);
             }
             Err(error) if is_elsewhere && error.kind() == ErrorKind::Timeout => call.check()?,
             Err(error) if error.code() == Some(SQLITE_READONLY) => {}
             Err(error) if error.code() == Some(SQLITE_FULL) => store.log_lack(&error),
             Err(error) => return Err(unusable(error)),
         }
-        Ok(self.owned.is_some())
+        Ok(self.holder.has_receipt())
     }
 
     /// Prepares for a text that begins a transaction.
     pub(super) fn before_transaction(
         &mut self,
-        sql: &str,
-        text: Text,
+        sql: &Text<'_>,
+        need: Need,
         call: &Call<'_>,
     ) -> Result<()> {
         if self.dialect == Dialect::Sqlite {
@@ -84,21 +84,28 @@ impl ReceiptSession {
         } else if self.store.lacks_second_session() {
             self.get_receipt(IfMissing::Create, call)?;
         }
-        if text.work == Work::Control && !self.has_receipt() {
-            self.opening = Some(sql.into());
+        if need.facts.work == Work::Control && !self.has_receipt() {
+            self.opening.keep(sql, need.facts);
         }
         Ok(())
     }
 
     /// Prepares for a statement of an open transaction, or of one that begins with it.
-    pub(super) fn before_statement(&mut self, text: Text, call: &Call<'_>) -> Result<()> {
+    pub(super) fn before_statement(&mut self, need: Need, call: &Call<'_>) -> Result<()> {
         let opening = self.opening.take();
-        if !text.writes() || self.activity.has_begun || self.has_receipt() || self.cannot_insert {
+        if need.facts.writes < Writes::Rows
+            || self.activity.has_begun
+            || self.has_receipt()
+            || self.holder.cannot_insert()
+        {
             return Ok(());
         }
-        match opening.as_deref().or(self.begins.then_some("BEGIN")) {
-            Some(opening) => self.begin_with_receipt(opening, text.if_missing, call),
-            None => self.get_receipt(text.if_missing, call).map(drop),
+        let opening = opening
+            .as_ref()
+            .map(|(sql, facts)| Text::known(sql, *facts));
+        match opening.or_else(|| self.opening.is_deferred().then(Text::begin)) {
+            Some(opening) => self.begin_with_receipt(&opening, need.if_missing, call),
+            None => self.get_receipt(need.if_missing, call).map(drop),
         }
     }
 
@@ -106,7 +113,7 @@ impl ReceiptSession {
     #[cold]
     fn begin_with_receipt(
         &mut self,
-        opening: &str,
+        opening: &Text<'_>,
         if_missing: IfMissing,
         call: &Call<'_>,
     ) -> Result<()> {
@@ -117,7 +124,7 @@ impl ReceiptSession {
                 later.end_begin();
             }
             if inner.in_transaction() {
-                inner.exec("ROLLBACK", NO_PARAMS, call)?;
+                inner.exec(&Text::rollback(), NO_PARAMS, call)?;
             }
             match self.get_receipt(if_missing, call) {
                 Err(error) if self.is_broken() => Err(error),
@@ -125,7 +132,8 @@ impl ReceiptSession {
             }
         };
         let replaced = replace();
-        self.own_ended += self.transactions_ended() - before;
+        let ended = self.transactions_ended() - before;
+        self.reported.note_own_ended(ended);
         if replaced.is_err() {
             // The program has no transaction any more, and learns that from the end of its connection.
             self.close_inner();
@@ -138,14 +146,14 @@ impl ReceiptSession {
     /// Takes the session's receipt, as its next commit leaves it.
     pub(super) fn next_receipt(&mut self) -> Result<Owned> {
         let missing = || Error::new(ErrorKind::Internal, "a commit has no receipt");
-        let mut owned = self.owned.take().ok_or_else(missing)?;
+        let mut owned = self.holder.take().ok_or_else(missing)?;
         owned.receipt = owned.receipt.next();
         Ok(owned)
     }
 
     pub(super) fn keep_used(&mut self, owned: Owned) {
         let used = Some(Moment::recent());
-        self.owned = Some(Owned { used, ..owned });
+        self.holder.set(Some(Owned { used, ..owned }));
     }
 
     /// Keeps the receipt of a commit of dqlite that was not applied, unless it is the cause. Returns false then.
@@ -156,7 +164,7 @@ impl ReceiptSession {
         }
         let is_closed = error.kind() == ErrorKind::Constraint && error.message().contains(NAME);
         let is_good = !is_closed && !is_missing_table(error);
-        self.owned = is_good.then_some(owned);
+        self.holder.set(is_good.then_some(owned));
         is_good
     }
 }

@@ -7,13 +7,13 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::Recorded;
 use crate::pool::driver::{ExecResult, Session};
-use crate::receipts::activity::Text;
+use crate::receipts::activity::Need;
 use crate::receipts::session::commit::{NO_PARAMS, for_answer};
 use crate::receipts::session::{Last, Own, ReceiptSession};
 use crate::receipts::settle::Question;
 use crate::receipts::store::{IfMissing, Owned};
 use crate::receipts::table;
-use crate::sql::{self, Dialect, Work};
+use crate::sql::{Dialect, Text, Work};
 use crate::value::params::ParamsRef;
 
 /// How long a rollback may take at least, which is enough for a server that responds, and at most.
@@ -36,14 +36,16 @@ impl ReceiptSession {
     /// Runs a write of dqlite in one request with its receipt and its commit.
     pub(super) fn exec_recorded(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
         match self.try_recorded(sql, params, call) {
             // Its receipt was closed, or the table dropped.
             Err(error)
-                if error.kind() == ErrorKind::Busy && self.owned.is_none() && !self.is_broken() =>
+                if error.kind() == ErrorKind::Busy
+                    && !self.holder.has_receipt()
+                    && !self.is_broken() =>
             {
                 match self.get_receipt(IfMissing::Create, call)? {
                     true => self.try_recorded(sql, params, call),
@@ -56,7 +58,7 @@ impl ReceiptSession {
 
     fn try_recorded(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
@@ -74,7 +76,7 @@ impl ReceiptSession {
             }
             // No receipt tells of a write that fails and keeps some rows.
             Ok(Recorded::KeepsRows) => {
-                self.owned = Some(owned);
+                self.holder.set(Some(owned));
                 return self.inner()?.exec(sql, params, call);
             }
             Err(error) => return Err(self.not_recorded(owned, error, call)),
@@ -103,7 +105,7 @@ impl ReceiptSession {
             };
         }
         // Only the wait for an answer has ended, and the rest of the time is for another attempt.
-        self.owned = Some(owned);
+        self.holder.set(Some(owned));
         self.close_inner();
         Error::new(ErrorKind::Disconnected, "the server has not answered")
     }
@@ -112,21 +114,21 @@ impl ReceiptSession {
     /// run in a transaction, which has then run without.
     pub(super) fn run_in_own<R>(
         &mut self,
-        sql: &str,
-        text: Text,
+        sql: &Text<'_>,
+        need: Need,
         call: &Call<'_>,
         run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
-        self.activity.note_sent(text, self.dialect);
-        self.activity.note_run(text, self.dialect);
+        self.activity.note_sent(need, self.dialect);
+        self.activity.note_run(need, self.dialect);
         let has_code = |error: &Error, codes: [&str; 2]| {
             error.sqlstate().is_some_and(|code| codes.contains(&code))
         };
-        match self.try_in_own(sql, text, call, run) {
+        match self.try_in_own(sql, need, call, run) {
             Err(error) if self.is_broken() => Err(error),
             Err(error) if has_code(&error, NEEDS_NO_TRANSACTION) => run(self.inner()?),
             Err(error) if error.kind() == ErrorKind::Busy && has_code(&error, OUTDATED) => {
-                self.try_in_own(sql, text, call, run)
+                self.try_in_own(sql, need, call, run)
             }
             done => done,
         }
@@ -134,20 +136,20 @@ impl ReceiptSession {
 
     fn try_in_own<R>(
         &mut self,
-        sql: &str,
-        text: Text,
+        sql: &Text<'_>,
+        need: Need,
         call: &Call<'_>,
         run: &mut dyn FnMut(&mut dyn Session) -> Result<R>,
     ) -> Result<R> {
-        let begin = match (self.dialect, text.work) {
-            (Dialect::Sqlite, Work::Rows { .. }) => "BEGIN IMMEDIATE",
-            _ => "BEGIN",
+        let begin = match (self.dialect, need.facts.work) {
+            (Dialect::Sqlite, Work::Rows { .. }) => Text::begin_immediate(),
+            _ => Text::begin(),
         };
         self.own = Own::Running;
         let inner = self.inner()?;
         let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql)) {
             true => Ok(()),
-            false => inner.exec(begin, NO_PARAMS, call).map(drop),
+            false => inner.exec(&begin, NO_PARAMS, call).map(drop),
         };
         let done = begun.and_then(|()| run(inner));
         if let Some(later) = inner.deferred_begin() {
@@ -169,8 +171,8 @@ impl ReceiptSession {
     }
 
     /// Commits at once after a statement that has no rows. Otherwise that follows the last row.
-    pub(super) fn begin_rows(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
-        match self.columns().is_empty() && !sql::shape(sql, self.dialect).is_query() {
+    pub(super) fn begin_rows(&mut self, need: Need, call: &Call<'_>) -> Result<()> {
+        match self.columns().is_empty() && !need.facts.has_rows() {
             true => self.end_rows(call),
             false => Ok(()),
         }
@@ -220,7 +222,7 @@ impl ReceiptSession {
         let is_undone = !inner.is_broken()
             && match inner.single_writer() {
                 Some(writer) => writer.roll_back(&call).is_ok(),
-                None => inner.exec("ROLLBACK", NO_PARAMS, &call).is_ok(),
+                None => inner.exec(&Text::rollback(), NO_PARAMS, &call).is_ok(),
             };
         if !is_undone {
             self.close_inner();

@@ -12,7 +12,10 @@ const PLUGIN: &str = "alter\nplugin p MIGRATE TO 0.2.0";
 fn failure_of(answer: &ServerError, sql: &str) -> Failure {
     let evidence = Evidence {
         has_begun: true,
-        ..Evidence::of(Atomicity::Picodata(Reach::of(sql)), 1)
+        ..Evidence::of(
+            Atomicity::Picodata(Reach::of(sql, &Facts::of(sql, Dialect::Postgres))),
+            1,
+        )
     };
     Failure::answered(answer, &evidence)
 }

@@ -1,0 +1,180 @@
+//! One request and its answer, behind those that were sent ahead of it.
+
+use crate::dqlite::session::guard::may_crash_server;
+use crate::dqlite::session::operands::adapted;
+use crate::dqlite::session::savepoint_state::Savepoint;
+use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::{DB, DqliteSession};
+use crate::dqlite::wire::PARAMS_SCHEMA_U8;
+use crate::dqlite::wire::request::{Request, params_schema};
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Moment;
+use crate::net::socket::Idle;
+use crate::net::stream::{ResponsePattern, Submission};
+use crate::pool::driver::UNUSED;
+use crate::sql::{Effect, Text};
+use crate::value::params::ParamsRef;
+
+impl DqliteSession {
+    /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
+    pub(super) fn converse(&mut self, request: &Request<'_>, call: &Call<'_>) -> Result<()> {
+        self.converse_within(None, "", request, call)
+    }
+
+    /// Like [`converse`](Self::converse), for the request that runs `sql`, which has no `;` at its end, within a savepoint if there is one.
+    pub(super) fn converse_within(
+        &mut self,
+        savepoint: Option<Savepoint>,
+        sql: &str,
+        request: &Request<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let used = match request {
+            Request::Exec { stmt, .. } | Request::Query { stmt, .. } => Some(*stmt),
+            _ => None,
+        };
+        if let Some(end) = self.ahead.take_submitted(used) {
+            return self.await_answer(end, call);
+        }
+        self.check_usable()?;
+        let dropped = self
+            .statements
+            .take_dropped(|prepared| Some(prepared.id) == used);
+        let start = self.channel.stream.queued();
+        for prepared in &dropped {
+            self.channel.queue(&Request::Finalize {
+                db: DB,
+                stmt: prepared.id,
+            })?;
+        }
+        let end = match self.queue_within(savepoint, sql, request) {
+            Ok(end) => end,
+            Err(error) => {
+                self.channel.unqueue(start);
+                self.statements.requeue_dropped(dropped);
+                return Err(error);
+            }
+        };
+        self.savepoints.expect(savepoint);
+        self.ahead.note_finalizing(dropped.len());
+        if self.ahead.is_finalizing() {
+            // The second of several answers would wait for the acknowledgement of the first.
+            self.channel.stream.expect(ResponsePattern::Many);
+        }
+        self.await_answer(end, call)
+    }
+
+    /// Sends what is left of the request that ends at `end`, and receives its answer.
+    fn await_answer(&mut self, end: u64, call: &Call<'_>) -> Result<()> {
+        let answered = match self.channel.flush(call) {
+            Ok(()) => self.receive(call),
+            failed => failed,
+        };
+        self.channel.stream.expect(ResponsePattern::One);
+        answered.map_err(|error| {
+            self.channel.set_broken();
+            let outcome = self.channel.outcome(end);
+            error.with_outcome(outcome)
+        })
+    }
+
+    /// Fails, and breaks the session, if a request must not be sent now.
+    ///
+    /// If part of an earlier answer has not been read, it would be taken for the next answer. If the server closed the
+    /// connection while it was idle, the request would be lost, and its outcome could not be determined.
+    pub(super) fn check_usable(&mut self) -> Result<()> {
+        let now = Moment::recent();
+        let problem = if !self.is_idle() {
+            "the connection can no longer be used: an earlier answer was not read completely, or the server sent more than was requested"
+        } else if self.was_closed(now) {
+            "the server has closed the connection since it was last used"
+        } else {
+            self.used = now;
+            return Ok(());
+        };
+        self.channel.set_broken();
+        Err(Error::new(ErrorKind::Disconnected, problem))
+    }
+
+    /// Reports whether the server closed the connection while it was idle. The pool checks the connections that it
+    /// hands out, but a program may keep one for long.
+    fn was_closed(&mut self, now: Moment) -> bool {
+        now.since(self.used) >= UNUSED && self.channel.idle() == Idle::Closed
+    }
+
+    /// Reports whether no request is in progress and nothing has arrived unasked.
+    fn is_idle(&self) -> bool {
+        let is_reading = self.reading.is_open() || !self.steps.is_empty();
+        !is_reading && !self.ahead.has_submitted() && self.channel.stream.unread().is_empty()
+    }
+
+    /// Receives the answer to a request, after those to FINALIZE.
+    pub(super) fn receive(&mut self, call: &Call<'_>) -> Result<()> {
+        while self.ahead.is_finalizing() {
+            self.channel.receive(call)?;
+            self.ahead.note_finalized();
+            if !self.channel.is_acknowledgement() {
+                // A statement that the server no longer knows need not be finalized.
+                let error = self.channel.unexpected("EMPTY");
+                self.logger.debug(format_args!(
+                    "{}: dropping a statement: {error}",
+                    self.address
+                ));
+            }
+        }
+        self.receive_savepoint(call)?;
+        self.channel.receive(call)
+    }
+
+    /// See [`Session::submit`](crate::pool::driver::Session::submit).
+    pub(super) fn send_ahead(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+    ) -> Option<Submission> {
+        self.channel.note_statement(sql, 1);
+        if self.channel.is_broken()
+            || self.proof.is_needed(self.transaction.is_open())
+            || !self.is_idle()
+            || self.ahead.is_finalizing()
+            || self.has_old_schema()
+        {
+            return None;
+        }
+        let sql = adapted(self.native(sql).ok()?, params, &self.texts).ok()?;
+        let prepared = self.statements.get(&sql).copied()?;
+        let kind = prepared.kind;
+        let statement = Statement::new(sql, kind, Some(&prepared), params, &self.texts).ok()?;
+        let is_alone = kind.may_fail_partly() && self.may_autocommit();
+        let savepoint = match is_alone && self.abilities.needs_savepoints()? {
+            true => Some(Savepoint::alone(kind, self.savepoints.traits()?)),
+            false => None,
+        };
+        let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
+            || kind.facts.returning && self.abilities.has_returning() != Some(true)
+            || !self.is_harmless(kind)
+            || self.setup.has_attached()
+            || self.may_need_settings(kind)
+            || kind.has_counts() && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
+            // Before the end of a transaction, the connection is checked.
+            || kind.facts.effect == Effect::End;
+        // The call itself must find that a connection is closed, because it knows of the transaction that is lost.
+        let now = Moment::recent();
+        if asks_first || self.was_closed(now) {
+            return None;
+        }
+        self.used = now;
+        let queued = statement.bind(params, |params| {
+            let request = statement.request(kind.rows, params);
+            self.queue_within(savepoint, statement.without_end(), &request)
+        });
+        // The call itself reports an error in the parameters.
+        let Ok(end) = queued else {
+            return None;
+        };
+        self.savepoints.expect(savepoint);
+        self.ahead.note_submitted(prepared.id, end);
+        Some(self.channel.submit())
+    }
+}

@@ -1,0 +1,66 @@
+//! How a session is set up: by the options of its pool, by the driver, and by the statements of its user.
+
+use std::time::Duration;
+
+use crate::sql::Facts;
+
+#[derive(Default)]
+pub(super) struct Setup {
+    reads_pyformat: bool,
+    busy_timeout: Duration,
+    has_settings: bool,
+    has_attached: bool,
+    is_changed: bool,
+}
+
+impl Setup {
+    /// Reports whether texts may have `%s` and `%(name)s`.
+    pub(super) fn reads_pyformat(&self) -> bool {
+        self.reads_pyformat
+    }
+
+    pub(super) fn set_pyformat(&mut self, reads_pyformat: bool) {
+        self.reads_pyformat = reads_pyformat;
+    }
+
+    /// Returns the pool's option, until `PRAGMA busy_timeout` changes it.
+    pub(super) fn busy_timeout(&self) -> Duration {
+        self.busy_timeout
+    }
+
+    pub(super) fn set_busy_timeout(&mut self, timeout: Duration) {
+        self.is_changed |= timeout != self.busy_timeout;
+        self.busy_timeout = timeout;
+    }
+
+    /// Reports whether the server has accepted the settings that large writes need.
+    pub(super) fn has_settings(&self) -> bool {
+        self.has_settings
+    }
+
+    pub(super) fn note_settings(&mut self) {
+        self.has_settings = true;
+    }
+
+    /// Reports whether a database with a name was attached.
+    pub(super) fn has_attached(&self) -> bool {
+        self.has_attached
+    }
+
+    pub(super) fn note_attached(&mut self) {
+        self.has_attached = true;
+    }
+
+    /// Reports whether a statement may have left something in the session since the last [`accept`](Setup::accept).
+    pub(super) fn is_changed(&self) -> bool {
+        self.is_changed
+    }
+
+    pub(super) fn note_sent(&mut self, facts: &Facts) {
+        self.is_changed |= facts.marks;
+    }
+
+    pub(super) fn accept(&mut self) {
+        self.is_changed = false;
+    }
+}

@@ -1,0 +1,100 @@
+//! What a session remembers between calls, by the concern that changes it.
+
+use crate::postgres::kind::Kind;
+use crate::sql::{Effect, Facts, SessionEffect};
+
+/// The transaction of a session.
+#[derive(Default)]
+pub(super) struct Transaction {
+    is_open: bool,
+    is_due: bool,
+    /// Whether the session may have defined or changed a table, which a rollback would undo.
+    has_defined: bool,
+}
+
+impl Transaction {
+    /// Reports whether it is open, judging by the statements that have run. The status that the server reports takes
+    /// precedence.
+    pub(super) fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Records a status that the server has reported. It counts until the next report.
+    pub(super) fn note_status(&mut self, is_open: bool) {
+        self.is_open = is_open;
+    }
+
+    /// Reports whether the next prepared statement is sent with a BEGIN before it.
+    pub(super) fn is_due(&self) -> bool {
+        self.is_due
+    }
+
+    pub(super) fn set_due(&mut self, is_due: bool) {
+        self.is_due = is_due;
+    }
+
+    /// Records that this BEGIN is sent.
+    pub(super) fn note_begun(&mut self) {
+        (self.is_due, self.is_open) = (false, true);
+    }
+
+    /// Records a statement that has run. Returns true if those that were prepared before may be outdated or gone.
+    pub(super) fn note_run(&mut self, kind: &Kind, was_rolled_back: bool) -> bool {
+        let facts = &kind.facts;
+        match facts.effect {
+            Effect::Begin => self.is_open = true,
+            Effect::End => self.is_open = false,
+            Effect::None | Effect::Savepoint | Effect::Release | Effect::RollbackTo => {}
+        }
+        let undoes = self.has_defined && (kind.rolls_back() || was_rolled_back);
+        let outdates = facts.defines || facts.drops_prepared || undoes;
+        if outdates {
+            self.has_defined = facts.defines || self.is_open;
+        }
+        outdates
+    }
+}
+
+/// What statements have left in a session since its checkout.
+pub(super) struct Leftovers {
+    is_visible: bool,
+    most: SessionEffect,
+    is_leaving: bool,
+}
+
+impl Leftovers {
+    pub(super) const NONE: Self = Leftovers {
+        is_visible: false,
+        most: SessionEffect::None,
+        is_leaving: false,
+    };
+
+    pub(super) fn note_sent(&mut self, facts: &Facts) {
+        self.is_visible |= facts.marks;
+        self.most = self.most.max(facts.leaves);
+    }
+
+    /// Reports whether a text has shown that it leaves something which the user would miss in another session.
+    pub(super) fn is_visible(&self) -> bool {
+        self.is_visible
+    }
+
+    /// Returns the most that a statement may have left.
+    pub(super) fn most(&self) -> SessionEffect {
+        self.most
+    }
+
+    /// Records that they were undone, or are accepted for every user.
+    pub(super) fn clear(&mut self) {
+        (self.is_visible, self.most) = (false, SessionEffect::None);
+    }
+
+    /// Reports whether the session has sent the BEGIN with which it leaves a pooler.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
+    pub(super) fn note_leaving(&mut self) {
+        self.is_leaving = true;
+    }
+}
