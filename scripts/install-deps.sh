@@ -87,6 +87,13 @@ need_test_servers() {
     need_pgbouncer
 }
 
+need_shells() {
+    # They read the completions and the manual page of the program.
+    has fish || need fish fish
+    has zsh || need zsh zsh
+    has groff || need groff groff-base
+}
+
 need_libpq() {
     # Opened at run time, by the benchmark that is run beside it.
     ldconfig -p 2>/dev/null | grep -F libpq.so.5 >/dev/null || need "libpq (libpq.so.5)" libpq5
@@ -322,6 +329,7 @@ go)
     ;;
 rust)
     need_compiler
+    need_shells
     need_libdqlite
     need_test_servers
     need_component fmt rustfmt
@@ -357,6 +365,7 @@ libraries)
     ;;
 test | all)
     need_engine
+    need_shells
     need_go
     need_networks
     need_libdqlite
