@@ -53,6 +53,7 @@ pub fn response(data: &[u8]) {
         return;
     };
     let header = Header::decode(header);
+    let _ = crate::dqlite::copies::pages::read_dump(&mut &*body, &mut |_, _| Ok(()));
     for (version, cluster_format) in [(VERSION, 0), (VERSION, 1), (VERSION_LEGACY, 2)] {
         let context = Context {
             version,
@@ -197,6 +198,7 @@ pub fn host_message(data: &[u8]) {
 /// Reads bytes as a segment, a snapshot and the metadata of a node.
 pub fn node_log(data: &[u8]) {
     crate::embedded::node::read_as_any_file(data);
+    crate::embedded::node::copy::replay_as_any_file(data);
 }
 
 /// Parses a text as the file of a node store.

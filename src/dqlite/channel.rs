@@ -318,6 +318,11 @@ impl Channel {
         !self.is_rows() || is_last_part(self.body())
     }
 
+    /// Returns the type tag of the last response.
+    pub(super) fn kind(&self) -> u8 {
+        self.header.kind
+    }
+
     /// Reports whether the last response is a failure.
     pub(crate) fn is_failure(&self) -> bool {
         self.header.kind == RESPONSE_FAILURE

@@ -396,6 +396,35 @@ impl ClusterClient {
         dumped.map_err(as_not_sent)
     }
 
+    /// Runs `first`, which must change nothing, on a new connection to the leader. Returns the connection too.
+    pub(super) fn on_leader<R>(
+        &self,
+        first: impl Fn(&mut Channel, &Call<'_>) -> Result<R>,
+    ) -> Result<(String, Channel, R)> {
+        let run = |address: &str, mut channel, call: &Call<'_>| match first(&mut channel, call) {
+            Ok(result) => Ok((address.to_owned(), channel, result)),
+            Err(error) => Err(as_not_sent(error).with_node(address)),
+        };
+        if let Some(node) = &self.only {
+            return run(&node.address, self.dial(&node.address)?, &self.call());
+        }
+        self.retry(|backend, call| {
+            let (leader, channel) = backend.leader_channel(NO_POOL, call)?;
+            run(&leader, channel, call)
+        })
+    }
+
+    /// Opens a new connection to the node at `address`.
+    pub(super) fn dial(&self, address: &str) -> Result<Channel> {
+        let dialled = self.backend()?.prober().dial(address, &self.call());
+        dialled.map_err(|error| error.with_node(address))
+    }
+
+    /// Returns the name of the database of the connection string.
+    pub(super) fn own_database(&self) -> &str {
+        &self.config.name
+    }
+
     /// Runs an operation on a connection to the node at `address`, whatever its state.
     fn on_node<R>(
         &self,

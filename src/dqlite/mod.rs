@@ -4,6 +4,9 @@ pub(crate) mod backend;
 pub(crate) mod channel;
 mod cluster;
 mod confirmation;
+// For the program `quorate` alone.
+#[doc(hidden)]
+pub mod copies;
 mod leader;
 mod outcome;
 pub(crate) mod probe;

@@ -18,6 +18,7 @@ use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
 use crate::error::{Outcome, Result};
+use crate::sql::TransactionMode;
 
 /// The size of the largest file that is restored in one transaction, in bytes.
 const SMALL: i64 = 4 << 20;
@@ -86,6 +87,14 @@ impl ClusterClient {
         // The data is committed from here on, so an error while the pool closes is not an error of this call.
         transaction.commit()?;
         Ok(copy.done)
+    }
+
+    /// Reports whether the database `name` is new or empty. For the program `quorate` alone.
+    #[doc(hidden)]
+    pub fn can_restore(&self, name: &str) -> Result<bool> {
+        let mut config = self.config_of(name)?;
+        config.pool.exactly_once = false;
+        Pool::with_config(config)?.transaction(TransactionMode::Deferred, staging::is_empty)
     }
 }
 

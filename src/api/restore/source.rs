@@ -6,6 +6,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection as Sqlite, OpenFlags, Row};
 
 use crate::connection::batch::Batch;
+use crate::dqlite::copies::integrity::{broken, check_integrity};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::Value;
 
@@ -47,20 +48,11 @@ impl Source {
             database: opened.map_err(|error| broken(path, error))?,
             path: path.to_owned(),
         };
-        // Rows that break a CHECK are no damage: SQLite has stored them, and they are copied as they are.
         // All that follows is read in one transaction, while other programs may write.
-        let begun = source
-            .database
-            .execute_batch("PRAGMA ignore_check_constraints = ON; BEGIN");
+        let begun = source.database.execute_batch("BEGIN");
         begun.map_err(|error| broken(path, error))?;
-        let found: Vec<String> = source.select("PRAGMA integrity_check(1)", |row| row.get(0))?;
-        match found.first() {
-            Some(found) if found != "ok" => Err(Error::new(
-                ErrorKind::Store,
-                format!("the database {} is damaged: {found}", path.display()),
-            )),
-            _ => Ok(source),
-        }
+        check_integrity(&source.database, path)?;
+        Ok(source)
     }
 
     /// Returns the number of rows in all tables that are not virtual.
@@ -263,10 +255,4 @@ pub(super) fn quoted(name: &str) -> String {
 /// Quotes a text for SQL.
 fn text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
-}
-
-/// Returns the error of a file that SQLite cannot use.
-fn broken(path: &Path, error: rusqlite::Error) -> Error {
-    let message = format!("{}: {error}", path.display());
-    Error::new(ErrorKind::Store, message).with_source(error)
 }

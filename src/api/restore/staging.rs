@@ -173,8 +173,8 @@ pub(super) fn begin(connection: &mut Connection) -> Result<Transaction<'_>> {
     connection.begin(TransactionMode::Immediate)
 }
 
-/// Fails unless the database is empty, apart from what an interrupted restore has left, which is removed.
-pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> {
+/// Reports whether the database is empty, apart from what an interrupted restore has left.
+pub(super) fn is_empty(target: &mut Transaction<'_>) -> Result<bool> {
     let is_interrupted = progress(target)?.is_some();
     // SQLite's own tables cannot be dropped. The table of receipts is all that a program leaves which drops its own.
     let sql = format!(
@@ -182,7 +182,12 @@ pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> 
          AND NOT (? AND {IS_STAGED})"
     );
     let (objects,): (i64,) = target.query_row(sql, (is_interrupted,))?;
-    if objects > 0 {
+    Ok(objects == 0)
+}
+
+/// Fails unless the database [is empty](is_empty), and removes what is left in it.
+pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> {
+    if !is_empty(target)? {
         let text = format!("the database {database} is not empty: restore into a new one");
         return Err(Error::new(ErrorKind::Misuse, text));
     }

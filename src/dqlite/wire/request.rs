@@ -11,7 +11,7 @@ use crate::dqlite::wire::error::{Message, Place, Problem, WireError};
 use crate::dqlite::wire::frame::{Writer, frame};
 use crate::dqlite::wire::{
     PARAMS_SCHEMA_U8, PARAMS_SCHEMA_U32, REQUEST_ADD, REQUEST_ASSIGN, REQUEST_CLIENT,
-    REQUEST_CLUSTER, REQUEST_DESCRIBE, REQUEST_DUMP, REQUEST_EXEC, REQUEST_EXEC_SQL,
+    REQUEST_CLUSTER, REQUEST_COPY, REQUEST_DESCRIBE, REQUEST_DUMP, REQUEST_EXEC, REQUEST_EXEC_SQL,
     REQUEST_FINALIZE, REQUEST_INTERRUPT, REQUEST_LEADER, REQUEST_OPEN, REQUEST_PREPARE,
     REQUEST_QUERY, REQUEST_QUERY_SQL, REQUEST_REMOVE, REQUEST_TRANSFER, REQUEST_WEIGHT, TYPE_BLOB,
     TYPE_BOOL, TYPE_FLOAT, TYPE_INT, TYPE_ISO_8601, TYPE_NULL, TYPE_TEXT,
@@ -77,6 +77,13 @@ pub(crate) enum Request<'a> {
     Describe { format: u64 },
     /// Sets the node's weight; returns EMPTY.
     Weight { weight: u64 },
+    /// Asks this project's libdqlite about its copies of the databases; `dqlite/copies/engine` has the answers.
+    Copy {
+        action: u64,
+        first: u64,
+        count: u64,
+        name: &'a str,
+    },
 }
 
 /// Returns the name of a request's type tag for error messages.
@@ -100,6 +107,7 @@ pub(crate) fn kind_name(kind: u8) -> &'static str {
         REQUEST_TRANSFER => "TRANSFER",
         REQUEST_DESCRIBE => "DESCRIBE",
         REQUEST_WEIGHT => "WEIGHT",
+        REQUEST_COPY => "COPY",
         _ => "of unknown type",
     }
 }
@@ -126,6 +134,7 @@ impl Request<'_> {
             Request::Transfer { .. } => REQUEST_TRANSFER,
             Request::Describe { .. } => REQUEST_DESCRIBE,
             Request::Weight { .. } => REQUEST_WEIGHT,
+            Request::Copy { .. } => REQUEST_COPY,
         }
     }
 
@@ -191,6 +200,17 @@ impl Request<'_> {
                 Request::Dump { name } => writer.text(Place::Field("name"), name)?,
                 Request::Cluster { format } | Request::Describe { format } => writer.u64(format),
                 Request::Weight { weight } => writer.u64(weight),
+                Request::Copy {
+                    action,
+                    first,
+                    count,
+                    name,
+                } => {
+                    [action, first, count]
+                        .into_iter()
+                        .for_each(|word| writer.u64(word));
+                    writer.text(Place::Field("name"), name)?;
+                }
             }
             Ok(())
         })

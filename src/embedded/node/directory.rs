@@ -255,7 +255,7 @@ fn failed(what: &str, path: &Path, error: io::Error) -> Error {
 
 /// Returns the process that holds the lock of a directory, if the kernel tells it. `/proc/locks` names the file by
 /// device and inode.
-fn holder(path: &Path) -> Option<u32> {
+pub(super) fn holder(path: &Path) -> Option<u32> {
     let directory = fs::metadata(path).ok()?;
     let device = directory.dev() as rustix::fs::Dev;
     let file = format!(

@@ -58,6 +58,9 @@
 mod address;
 mod bounded;
 mod builder;
+// For the program `quorate` alone.
+#[doc(hidden)]
+pub mod copy;
 pub(crate) mod daemon;
 mod directory;
 mod election;

@@ -3,12 +3,13 @@
 //! Sources: `uv_encoding.c`, `uv_metadata.c`, `uv_segment.c` and `uv_snapshot.c` of raft 0.15 and of dqlite 1.18.6, and
 //! dqlite's `fsm.c`. All numbers are little endian, and every batch begins at a multiple of 8 bytes.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 use crc::{Algorithm, Crc, Table};
 use lz4_flex::frame::FrameDecoder;
 
+use crate::dqlite::copies::pages::{read_text, read_word};
 use crate::node_store::{NodeInfo, NodeRole};
 
 /// The number of the format, with which segments, metadata and uncompressed snapshots begin.
@@ -18,7 +19,7 @@ pub(crate) const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// The type of an entry that changes the members. Commands are 1, and barriers 2.
 const CHANGE: u8 = 3;
 /// The size of the head of an entry: the term, the type, three unused bytes, and the size.
-const HEAD: usize = 16;
+pub(super) const HEAD: usize = 16;
 /// The roles, by raft's numbers for them.
 const ROLES: [NodeRole; 3] = [NodeRole::StandBy, NodeRole::Voter, NodeRole::Spare];
 
@@ -154,14 +155,27 @@ pub(crate) fn snapshot_members(meta: &[u8]) -> Option<Vec<NodeInfo>> {
     (CHECKSUM.checksum(covered.get(..16 + length)?) == checksum).then(|| decode_members(members))?
 }
 
-/// Reports whether a snapshot is whole. One that is not compressed has no checksum, so only a cut is noticed.
-pub(crate) fn is_whole_snapshot(snapshot: &[u8]) -> bool {
-    if !snapshot.starts_with(&LZ4) {
-        return skip_databases(snapshot).is_some();
-    }
-    // The decoder takes the end of its input for the end of the frame, unless it is an error.
-    let mut decoder = FrameDecoder::new(snapshot.chain(Cut));
-    io::copy(&mut decoder, &mut io::sink()).is_ok() && decoder.get_ref().get_ref().0.is_empty()
+/// Reports whether a snapshot is whole. One that is not compressed has no checksum, so only a cut is noticed. Fails if the
+/// system cannot read it.
+pub(crate) fn is_whole_snapshot(mut snapshot: impl BufRead) -> io::Result<bool> {
+    let read = match snapshot.fill_buf()?.starts_with(&LZ4) {
+        true => {
+            // The decoder takes the end of its input for the end of the frame, unless it is an error.
+            let mut decoder = FrameDecoder::new(snapshot.by_ref().chain(Cut));
+            let decoded = io::copy(&mut decoder, &mut io::sink());
+            drop(decoder);
+            decoded.and_then(|_| Ok(snapshot.fill_buf()?.is_empty()))
+        }
+        false => each_database(&mut snapshot, |_, sizes, files| {
+            let size = sizes[0].saturating_add(sizes[1]);
+            match io::copy(&mut files.take(size), &mut io::sink())? == size {
+                true => Ok(()),
+                false => Err(io::ErrorKind::UnexpectedEof.into()),
+            }
+        })
+        .map(|()| true),
+    };
+    read.or_else(|error| error.raw_os_error().map_or(Ok(false), |_| Err(error)))
 }
 
 /// A reader that fails.
@@ -173,16 +187,24 @@ impl Read for Cut {
     }
 }
 
-/// Walks over the databases of a snapshot. Each one is a name, the sizes of its two files, and the files.
-fn skip_databases(snapshot: &[u8]) -> Option<()> {
-    let mut rest = snapshot.strip_prefix(&FORMAT)?;
-    for _ in 0..take_u64(&mut rest)? {
-        let name = rest.iter().position(|byte| *byte == 0)? + 1;
-        take(&mut rest, name.next_multiple_of(8))?;
-        let size = take_u64(&mut rest)?.checked_add(take_u64(&mut rest)?)?;
-        take(&mut rest, usize::try_from(size).ok()?)?;
+/// Walks over the databases of a snapshot that is not compressed. Each one is a name, the sizes of its two files, and the
+/// files, which `read` has to consume.
+pub(crate) fn each_database(
+    snapshot: &mut dyn Read,
+    mut read: impl FnMut(&[u8], [u64; 2], &mut dyn Read) -> io::Result<()>,
+) -> io::Result<()> {
+    if read_word(snapshot)?.to_le_bytes() != FORMAT {
+        return Err(io::ErrorKind::InvalidData.into());
     }
-    Some(())
+    for _ in 0..read_word(snapshot)? {
+        let name = read_text(snapshot)?;
+        read(
+            &name,
+            [read_word(snapshot)?, read_word(snapshot)?],
+            snapshot,
+        )?;
+    }
+    Ok(())
 }
 
 /// The content of `metadata1` or `metadata2`. The one with the greater version counts. It has no checksum.
@@ -230,7 +252,7 @@ pub(crate) fn read_as_any_file(file: &[u8]) {
         end = run.bytes.end;
     }
     let _ = (snapshot_members(file), Metadata::decode(file));
-    is_whole_snapshot(file);
+    assert!(is_whole_snapshot(file).is_ok());
 }
 
 #[cfg(test)]
@@ -279,9 +301,9 @@ mod tests {
         let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
         encoder.write_all(&plain).unwrap();
         for snapshot in [encoder.finish().unwrap(), plain] {
-            assert!(is_whole_snapshot(&snapshot));
+            assert!(is_whole_snapshot(&snapshot[..]).unwrap());
             for length in 0..snapshot.len() {
-                assert!(!is_whole_snapshot(&snapshot[..length]), "{length}");
+                assert!(!is_whole_snapshot(&snapshot[..length]).unwrap(), "{length}");
             }
         }
     }

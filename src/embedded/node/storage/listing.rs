@@ -1,7 +1,7 @@
 //! The files of a log, by their names, and the record of how far the log has reached.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, BufReader, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -92,6 +92,16 @@ pub(crate) fn read(directory: &Path, name: &str) -> Result<Vec<u8>> {
     match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         read => read.map_err(|error| unreadable(&path, error)),
+    }
+}
+
+/// Opens a file that may be too large for [`read`]. Returns `None` if it is missing or empty.
+pub(crate) fn open(directory: &Path, name: &str) -> Result<Option<BufReader<fs::File>>> {
+    let path = directory.join(name);
+    match fs::File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file))) {
+        Ok((size, file)) => Ok((size > 0).then(|| BufReader::with_capacity(1 << 16, file))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(unreadable(&path, error)),
     }
 }
 

@@ -8,9 +8,11 @@
 //! | `format` | the layout of the files, without I/O |
 //! | `listing` | the files of a directory, by their names |
 //! | `survey` | what is damaged, and what is whole |
+//! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
 
 pub(crate) mod format;
 pub(super) mod listing;
 pub(super) mod repair;
+pub(crate) mod replay;
 pub(super) mod survey;

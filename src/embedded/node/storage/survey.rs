@@ -6,7 +6,7 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::embedded::node::files::unrecognised;
+use crate::embedded::node::files::{unreadable, unrecognised};
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
@@ -150,11 +150,11 @@ impl Survey {
         let mut incomplete = Vec::new();
         for snapshot in self.listing.snapshots.iter().rev() {
             let [data_name, meta_name] = snapshot.names();
-            let data = read(directory, &data_name)?;
-            if data.is_empty() {
+            let Some(data) = listing::open(directory, &data_name)? else {
                 incomplete.push(Damage::new(data_name, "is missing or empty"));
                 continue;
-            }
+            };
+            let failed = |error| unreadable(&directory.join(&data_name), error);
             if !directory.join(&meta_name).exists() {
                 incomplete.push(Damage::new(meta_name, "is missing"));
                 continue;
@@ -163,7 +163,7 @@ impl Survey {
             let fault = "is cut short or has a wrong checksum";
             match format::snapshot_members(&read(directory, &meta_name)?) {
                 None => self.damage.push(Damage::new(meta_name, fault)),
-                Some(_) if !format::is_whole_snapshot(&data) => {
+                Some(_) if !format::is_whole_snapshot(data).map_err(failed)? => {
                     self.damage.push(Damage::new(data_name, fault));
                 }
                 Some(members) => {

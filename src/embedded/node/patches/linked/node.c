@@ -53,6 +53,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
+	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
@@ -69,6 +70,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_lease_end(patches);
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = NULL;
+	quorate_copies_end(patches);
 	free(patches);
 }
 

@@ -85,6 +85,10 @@ struct patches {
 	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
+	/* copies.c: the copies that clients read, and the functions of raft_fsm that were replaced. */
+	struct pin *pins;
+	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
+	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
@@ -123,6 +127,12 @@ enum hold quorate_lease_hold(struct patches *patches, const struct request_call 
 void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
 void quorate_lease_begin(struct patches *patches);
 void quorate_lease_end(struct patches *patches);
+
+/* copies.c. The first returns false unless it has answered the request. */
+bool quorate_copies_handle(const struct request_call *call);
+void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
+void quorate_copies_begin(struct patches *patches);
+void quorate_copies_end(struct patches *patches);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);

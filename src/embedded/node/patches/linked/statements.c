@@ -86,6 +86,9 @@ void quorate_run_statement(struct client *client)
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
+	if (quorate_copies_handle(call)) {
+		return 0;
+	}
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
@@ -122,6 +125,7 @@ void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
 	struct patches *patches = quorate_patches_of(gateway->raft->io);
 	if (patches != NULL) {
 		quorate_lease_forget(patches, gateway);
+		quorate_copies_forget(patches, gateway);
 	}
 	if (patches != NULL && gateway->req != NULL) {
 		shutdown(socket_of(gateway), SHUT_RDWR);

@@ -4,6 +4,7 @@
 
 pub(super) mod clock;
 mod columns;
+mod databases;
 pub(super) mod failed_writes;
 mod finalize;
 #[cfg_attr(not(target_os = "linux"), path = "no_imports.rs")]

@@ -18,6 +18,7 @@ use rustix::event::{PollFd, Timespec, poll};
 use rustix::net::{Shutdown, shutdown};
 
 use crate::embedded::linux::PEER_HAS_CLOSED;
+use crate::embedded::node::patches::system::databases;
 use crate::embedded::node::patches::system::imports::{Object, imported};
 use crate::embedded::node::version::Version;
 use crate::lock::Mutex;
@@ -96,6 +97,7 @@ pub(super) fn install(
             version: CString::new(format!("{major}.{minor}.{release}"))?,
         };
         FUNCTIONS.get_or_init(|| functions);
+        databases::install(library)?;
         object.replace(c"uv_read_stop", read_stop as *const ())?;
         object.replace(c"sqlite3_open_v2", open as *const ())?;
         if version >= (1, 18, 3) {
@@ -130,6 +132,9 @@ unsafe extern "C" fn open(
     // SAFETY: these are the arguments of the original, which gives a connection if it succeeds.
     unsafe {
         let code = (sqlite.open)(name, place, flags, file_system);
+        if code == 0 {
+            databases::note(*place, name, file_system);
+        }
         if let (0, Some(socket)) = (code, LAST_READ.get()) {
             let db = *place;
             SOCKETS.get().lock().insert(db.addr(), socket);

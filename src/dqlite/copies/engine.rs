@@ -1,0 +1,152 @@
+//! The request COPY of this project's libdqlite (`embedded/node/patches/linked/copies.c`).
+//!
+//! | action | answer |
+//! | --- | --- |
+//! | `STATE` | the last entry that is applied, the last one on disk, the term, and the names of the databases |
+//! | `PIN` | the number and the size of the pages of a database, which the connection can read from now on as they are now |
+//! | `PAGES` | `count` pages from the index `first` |
+//! | `DIGESTS` | a word for each of these pages |
+
+use std::io;
+use std::ops::Range;
+
+use crate::dqlite::copies::link::{Link, text};
+use crate::dqlite::copies::pages::{self, Sink, invalid, read_text, read_word, unwrapped};
+use crate::dqlite::wire::request::Request;
+use crate::dqlite::wire::{REQUEST_COPY, WORD};
+use crate::error::{ErrorKind, Result};
+
+const STATE: u64 = 0;
+const PIN: u64 = 1;
+const PAGES: u64 = 2;
+const DIGESTS: u64 = 3;
+
+/// The number of pages of one request.
+const STEP: u32 = 512;
+
+/// The digest of a page that was written between the pin and the first request for digests. All others are odd.
+pub(super) const WRITTEN: u64 = 0;
+
+pub(super) struct State {
+    pub(super) applied: u64,
+    pub(super) stored: u64,
+    pub(super) term: u64,
+    pub(super) names: Vec<String>,
+}
+
+/// A database that a connection has pinned.
+pub(super) struct Pin {
+    pub(super) pages: u32,
+    page_size: usize,
+}
+
+impl Pin {
+    /// Returns the indexes of the pages, as many at a time as one request is for.
+    pub(super) fn steps(&self) -> impl Iterator<Item = Range<u32>> + use<> {
+        let pages = self.pages;
+        let step = move |first: u32| first..first.saturating_add(STEP).min(pages);
+        (0..pages).step_by(STEP as usize).map(step)
+    }
+}
+
+fn ask<R>(
+    link: &mut Link,
+    (action, name): (u64, &str),
+    pages: Range<u32>,
+    read: impl FnOnce(&mut &[u8]) -> io::Result<R>,
+) -> Result<R> {
+    let (first, count) = (pages.start.into(), pages.len() as u64);
+    link.run(|channel, call| {
+        channel.request(
+            &Request::Copy {
+                action,
+                first,
+                count,
+                name,
+            },
+            call,
+        )?;
+        if channel.kind() != REQUEST_COPY {
+            return Err(channel.unexpected("COPY"));
+        }
+        let read = read(&mut channel.body());
+        read.map_err(|error| {
+            unwrapped(
+                error,
+                ErrorKind::Protocol,
+                "the answer to COPY cannot be read",
+            )
+        })
+    })
+}
+
+/// Returns `None` if the node runs another libdqlite.
+pub(super) fn state(link: &mut Link) -> Result<Option<State>> {
+    if !link.channel.has_own_engine() {
+        return Ok(None);
+    }
+    ask(link, (STATE, ""), 0..0, |body| {
+        let (applied, stored, term) = (read_word(body)?, read_word(body)?, read_word(body)?);
+        let mut names = Vec::new();
+        while !body.is_empty() {
+            names.push(text(read_text(body)?).map_err(io::Error::other)?);
+        }
+        Ok(Some(State {
+            applied,
+            stored,
+            term,
+            names,
+        }))
+    })
+}
+
+/// A database that the node does not have has no pages.
+pub(super) fn pin(link: &mut Link, name: &str) -> Result<Pin> {
+    ask(link, (PIN, name), 0..0, |body| {
+        Ok(match read_word(body)? {
+            0 => Pin {
+                pages: 0,
+                page_size: 0,
+            },
+            pages => Pin {
+                pages: pages::page_number(pages)?,
+                page_size: pages::page_size(read_word(body)?)?,
+            },
+        })
+    })
+}
+
+fn check_size(body: &[u8], size: usize) -> io::Result<()> {
+    match body.len() == size {
+        true => Ok(()),
+        false => Err(invalid("it is not for the pages that were asked for")),
+    }
+}
+
+/// Returns the digests of pinned pages.
+pub(super) fn digests(link: &mut Link, pages: Range<u32>) -> Result<Vec<u64>> {
+    if pages.is_empty() {
+        return Ok(Vec::new());
+    }
+    ask(link, (DIGESTS, ""), pages.clone(), |body| {
+        check_size(body, pages.len() * WORD)?;
+        pages.map(|_| read_word(body)).collect()
+    })
+}
+
+/// Passes the pages of a database of about `size` bytes to `sink`, whichever libdqlite the node runs.
+pub(super) fn read_any(link: &mut Link, name: &str, size: u64, sink: Sink<'_>) -> Result<()> {
+    if !link.channel.has_own_engine() {
+        return link.dump(name, size, sink);
+    }
+    let pin = pin(link, name)?;
+    for step in pin.steps() {
+        ask(link, (PAGES, ""), step.clone(), |body| {
+            check_size(body, step.len() * pin.page_size)?;
+            let mut pages = step.zip(body.chunks(pin.page_size));
+            let taken = pages.try_for_each(|(index, page)| sink(index + 1, page));
+            taken.map_err(io::Error::other)
+        })?;
+    }
+    Ok(())
+}

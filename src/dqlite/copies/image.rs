@@ -1,0 +1,94 @@
+//! An SQLite file that is written page by page, in any order.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use crate::dqlite::copies::pages::{HEADER, invalid, page_count_in, page_size_in};
+use crate::error::{Error, ErrorKind, Result};
+
+/// The place of the two bytes in the header that are 2 for a database with a write-ahead log, and 1 for one without.
+const JOURNAL_MODE: u64 = 18;
+
+pub(crate) struct Image {
+    path: PathBuf,
+    file: File,
+}
+
+impl Image {
+    /// Creates a file that only its owner can read. Fails if it exists.
+    pub(crate) fn create(path: &Path) -> Result<Image> {
+        Image::open_file(path, true)
+    }
+
+    /// Opens the file of an image that was dropped before it was finished.
+    pub(crate) fn reopen(path: &Path) -> Result<Image> {
+        Image::open_file(path, false)
+    }
+
+    fn open_file(path: &Path, is_new: bool) -> Result<Image> {
+        let mut options = File::options();
+        options
+            .read(true)
+            .write(true)
+            .create_new(is_new)
+            .mode(0o600);
+        let file = options.open(path).map_err(|error| failed(path, error))?;
+        let path = path.to_owned();
+        Ok(Image { path, file })
+    }
+
+    /// Writes the page `number`, which is not 0.
+    pub(crate) fn put(&self, number: u32, page: &[u8]) -> Result<()> {
+        let offset = u64::from(number.saturating_sub(1)) * page.len() as u64;
+        let written = self.file.write_all_at(page, offset);
+        written.map_err(|error| failed(&self.path, error))
+    }
+
+    /// Cuts off the pages that the database has given up, and makes it one that needs no other file, and so can be read on
+    /// read-only media. Returns false, and removes the file, if the database is deleted or has no page.
+    pub(crate) fn finish(self) -> Result<bool> {
+        let finish = || {
+            let written = self.file.metadata()?.len();
+            let mut header = [0; HEADER];
+            if written > 0 {
+                self.file.read_exact_at(&mut header, 0)?;
+            }
+            let size = match page_count_in(&header) {
+                0 if written == 0 || header.starts_with(b"SQLite format 3\0") => return Ok(false),
+                count => u64::from(count) * page_size_in(&header)? as u64,
+            };
+            if size > written || size == 0 {
+                return Err(invalid("the node lacks pages of the database"));
+            }
+            self.file.set_len(size)?;
+            self.file.write_all_at(&[1, 1], JOURNAL_MODE)?;
+            self.file.sync_all().map(|()| true)
+        };
+        match finish().map_err(|error| failed(&self.path, error))? {
+            true => Ok(true),
+            false => self.remove().map(|()| false),
+        }
+    }
+
+    /// Works like [`finish`](Image::finish), for a database that is known to have pages.
+    pub(crate) fn finish_existing(self, name: &str) -> Result<()> {
+        let message = format!(
+            "the node has sent no page of the database {name}, which may have been deleted meanwhile"
+        );
+        match self.finish()? {
+            true => Ok(()),
+            false => Err(Error::new(ErrorKind::Database, message)),
+        }
+    }
+
+    pub(crate) fn remove(self) -> Result<()> {
+        fs::remove_file(&self.path).map_err(|error| failed(&self.path, error))
+    }
+}
+
+fn failed(path: &Path, error: io::Error) -> Error {
+    let message = format!("cannot write {}: {error}", path.display());
+    Error::new(ErrorKind::Store, message).with_source(error)
+}

@@ -1,0 +1,116 @@
+//! Copies of databases, in constant memory: for `quorate backup`, `dump` and `check`.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `pages` | the layout of a dump, a database and its write-ahead log |
+//! | `image` | the SQLite file that pages are written to |
+//! | `integrity` | SQLite's check of such a file |
+//! | `link` | a connection to a node, and what every node answers |
+//! | `engine` | what only this project's libdqlite answers |
+//! | `compare` | whether two nodes have the same copy |
+
+mod compare;
+mod engine;
+pub(crate) mod image;
+#[cfg(feature = "sqlite-store")]
+pub(crate) mod integrity;
+mod link;
+pub(crate) mod pages;
+
+use std::path::Path;
+use std::time::Duration;
+
+pub use crate::dqlite::copies::compare::{Comparison, Lag};
+#[cfg(feature = "sqlite-store")]
+pub use crate::dqlite::copies::integrity::{Verified, verify};
+
+use crate::dqlite::cluster::ClusterClient;
+use crate::dqlite::copies::image::Image;
+use crate::dqlite::copies::link::Link;
+use crate::error::{ErrorKind, Result};
+
+/// How often a copy is begun, if its node is lost meanwhile.
+const ATTEMPTS: u32 = 3;
+
+/// The databases of a cluster. The client's timeout holds for finding the leader, and not for a whole call.
+pub struct Copies {
+    client: ClusterClient,
+    patience: Duration,
+}
+
+impl Copies {
+    /// `patience` is the longest time for which a node may send nothing.
+    pub fn new(client: ClusterClient, patience: Duration) -> Copies {
+        Copies { client, patience }
+    }
+
+    /// Connects to the leader, and has it apply its whole log. Returns the size of the database `name` too.
+    fn open(&self, name: &str) -> Result<(Link, Option<u64>)> {
+        Link::to_leader(&self.client, name, self.patience)
+    }
+
+    /// Returns the names of the databases in order, among them empty ones, or `None` if the leader cannot tell them.
+    pub fn names(&self) -> Result<Option<Vec<String>>> {
+        let (mut leader, _) = self.open(self.client.own_database())?;
+        let mut names = match engine::state(&mut leader)? {
+            Some(state) => Some(state.names),
+            None => leader.opened_names()?,
+        };
+        names.iter_mut().for_each(|names| names.sort_unstable());
+        Ok(names)
+    }
+
+    /// Returns the size of a database in bytes, or `None` if nothing was ever written to it.
+    pub fn size(&self, name: &str) -> Result<Option<u64>> {
+        Ok(self.open(name)?.1)
+    }
+
+    /// Writes the database to the new file `path`, as it is at one moment during the call. `progress` gets the bytes so far,
+    /// and about how many there are. Returns false, and makes no file, if nothing was ever written to the database.
+    pub fn save(
+        &self,
+        name: &str,
+        path: &Path,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<bool> {
+        let mut attempts = 0;
+        loop {
+            let (mut leader, Some(size)) = self.open(name)? else {
+                return Ok(false);
+            };
+            let image = Image::create(path)?;
+            let mut done = 0;
+            let read = engine::read_any(&mut leader, name, size, &mut |number, page| {
+                done += page.len() as u64;
+                progress(done, size.max(done));
+                image.put(number, page)
+            });
+            attempts += 1;
+            match read {
+                Ok(()) => return image.finish_existing(name).map(|()| true),
+                Err(error) if error.kind() == ErrorKind::Disconnected && attempts < ATTEMPTS => {
+                    image.remove()?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Returns how far the node at `address` is behind the leader, after it had `settle` to catch up, and longer while it
+    /// advances. Returns `None` unless both run this project's libdqlite.
+    pub fn lag(&self, address: &str, settle: Duration) -> Result<Option<Lag>> {
+        let (mut leader, _) = self.open(self.client.own_database())?;
+        let mut node = Link::to(&self.client, address, self.patience)?;
+        compare::lag(&mut leader, &mut node, settle)
+    }
+
+    /// Compares the leader's copy of a database with that of the node at `address`, which has `settle` to catch up.
+    pub fn compare(&self, name: &str, address: &str, settle: Duration) -> Result<Comparison> {
+        let (mut leader, size) = self.open(name)?;
+        let mut node = Link::to(&self.client, address, self.patience)?;
+        match size {
+            Some(size) => compare::copies(&mut leader, &mut node, name, size, settle),
+            None => Ok(Comparison::Equal { written: 0 }),
+        }
+    }
+}

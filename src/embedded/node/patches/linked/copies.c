@@ -1,0 +1,270 @@
+/* A request of our own, COPY: the names of a node's databases, and a copy of one in parts. src/dqlite/copies/engine.rs is its client.
+ *
+ * dqlite tells no names. It answers DUMP by copying the whole database on its loop, into a buffer whose size overflows above
+ * 2 GiB. Here a connection pins the pages of one moment, as raft does for a snapshot, and asks for a few of them at a time.
+ * A pin delays the checkpoints of its database, and nothing else. All of this runs on the node's loop. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "src/db.h"
+#include "src/protocol.h"
+#include "src/vfs.h"
+
+/* The type of the request, and of its answer. */
+#define COPY_MESSAGE 100
+
+enum action { STATE, PIN, PAGES, DIGESTS };
+
+/* The most pages of one answer. */
+#define MOST_PAGES 4096
+/* The milliseconds after which a pin that is not used is dropped. The WAL would grow for as long as its client hangs. */
+#define PIN_TIMEOUT 120000
+/* SQLite never writes the page at this offset, so dqlite may have none there. */
+#define LOCK_BYTE 0x40000000
+
+struct moment {
+	sqlite3 *connection;
+	struct vfsSnapshot snapshot;
+};
+
+struct pin {
+	/* Only compared: raft may have taken over the connection. */
+	const struct gateway *gateway;
+	/* dqlite frees it only after its last connection is closed. */
+	struct db *db;
+	/* The later one is the moment of the first request for digests. */
+	struct moment pinned, later;
+	uint64_t last_use;
+	struct pin *next;
+};
+
+static int hold(struct moment *moment, struct db *db)
+{
+	int code = db__open(db, &moment->connection);
+	if (code == SQLITE_OK && (code = VfsAcquireSnapshot(moment->connection, &moment->snapshot)) != SQLITE_OK) {
+		sqlite3_close(moment->connection);
+		moment->connection = NULL;
+	}
+	return code;
+}
+
+static void release(struct moment *moment)
+{
+	if (moment->connection != NULL) {
+		VfsReleaseSnapshot(moment->connection, &moment->snapshot);
+		sqlite3_close(moment->connection);
+	}
+}
+
+/* Drops the pin of `gateway`, and those whose last use was before `time`. */
+static void drop_pins(struct patches *patches, const struct gateway *gateway, uint64_t time)
+{
+	for (struct pin **place = &patches->pins; *place != NULL;) {
+		struct pin *pin = *place;
+		if (pin->gateway != gateway && pin->last_use >= time) {
+			place = &pin->next;
+			continue;
+		}
+		*place = pin->next;
+		release(&pin->later);
+		release(&pin->pinned);
+		free(pin);
+	}
+}
+
+/* Appends whole words, which are zeros if `bytes` is NULL. This and the following functions return a code of SQLite. */
+static int put(struct buffer *answer, const void *bytes, size_t size)
+{
+	size_t padded = (size + 7) / 8 * 8;
+	char *place = buffer__advance(answer, padded);
+	if (place == NULL) {
+		return SQLITE_NOMEM;
+	}
+	size_t copied = bytes == NULL ? 0 : size;
+	memcpy(place, bytes == NULL ? "" : bytes, copied);
+	memset(place + copied, 0, padded - copied);
+	return SQLITE_OK;
+}
+
+static int put_word(struct buffer *answer, uint64_t word)
+{
+	word = ByteFlipLe64(word);
+	return put(answer, &word, sizeof word);
+}
+
+static int put_words(struct buffer *answer, uint64_t first, uint64_t second)
+{
+	int code = put_word(answer, first);
+	return code != SQLITE_OK ? code : put_word(answer, second);
+}
+
+/* The last entry that is applied, the last one on disk, the term, and the names. */
+static int put_state(struct gateway *gateway, struct buffer *answer)
+{
+	int code = put_words(answer, gateway->raft->last_applied, gateway->raft->last_stored);
+	code = code != SQLITE_OK ? code : put_word(answer, gateway->raft->current_term);
+	queue *item;
+	QUEUE_FOREACH(item, &gateway->registry->dbs)
+	{
+		const char *name = QUEUE_DATA(item, struct db, queue)->filename;
+		/* dqlite takes such a name for a file of another database. */
+		if (code == SQLITE_OK && sqlite3_strglob("*-wal", name) != 0 && sqlite3_strglob("*-journal", name) != 0) {
+			code = put(answer, name, strlen(name) + 1);
+		}
+	}
+	return code;
+}
+
+/* The number of pages, and their size. A database that the node does not have has none. */
+static int pin_database(struct patches *patches, struct gateway *gateway, const char *name, struct buffer *answer)
+{
+	drop_pins(patches, gateway, 0);
+	struct db *db = registry__get(gateway->registry, name);
+	if (db == NULL) {
+		return put_words(answer, 0, 0);
+	}
+	struct pin *pin = calloc(1, sizeof *pin);
+	int code = pin == NULL ? SQLITE_NOMEM : hold(&pin->pinned, db);
+	if (code != SQLITE_OK) {
+		free(pin);
+		return code;
+	}
+	pin->gateway = gateway;
+	pin->db = db;
+	pin->last_use = uv_now(&patches->node->loop);
+	pin->next = patches->pins;
+	patches->pins = pin;
+	return put_words(answer, pin->pinned.snapshot.page_count, pin->pinned.snapshot.page_size);
+}
+
+static const void *page_of(const struct moment *moment, uint64_t index)
+{
+	const struct vfsSnapshot *snapshot = &moment->snapshot;
+	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
+}
+
+/* Returns an odd number, or 0 for a page that was written between the two moments. Without a checkpoint, each write of a page
+ * gives it a new address. */
+static uint64_t digest_of(const struct pin *pin, uint64_t index)
+{
+	const void *page = page_of(&pin->pinned, index);
+	if (page != page_of(&pin->later, index)) {
+		return 0;
+	}
+	return page == NULL ? 1 : XXH64(page, pin->pinned.snapshot.page_size, 0) | 1;
+}
+
+static int put_pages(struct patches *patches, struct gateway *gateway, enum action action, uint64_t first, uint64_t count,
+		     struct buffer *answer)
+{
+	struct pin *pin = patches->pins;
+	while (pin != NULL && pin->gateway != gateway) {
+		pin = pin->next;
+	}
+	if (pin == NULL) {
+		return SQLITE_ABORT;
+	}
+	pin->last_use = uv_now(&patches->node->loop);
+	const struct vfsSnapshot *snapshot = &pin->pinned.snapshot;
+	if (count == 0 || count > MOST_PAGES || first > snapshot->page_count || count > snapshot->page_count - first) {
+		return SQLITE_RANGE;
+	}
+	int code = SQLITE_OK;
+	if (action == DIGESTS && pin->later.connection == NULL) {
+		code = hold(&pin->later, pin->db);
+	}
+	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
+		code = action == DIGESTS ? put_word(answer, digest_of(pin, index))
+					 : put(answer, page_of(&pin->pinned, index), snapshot->page_size);
+	}
+	return code;
+}
+
+static int run(struct patches *patches, struct gateway *gateway, struct cursor *request, struct buffer *answer)
+{
+	uint64_t action, first, count;
+	/* A name follows the three numbers. */
+	if (uint64__decode(request, &action) != 0 || uint64__decode(request, &first) != 0 || uint64__decode(request, &count) != 0 ||
+	    request->cap == 0 || request->p[request->cap - 1] != '\0') {
+		return SQLITE_MISUSE;
+	}
+	switch (action) {
+	case STATE:
+		return put_state(gateway, answer);
+	case PIN:
+		return pin_database(patches, gateway, request->p, answer);
+	case PAGES:
+	case DIGESTS:
+		return put_pages(patches, gateway, (enum action)action, first, count, answer);
+	default:
+		return SQLITE_MISUSE;
+	}
+}
+
+bool quorate_copies_handle(const struct request_call *call)
+{
+	struct gateway *gateway = call->gateway;
+	struct handle *request = call->request;
+	struct buffer *answer = call->buffer;
+	struct patches *patches = call->type == COPY_MESSAGE ? quorate_patches_of(gateway->raft->io) : NULL;
+	if (patches == NULL || gateway->req != NULL || gateway->close_cb != NULL) {
+		return false;
+	}
+	request->schema = 0;
+	size_t start = answer->offset;
+	int code = run(patches, gateway, &request->cursor, answer);
+	if (code != SQLITE_OK) {
+		/* The buffer always has room for this. */
+		const char *text = code == SQLITE_ABORT ? "the node has dropped the copy" : sqlite3_errstr(code);
+		answer->offset = start;
+		put_word(answer, (uint64_t)code);
+		put(answer, text, strlen(text) + 1);
+	}
+	call->answer(request, code, code == SQLITE_OK ? COPY_MESSAGE : DQLITE_RESPONSE_FAILURE, 0);
+	return true;
+}
+
+void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
+{
+	drop_pins(patches, gateway, 0);
+}
+
+static struct patches *patches_of_fsm(struct raft_fsm *fsm)
+{
+	return CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->loop.data;
+}
+
+static int apply(struct raft_fsm *fsm, const struct raft_buffer *entry)
+{
+	struct patches *patches = patches_of_fsm(fsm);
+	uint64_t time = uv_now(&patches->node->loop);
+	drop_pins(patches, NULL, time < PIN_TIMEOUT ? 0 : time - PIN_TIMEOUT);
+	return patches->copies_apply(fsm, entry);
+}
+
+/* A follower could not install the leader's snapshot over a pinned database. */
+static int restore(struct raft_fsm *fsm, struct raft_buffer *snapshot)
+{
+	struct patches *patches = patches_of_fsm(fsm);
+	drop_pins(patches, NULL, UINT64_MAX);
+	return patches->copies_restore(fsm, snapshot);
+}
+
+void quorate_copies_begin(struct patches *patches)
+{
+	struct raft_fsm *fsm = &patches->node->raft_fsm;
+	patches->copies_apply = fsm->apply;
+	patches->copies_restore = fsm->restore;
+	fsm->apply = apply;
+	fsm->restore = restore;
+}
+
+void quorate_copies_end(struct patches *patches)
+{
+	drop_pins(patches, NULL, UINT64_MAX);
+	patches->node->raft_fsm.apply = patches->copies_apply;
+	patches->node->raft_fsm.restore = patches->copies_restore;
+}
