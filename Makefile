@@ -13,7 +13,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate 
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check check-released test-released directory-load bench bench-proofs fuzz install-deps
+.PHONY: help demo check check-released test-released directory-load bench bench-backup bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
@@ -40,6 +40,7 @@ help:
 	@echo "make directory-load  eight processes open a directory, write and close it, for a minute"
 	@echo "make bench         what the driver costs, beside a raw socket loop and beside libpq"
 	@echo "make bench-docs    measure the tables of docs/performance.md, or those of PARTS, and write them"
+	@echo "make bench-backup  a backup of 500 MB under writes, restored and compared: times and memory"
 	@echo "make bench-many-rows  many rows into a real Picodata (QUORATE_PICODATA), beside picodata-go and picopyn"
 	@echo "make bench-peers   this driver beside others in each language, one table; QUICK=1 takes a rough look"
 	@echo "make bench-wheel BESIDE=FILE  SELECTs and INSERTs with this wheel and its engine, beside another wheel"
@@ -95,6 +96,10 @@ bench: engine
 	cargo bench --bench dqlite
 	cargo bench --bench postgres
 	cargo bench --bench topology
+
+bench-backup: build
+	@scripts/install-deps.sh backup
+	python3 benches/backup.py target/release/quorate $(BACKUP)
 
 bench-proofs: bindings-prefix
 	@scripts/install-deps.sh bench

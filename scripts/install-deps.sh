@@ -94,6 +94,31 @@ need_shells() {
     has groff || need groff groff-base
 }
 
+need_judges() {
+    # Check the units of the Debian package, and the figures of `quorate check`. This package does not become the init system.
+    has systemd-analyze || need systemd-analyze systemd
+    has promtool || has apt-get || need promtool prometheus
+}
+
+# Debian's package is only unpacked, into target/promtool: to install it would start a server.
+make_promtool() {
+    folder=$(cd "$(dirname "$0")/.." && pwd)/target/promtool
+    has promtool || test -x "$folder/promtool" && return
+    echo "unpacking with apt-get, into target/promtool: promtool"
+    rm -rf "$folder"
+    mkdir -p "$folder"
+    # Later releases than Debian 12 have a package of its own for it.
+    download() {
+        (cd "$folder" && { apt-get -qq download promtool || apt-get -qq download prometheus; }) >"$folder/log" 2>&1
+    }
+    if ! download; then
+        if test "$(id -u)" = 0; then apt-get -qq update; else sudo apt-get -qq update; fi
+        download || { cat "$folder/log" >&2; exit 1; }
+    fi
+    dpkg-deb --fsys-tarfile "$folder"/*.deb | tar -x -C "$folder" --strip-components 3 ./usr/bin/promtool
+    rm "$folder"/*.deb "$folder/log"
+}
+
 need_libpq() {
     # Opened at run time, by the benchmark that is run beside it.
     ldconfig -p 2>/dev/null | grep -F libpq.so.5 >/dev/null || need "libpq (libpq.so.5)" libpq5
@@ -282,6 +307,11 @@ bench)
     need_postgres
     need_libpq
     ;;
+backup)
+    need_engine
+    has python3 || need python3 python3
+    [ -x /usr/bin/time ] || need "GNU time" time
+    ;;
 peers)
     need_go
     need_libpq
@@ -330,6 +360,7 @@ go)
 rust)
     need_compiler
     need_shells
+    need_judges
     need_libdqlite
     need_test_servers
     need_component fmt rustfmt
@@ -366,6 +397,7 @@ libraries)
 test | all)
     need_engine
     need_shells
+    need_judges
     need_go
     need_networks
     need_libdqlite
@@ -377,7 +409,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
     exit 2
     ;;
 esac
@@ -386,6 +418,7 @@ after_packages() {
     case $purpose in
     fuzz) make_cargo_fuzz ;;
     check) make_cargo_deny ;;
+    rust) make_promtool ;;
     docs) make_mdbook ;;
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
@@ -399,6 +432,7 @@ after_packages() {
         make_go
         make_python_environment python-venv requirements.txt
         make_cargo_deny
+        make_promtool
         make_wheel_tools
         ;;
     esac

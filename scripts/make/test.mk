@@ -89,6 +89,7 @@ old-engine-quick test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
 old-engine-quick:
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --test dqlite -- $(ENGINE_TESTS) --skip ed_transactions::
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --test program -- any_engine::
 
 test-old-engine:
 	@scripts/install-deps.sh rust

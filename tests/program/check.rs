@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+use crate::check_copies::figures;
 use crate::common::cluster::Cluster;
 use crate::common::fake::FakeLeader;
 use crate::common::picodata::{self, Fault, PicodataCluster};
@@ -16,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 const PASSWORD: &str = "T0psecret";
 
 /// Returns the findings of a check: the code and the subject of each problem and warning.
-fn check(url: &str, environment: &[(&str, &str)]) -> Vec<(String, String)> {
+pub(crate) fn check(url: &str, environment: &[(&str, &str)]) -> Vec<(String, String)> {
     // On a loaded machine a login may take long.
     check_within("10s", url, environment)
 }
@@ -52,7 +53,7 @@ fn findings_within(limit: &str, url: &str, environment: &[(&str, &str)]) -> Vec<
 }
 
 #[track_caller]
-fn assert_found(found: &[(String, String)], expected: &[(&str, &str)]) {
+pub(crate) fn assert_found(found: &[(String, String)], expected: &[(&str, &str)]) {
     let found: Vec<_> = found
         .iter()
         .map(|(a, b)| (a.as_str(), b.as_str()))
@@ -297,7 +298,21 @@ fn faults_of_postgresql_are_named() {
     standby.sql("SELECT pg_wal_replay_pause()");
     primary.sql("INSERT INTO open SELECT generate_series(1, 1000)");
     assert_found(&check(&both, &good), &[("behind", &two)]);
+    let text = figures(&both, &good);
+    let lag = format!("\nquorate_node_lag_bytes{{node=\"{two}\"}} ");
+    assert!(
+        text.contains(&lag) && !text.contains(&format!("{lag}0")),
+        "{text}"
+    );
+    assert!(
+        text.contains("role=\"standby\"} 1\n") && text.contains("\nquorate_database_size_bytes{"),
+        "{text}"
+    );
     standby.sql("SELECT pg_wal_replay_resume()");
+
+    let stranger = PostgresCluster::start(&options);
+    let mixed = format!("postgres://app@{},{two}/postgres", stranger.address());
+    assert_found(&check(&mixed, &good), &[("two-clusters", &two)]);
 
     primary.stop();
     assert_found(
@@ -318,6 +333,7 @@ fn instances_of_picodata_that_are_not_online_are_named() {
     let url = format!("picodata://{user}:{password}@{address}/postgres");
     assert_found(&check(&url, &[]), &[]);
     wait_for_top(&url, &[], &["master, leader"]);
+    assert!(figures(&url, &[]).contains("role=\"master\"} 1\n"));
 
     cluster.offline(1);
     for server in &cluster.servers {
@@ -332,6 +348,21 @@ fn instances_of_picodata_that_are_not_online_are_named() {
     );
     assert_eq!(found[1].0, "versions");
     wait_for_top(&url, &[], &["Offline"]);
+}
+
+#[test]
+fn replicas_of_picodata_that_cannot_be_counted_are_not_taken_for_equal() {
+    let cluster = PicodataCluster::builder()
+        .instances(2)
+        .replication_factor(2)
+        .start();
+    let url = cluster.url(0);
+    end(quorate().args(["sql", &url, "create table t (id int primary key)"])).good();
+    for index in 0..2 {
+        let refusal = Fault::Refuse("XX000", "rule parsing error".into());
+        cluster.inject(index, "read_preference", refusal, usize::MAX);
+    }
+    assert_found(&check(&url, &[]), &[("not-compared", "replicas")]);
 }
 
 #[test]

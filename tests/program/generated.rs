@@ -4,7 +4,8 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-const COMMANDS: [&str; 10] = [
+const COMMANDS: [&str; 11] = [
+    "backup",
     "certificates",
     "check",
     "demo",
@@ -81,7 +82,7 @@ fn bash_completes_commands_options_and_their_values() {
     for (words, expected) in [
         (
             "''",
-            "-h -V --generate --help --version certificates check demo dump node recover restore salvage sql top help",
+            "-h -V --generate --help --version backup certificates check demo dump node recover restore salvage sql top help",
         ),
         ("res", "restore"),
         ("sql --f", "--file --format"),

@@ -1,7 +1,9 @@
 //! The program `quorate`.
 
 mod arguments;
+mod backup;
 mod check;
+mod check_copies;
 mod csv;
 mod demo;
 mod dump_restore;

@@ -22,6 +22,7 @@ impl Drop for Running {
 fn the_commands_for_operators_work() {
     let pages = concat!(
         include_str!("../../docs/cluster.md"),
+        include_str!("../../docs/backups.md"),
         include_str!("../../docs/operations.md")
     );
     let page = pages.replace("127.0.0.1", &loopback());

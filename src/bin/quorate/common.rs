@@ -18,6 +18,9 @@ use quorate::{Config, Error, ErrorKind, Instance, LogLevel, Pool};
 
 use crate::sql::output::text::for_terminal;
 
+/// The database to which `quorate check --write` writes.
+pub(crate) const CHECK_DATABASE: &str = "quorate-check";
+
 /// The reason a command ends before its work is done.
 pub(crate) enum Stop {
     /// A text to print, such as the help. Exit status 0.

@@ -1,6 +1,7 @@
 //! The program `quorate`: one subcommand per module.
 
 mod arguments;
+mod backup;
 mod certificates;
 mod check;
 mod common;
@@ -38,13 +39,14 @@ struct Program {
 
 #[derive(Subcommand)]
 enum Command {
+    Backup(backup::Options),
     Certificates(certificates::Options),
     Check(check::Options),
     Demo(demo::Options),
-    Dump(dump::Dump),
+    Dump(dump::Options),
     Node(Box<node::Options>),
     Recover(recover::Recover),
-    Restore(dump::Restore),
+    Restore(backup::restore::Options),
     Salvage(recover::Salvage),
     Sql(sql::Options),
     Top(top::Options),
@@ -83,13 +85,14 @@ fn run() -> Result<(), Stop> {
         return Err(Stop::Usage("no command given; see --help".into()));
     };
     match command {
+        Command::Backup(options) => backup::run(options).map_err(backup::place::plain),
         Command::Certificates(options) => certificates::run(&options),
         Command::Check(options) => check::run(options),
         Command::Demo(_) => demo::run(),
-        Command::Dump(options) => dump::dump(options),
+        Command::Dump(options) => dump::run(options).map_err(backup::place::plain),
         Command::Node(options) => node::run(*options),
         Command::Recover(options) => recover::recover(&options),
-        Command::Restore(options) => dump::restore(options),
+        Command::Restore(options) => backup::restore::run(options).map_err(backup::place::plain),
         Command::Salvage(options) => recover::salvage(&options),
         Command::Sql(options) => sql::run(options, matches),
         Command::Top(options) => top::run(options),

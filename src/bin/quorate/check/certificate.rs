@@ -15,44 +15,107 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme};
 
-use super::{Report, now};
+use super::{Report, metrics, now};
 
 /// The number of days before its expiry from which a certificate is reported.
 const NOTICE: i64 = 30;
 
-/// Reports certificates that have expired or will soon. Returns true if it found a problem.
+/// Reports whether the program has asked for TLS. Otherwise it does not depend on any certificate.
+fn asks_for_tls(config: &Config) -> bool {
+    match config.get("sslmode").ok().flatten().as_deref() {
+        None | Some("" | "disable" | "allow") => false,
+        Some("prefer") => config.has_sslmode(),
+        Some(_) => true,
+    }
+}
+
+/// Returns a configuration that asks for TLS, if the dqlite nodes at `addresses` have it. That of a directory need not say so.
+pub(super) fn with_tls(
+    config: &Config,
+    addresses: &[&str],
+    time_limit: Duration,
+) -> Option<Config> {
+    let mut config = config.clone();
+    if asks_for_tls(&config) {
+        return Some(config);
+    }
+    config.directory()?;
+    let has_tls = |address: &&str| {
+        shown_by(&config, address, time_limit).is_some_and(|chain| !chain.is_empty())
+    };
+    addresses.iter().copied().find(has_tls)?;
+    config.set("sslmode", "require").ok()?;
+    Some(config)
+}
+
+/// Reports the certificates of the servers at `addresses`, and of the configuration, that have expired or will soon.
 pub(super) fn check(
     config: &Config,
     addresses: &[&str],
     time_limit: Duration,
     report: &mut Report,
-) -> bool {
-    let option = |name: &str| config.get(name).ok().flatten();
-    let mode = option("sslmode").unwrap_or_default();
-    // A program that has not asked for TLS does not depend on any certificate.
-    if matches!(mode.as_str(), "" | "disable" | "allow")
-        || mode == "prefer" && !config.has_sslmode()
-    {
-        return false;
+) {
+    if !asks_for_tls(config) {
+        return;
     }
-    let mut found = false;
     for address in addresses {
-        let name = option("sslservername");
-        if let Some(certificate) = shown_by(address, name.as_deref(), config.database(), time_limit)
-        {
-            found |= check_dates(address, "its certificate", &certificate, report);
+        match shown_by(config, address, time_limit) {
+            Some(chain) => _ = check_chain(address, &chain, report),
+            None => {
+                let text = "its certificate cannot be fetched, so its dates are not checked";
+                report.warning("certificate", address, text, "");
+            }
         }
     }
+    check_files(config, report);
+}
+
+/// Works like [`check`] for a server with which TLS has failed. Returns true if it found a problem.
+pub(super) fn explains_failure(
+    config: &Config,
+    address: &str,
+    time_limit: Duration,
+    report: &mut Report,
+) -> bool {
+    if !asks_for_tls(config) {
+        return false;
+    }
+    let chain = shown_by(config, address, time_limit).unwrap_or_default();
+    check_chain(address, &chain, report) | check_files(config, report)
+}
+
+fn check_chain(address: &str, chain: &[CertificateDer<'_>], report: &mut Report) -> bool {
+    let mut found = false;
+    for (index, certificate) in chain.iter().enumerate() {
+        let what = ["its certificate", "a certificate of its chain"][index.min(1)];
+        found |= check_dates(address, what, certificate, report);
+    }
+    found
+}
+
+fn check_files(config: &Config, report: &mut Report) -> bool {
+    let mut found = false;
     for name in ["sslrootcert", "sslcert"] {
-        let Some(path) = option(name).filter(|path| path != "system") else {
+        let Some(path) = config
+            .get(name)
+            .ok()
+            .flatten()
+            .filter(|path| path != "system")
+        else {
             continue;
         };
-        // The driver has already reported a file that it cannot read.
-        for certificate in CertificateDer::pem_file_iter(&path)
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
+        // The driver has already reported a file that it needs and cannot read.
+        let Ok(certificates) = CertificateDer::pem_file_iter(&path) else {
+            continue;
+        };
+        let certificates: Vec<_> = certificates.flatten().collect();
+        if certificates.is_empty() {
+            report.skipped(
+                &path,
+                "it has no certificate in the format PEM, so no dates are checked",
+            );
+        }
+        for certificate in certificates {
             found |= check_dates(&path, "a certificate in this file", &certificate, report);
         }
     }
@@ -61,6 +124,8 @@ pub(super) fn check(
 
 fn check_dates(subject: &str, what: &str, certificate: &[u8], report: &mut Report) -> bool {
     let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else {
+        let text = format!("{what} cannot be read, so its dates are not checked");
+        report.warning("certificate", subject, text, "");
         return false;
     };
     let validity = certificate.validity();
@@ -73,6 +138,10 @@ fn check_dates(subject: &str, what: &str, certificate: &[u8], report: &mut Repor
         time.map_or_else(String::new, |time| time.format("%Y-%m-%d").to_string())
     };
     let now = now() as i64;
+    let serial = certificate.raw_serial_as_string();
+    let labels = [("subject", subject), ("serial", &serial)];
+    report.measure(metrics::AGE, &labels, (now - begin) as f64);
+    report.measure(metrics::EXPIRY, &labels, end as f64);
     if end < now {
         let text = format!("{what} expired on {}", date(end));
         report.problem(
@@ -97,22 +166,26 @@ fn check_dates(subject: &str, what: &str, certificate: &[u8], report: &mut Repor
     false
 }
 
-/// Returns the certificate that the server at `address` presents. Returns `None` if it presents none, or if the
-/// address is a socket file.
+/// Returns the certificates that the server at `address` presents, or `None` if they cannot be fetched. A socket file has none,
+/// and neither has a PostgreSQL server without TLS.
 fn shown_by(
+    config: &Config,
     address: &str,
-    name: Option<&str>,
-    database: Database,
     time_limit: Duration,
-) -> Option<CertificateDer<'static>> {
+) -> Option<Vec<CertificateDer<'static>>> {
+    if address.starts_with(['/', '@']) {
+        return Some(Vec::new());
+    }
+    let name = config.get("sslservername").ok().flatten();
     let (host, _) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    let name = ServerName::try_from(name.unwrap_or(host).to_owned()).ok()?;
-    let target = address.to_socket_addrs().ok()?.next()?;
-    let mut stream = TcpStream::connect_timeout(&target, time_limit).ok()?;
+    let name = ServerName::try_from(name.unwrap_or_else(|| host.to_owned())).ok()?;
+    let mut targets = address.to_socket_addrs().ok()?;
+    let mut stream =
+        targets.find_map(|target| TcpStream::connect_timeout(&target, time_limit).ok())?;
     stream.set_read_timeout(Some(time_limit)).ok()?;
     stream.set_write_timeout(Some(time_limit)).ok()?;
-    if database != Database::Dqlite {
+    if config.database() != Database::Dqlite {
         // PostgreSQL is first asked whether it supports TLS.
         // SSLRequest: the length of the message and the code 80877103
         // (https://www.postgresql.org/docs/current/protocol-message-formats.html).
@@ -122,7 +195,7 @@ fn shown_by(
         let mut answer = [0];
         stream.read_exact(&mut answer).ok()?;
         if answer != *b"S" {
-            return None;
+            return (answer == *b"N").then(Vec::new);
         }
     }
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -135,7 +208,12 @@ fn shown_by(
     // A server that requires a client certificate presents its own before it ends the handshake.
     while connection.is_handshaking() && connection.complete_io(&mut stream).is_ok() {}
     let certificates = connection.peer_certificates()?;
-    certificates.first().map(|one| one.clone().into_owned())
+    Some(
+        certificates
+            .iter()
+            .map(|one| one.clone().into_owned())
+            .collect(),
+    )
 }
 
 /// A verifier that accepts every certificate: nothing is sent over the connection, and only the dates are read.
@@ -224,12 +302,27 @@ mod tests {
             let address = server(now() as i64 + days * 86_400 + 60);
             let mut report = Report::default();
             let time_limit = Duration::from_secs(5);
-            let found = check(&config, &[&address], time_limit, &mut report);
+            let found = explains_failure(&config, &address, time_limit, &mut report);
             assert_eq!(found, days < 0);
             assert_eq!(report.has_problem(), days < 0);
-            let text = report.text(false);
+            let text = report.text(false, usize::MAX);
             assert!(text.contains(expected), "{text}");
             assert_eq!(text.contains("certificate"), days < 90, "{text}");
         }
+    }
+
+    #[test]
+    fn a_certificate_that_cannot_be_fetched_is_not_taken_for_valid() {
+        let config = Config::parse("dqlite://localhost:1/app?sslmode=require").unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        thread::spawn(move || drop(listener.accept()));
+        let mut report = Report::default();
+        check(&config, &[&address], Duration::from_secs(5), &mut report);
+        assert!(
+            report
+                .text(false, usize::MAX)
+                .ends_with("no problems, 1 warning\n")
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate::dqlite::node::{self, Inspection};
 use quorate::dqlite::store::{NodeStore, YamlNodeStore};
 
-use super::Report;
+use super::{Report, metrics};
 
 /// The size of the segments that a node allocates before it writes, in bytes.
 const SEGMENT: u64 = 8 << 20;
@@ -39,22 +39,78 @@ pub(super) fn check(path: &Path, report: &mut Report) -> bool {
     !found.is_joining
 }
 
-/// Checks the directories of the nodes that run on this machine at an address for which `is_checked` holds, but `done`.
+/// The directory of a node on this machine.
+pub(super) struct Local {
+    path: PathBuf,
+    pub(super) address: String,
+    /// Whether the connection string names it, and so [`check`] has seen it.
+    is_named: bool,
+}
+
+impl Local {
+    /// Returns the nodes of its cluster before `quorate recover`, for as long as the copy that this has made is there.
+    pub(super) fn former_members(&self) -> Vec<String> {
+        let entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
+        let copies = entries.filter(|entry| {
+            entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with("quorate-copy-")
+        });
+        let lists = copies.flat_map(|copy| addresses_in(&copy.path().join("cluster.yaml")));
+        // No other node can have been reached at an abstract socket.
+        lists.filter(|address| !address.starts_with('@')).collect()
+    }
+}
+
+fn addresses_in(file: &Path) -> Vec<String> {
+    let nodes = YamlNodeStore::open(file).and_then(|store| store.get());
+    nodes
+        .into_iter()
+        .flatten()
+        .map(|node| node.address)
+        .collect()
+}
+
+/// Returns the directories of the nodes that run on this machine, and the one that the connection string has `named`.
+pub(super) fn of_nodes(named: Option<&Path>) -> Vec<Local> {
+    let named = named.and_then(|path| fs::canonicalize(path).ok());
+    let mut paths = locked_directories();
+    paths.extend(named.clone().filter(|path| !paths.contains(path)));
+    let local = |path: PathBuf| {
+        let address = addresses_in(&path.join("quorate-node.yaml")).pop()?;
+        let is_named = Some(&path) == named.as_ref();
+        Some(Local {
+            path,
+            address,
+            is_named,
+        })
+    };
+    paths.into_iter().filter_map(local).collect()
+}
+
+/// Checks the directories of the nodes at `addresses`, as far as they are `local`.
 pub(super) fn check_running(
-    is_checked: impl Fn(&str) -> bool,
-    done: Option<&Path>,
+    local: &[Local],
+    addresses: &[&str],
+    is_same: fn(&str, &str) -> bool,
     report: &mut Report,
 ) {
-    let done = done.and_then(|path| fs::canonicalize(path).ok());
-    for path in locked_directories() {
-        let record =
-            YamlNodeStore::open(path.join("quorate-node.yaml")).and_then(|store| store.get());
-        let is_of_cluster =
-            record.is_ok_and(|nodes| nodes.iter().any(|node| is_checked(&node.address)));
-        if is_of_cluster && Some(&path) != done.as_ref() {
-            check_space(&path, report);
-            check_files(&path, report);
+    let is_at = |one: &Local, address: &str| is_same(&one.address, address);
+    for one in local.iter().filter(|one| !one.is_named) {
+        if addresses.iter().any(|address| is_at(one, address)) {
+            check_space(&one.path, report);
+            check_files(&one.path, report);
         }
+    }
+    let mut unseen = addresses.to_vec();
+    unseen.retain(|address| !local.iter().any(|one| is_at(one, address)));
+    if !unseen.is_empty() {
+        let text = format!(
+            "the files and the free space of {} are seen only on that machine, by the user of the node",
+            unseen.join(", ")
+        );
+        report.skipped("disks", text);
     }
 }
 
@@ -98,6 +154,10 @@ fn check_space(path: &Path, report: &mut Report) {
     );
     let advice = "make room, and restart the node if writes still fail; delete no file of the log";
     // Some file systems count neither blocks nor files.
+    match disk.f_blocks {
+        0 => report.skipped(&subject, "its file system does not tell its free space"),
+        _ => report.measure(metrics::FREE, &[("directory", &subject)], free as f64),
+    }
     if disk.f_files > 0 && disk.f_favail == 0 {
         report.problem(
             "disk",
@@ -136,7 +196,7 @@ fn check_files(path: &Path, report: &mut Report) -> Option<Inspection> {
     let found = found.ok()?;
     for damage in &found.damage {
         let advice = format!(
-            "if its node runs, first save the data with quorate dump; then see quorate salvage {subject}"
+            "if its node runs, first save the data with quorate backup; then see quorate salvage {subject}"
         );
         report.problem("damaged", &subject, damage.to_string(), advice);
     }

@@ -12,11 +12,13 @@ use super::postgres::shortened;
 use super::{Report, shown};
 use crate::common::{cause, instance_pool};
 
-pub(super) fn check(pool: &Pool, time_limit: Duration, report: &mut Report) {
+/// Returns the addresses of the instances that respond.
+pub(super) fn check(pool: &Pool, time_limit: Duration, report: &mut Report) -> Vec<String> {
     let instances = pool.instances();
-    for one in &instances {
-        report_instance(pool, one, time_limit, report);
-    }
+    let answering = instances
+        .iter()
+        .filter(|one| report_instance(pool, one, time_limit, report));
+    let answering = answering.map(|one| one.address.to_string()).collect();
     if !instances.iter().any(|one| one.is_leader) {
         report.problem(
             "no-leader",
@@ -59,6 +61,7 @@ pub(super) fn check(pool: &Pool, time_limit: Duration, report: &mut Report) {
         let text = format!("the user's privileges cannot be read: {}", error.message());
         report.warning("rights", "user", text, "");
     }
+    answering
 }
 
 /// Reports the tables that the user may not read. Only an administrator sees the privileges themselves. So each table
@@ -127,20 +130,27 @@ fn is_denied(error: &Error) -> bool {
     error.message().contains("AccessDenied")
 }
 
-fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &mut Report) {
+/// Returns true if the instance responds.
+fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &mut Report) -> bool {
+    report.measure_node(&one.address, None);
     let subject = one.to_string();
     if !one.is_online() {
-        return health::report_offline(pool, one, time_limit, report);
+        health::report_offline(pool, one, time_limit, report);
+        return false;
     }
     let start = Instant::now();
     let answer = instance_pool(pool, one).and_then(|own| {
         own.within(time_limit).query_row::<(i64,)>("SELECT 1", ())?;
         Ok(own)
     });
-    match answer {
+    match &answer {
         Ok(own) => {
             let role = one.role().unwrap_or("role unknown");
             let leads = if one.is_leader { ", leader" } else { "" };
+            report.measure_node(
+                &one.address,
+                Some((one.role().unwrap_or("unknown"), start.elapsed())),
+            );
             let time = shown(start.elapsed());
             report.ok(
                 &subject,
@@ -149,16 +159,17 @@ fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &m
                     one.version
                 ),
             );
-            health::report_status(&own, one, time_limit, report);
+            health::report_status(own, one, time_limit, report);
         }
         Err(error) => report.problem(
             "unreachable",
             &subject,
             format!(
                 "the cluster reports it as online, but it does not respond: {}",
-                cause(&error).message()
+                cause(error).message()
             ),
             "see its log, and check that this machine can reach the address",
         ),
     }
+    answer.is_ok()
 }

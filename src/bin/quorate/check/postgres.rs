@@ -1,17 +1,14 @@
 //! Checks of PostgreSQL servers, each queried separately. For an instance of Picodata, its cluster is checked.
 
+mod standbys;
+
 use std::collections::BTreeSet;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::{Config, Connection, Error, ErrorKind, Pool, Result};
 
-use super::{Report, certificate, check_clock, now, picodata, shown};
+use super::{Report, certificate, check_clock, metrics, now, picodata, shown};
 use crate::common::{Warnings, cause};
-
-/// The time limit for a standby to catch up with what the primary has written.
-const SETTLE: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// The share of its connections in use from which a server may soon refuse a new one.
 const FULL: f64 = 0.9;
@@ -20,9 +17,7 @@ const FACTS: &str = "SELECT current_setting('server_version'), pg_is_in_recovery
      extract(epoch FROM clock_timestamp())::float8, \
      (SELECT count(*) FROM pg_stat_activity WHERE datid IS NOT NULL), current_setting('max_connections')::int8";
 
-/// Selects a server's position in the log: how far a primary has written it, or a standby has applied it.
-const POSITION: &str = "SELECT pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
-     ELSE pg_current_wal_lsn() END, '0/0')::int8";
+const SIZE: &str = "SELECT current_database()::text, pg_database_size(current_database())";
 
 /// Selects the number of application tables, and the number and names of those that the user may not read.
 const RIGHTS: &str = "SELECT count(*), count(*) FILTER (WHERE NOT may), \
@@ -53,31 +48,43 @@ pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) 
 
     let mut servers = Vec::new();
     let mut answering = Vec::new();
-    for host in config.hosts() {
+    for (index, host) in config.hosts().iter().enumerate() {
+        let untried = &config.hosts()[index + 1..];
         let start = Instant::now();
         let pool = Pool::with_config(config.with_host(host));
         let connected = pool.and_then(|pool| Ok((pool.acquire()?, pool)));
         let (connection, pool) = match connected {
             Ok(connected) => connected,
             Err(error) => {
+                report.measure_node(host, None);
                 report_failure(&config, host, &error, time_limit, report);
                 if error.kind() == ErrorKind::Authentication {
                     // Some servers lock a user out after a few failed attempts.
-                    report.ok("other hosts", "not tried, because the login was refused");
+                    for host in untried {
+                        report.skipped(host, "not tried, because the login was refused");
+                    }
                     break;
                 }
                 continue;
             }
         };
-        answering.push(host.as_str());
         let instances = pool.instances();
         if !instances.is_empty() {
             // Each instance is reported below, also those that have not responded so far.
             let is_instance = |address: &str| instances.iter().any(|one| &*one.address == address);
-            report.findings.retain(|one| !is_instance(&one.subject));
-            picodata::check(&pool, time_limit, report);
+            report.forget(is_instance);
+            answering = picodata::check(&pool, time_limit, report);
+            answering.extend(Some(host.clone()).filter(|host| !is_instance(host)));
+            for other in untried.iter().filter(|other| !is_instance(other)) {
+                report.skipped(
+                    other,
+                    format!("not tried: the cluster of {host} has no instance at this address"),
+                );
+            }
             break;
         }
+        answering.push(host.clone());
+        report.measure_node(host, None);
         match Server::ask(host, pool, connection, start.elapsed(), report) {
             Ok(server) => servers.push(server),
             Err(error) => report_failure(&config, host, &error, time_limit, report),
@@ -91,6 +98,7 @@ pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) 
         report.warning("rights", &server.address, text, "");
     }
     if !answering.is_empty() {
+        let answering: Vec<_> = answering.iter().map(String::as_str).collect();
         certificate::check(&config, &answering, time_limit, report);
     }
     for text in warnings.take() {
@@ -119,6 +127,7 @@ impl Server {
         let facts: (String, bool, f64, i64, i64) = connection.query_row(FACTS, ())?;
         let (version, is_standby, clock, used, most) = facts;
         let role = if is_standby { "standby" } else { "primary" };
+        report.measure_node(address, Some((role, time)));
         report.ok(
             address,
             format!(
@@ -185,39 +194,18 @@ fn compare(servers: &mut [Server], report: &mut Report) {
         }
         return;
     };
-    let Ok((position,)) = primary.connection.query_row::<(i64,)>(POSITION, ()) else {
-        return;
-    };
-    for standby in standbys {
-        match lag(&mut standby.connection, position) {
-            Ok(0) => {}
-            Ok(bytes) => report.problem(
-                "behind",
-                &standby.address,
-                format!(
-                    "it is {bytes} bytes of WAL behind the primary, {}, and does not catch up",
-                    primary.address
-                ),
-                "see its log; if replay is paused, resume it: SELECT pg_wal_replay_resume()",
+    // A server that speaks the protocol need not have these functions.
+    match primary.connection.query_row::<(String, i64)>(SIZE, ()) {
+        Ok((name, size)) => report.measure(metrics::SIZE, &[("database", &name)], size as f64),
+        Err(error) => report.skipped(
+            &primary.address,
+            format!(
+                "the size of the database cannot be read: {}",
+                error.message()
             ),
-            Err(error) => {
-                let text = format!("its WAL position cannot be read: {}", error.message());
-                report.warning("behind", &standby.address, text, "");
-            }
-        }
+        ),
     }
-}
-
-/// Returns how many bytes of the log a standby still lacks up to `position`, after some time to catch up.
-fn lag(standby: &mut Connection, position: i64) -> Result<i64> {
-    let end = Instant::now() + SETTLE;
-    loop {
-        let (own,): (i64,) = standby.query_row(POSITION, ())?;
-        if own >= position || Instant::now() > end {
-            return Ok((position - own).max(0));
-        }
-        thread::sleep(PAUSE);
-    }
+    standbys::check(primary, standbys, report);
 }
 
 fn report_rights(server: &mut Server, report: &mut Report) -> Result<()> {
@@ -255,7 +243,7 @@ fn report_failure(
     report: &mut Report,
 ) {
     let is_told = error.kind() == ErrorKind::Tls
-        && certificate::check(config, &[address], time_limit, report);
+        && certificate::explains_failure(config, address, time_limit, report);
     if is_told {
         return;
     }

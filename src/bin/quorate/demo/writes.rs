@@ -14,8 +14,6 @@ use quorate::dqlite::ClusterClient;
 use quorate::{Error, ErrorKind, Outcome, Pool, Result};
 use rusqlite::Connection;
 
-use crate::dump::write_files;
-
 /// The number of writer threads.
 pub(super) const THREADS: i64 = 4;
 
@@ -129,7 +127,10 @@ pub(super) fn read_copy(
             fs::remove_dir_all(&directory)?;
         }
         fs::create_dir(&directory)?;
-        write_files(&files, &path)
+        let mut named = files
+            .iter()
+            .zip([path.clone(), directory.join("database-wal")]);
+        named.try_for_each(|(file, path)| fs::write(path, &file.data))
     };
     write().map_err(|error| format!("cannot write to {}: {error}", directory.display()))?;
     let count = || {

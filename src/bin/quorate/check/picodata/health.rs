@@ -25,7 +25,10 @@ pub(super) fn report_status(own: &Pool, one: &Instance, time_limit: Duration, re
                 .message()
                 .contains("function pico_instance_health_status") =>
         {
-            return;
+            return report.skipped(
+                &subject,
+                "an instance tells its health only from Picodata 26.2 on",
+            );
         }
         Err(error) => {
             let text = format!("its health cannot be read: {}", error.message());

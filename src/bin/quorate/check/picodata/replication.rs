@@ -4,7 +4,7 @@
 //! counted on the masters and on the replicas (`read_preference`, from 26.1 on). Changes that keep the number of rows
 //! go unnoticed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quorate::{Connection, Instance, InstanceState, Outcome, Pool, Result};
@@ -14,8 +14,9 @@ use crate::check::Report;
 use crate::check::postgres::shortened;
 
 pub(super) const ADVICE: &str = "look for errors of the applier in the logs of the replicas; do not restart or replace a master before that is mended";
-/// Vinyl would read all rows to count them. Global tables are copied by raft.
 const TABLES: &str = "SELECT name, distribution FROM _pico_table WHERE engine = 'memtx'";
+/// Vinyl would read all rows to count them.
+const UNCOUNTED: &str = "SELECT name FROM _pico_table WHERE engine = 'vinyl'";
 /// How long a replica must keep another number of rows than its master, and the pause between two comparisons.
 const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
@@ -31,7 +32,10 @@ pub(super) fn check(
         .iter()
         .any(|one| one.state == InstanceState::Offline)
     {
-        return;
+        return report.skipped(
+            "replicas",
+            "they are not compared while an instance is offline",
+        );
     }
     let online = || instances.iter().filter(|one| one.is_online());
     let replicas_of = |one: &Instance| {
@@ -41,7 +45,15 @@ pub(super) fn check(
             - 1
     };
     let mut tiers: BTreeSet<_> = online().map(|one| &*one.tier).collect();
-    tiers.retain(|tier| online().all(|one| *one.tier != **tier || replicas_of(one) > 0));
+    tiers.retain(|tier| {
+        let of_tier = || online().filter(|one| *one.tier == **tier);
+        let is_whole = of_tier().all(|one| replicas_of(one) > 0);
+        if !is_whole && of_tier().any(|one| replicas_of(one) > 0) {
+            let text = format!("the replicas of the tier {tier} are not compared, because one of its replicasets has none");
+            report.warning("not-compared", "replicas", text, "");
+        }
+        is_whole
+    });
     if tiers.is_empty() {
         return;
     }
@@ -52,7 +64,14 @@ pub(super) fn check(
         .and_then(|mut connection| {
             connection.set_deadline(None);
             connection.set_timeout(Some(time_limit));
-            stale_tables(Counter { connection, reads }, &tiers)
+            let mut counter = Counter {
+                connection,
+                reads,
+                refused: BTreeMap::new(),
+            };
+            let stale = stale_tables(&mut counter, &tiers)?;
+            report_uncounted(counter, report)?;
+            Ok(stale)
         });
     match found {
         Ok(tables) if tables.is_empty() => {}
@@ -64,8 +83,6 @@ pub(super) fn check(
             );
             report.problem("replication", "cluster", text, ADVICE);
         }
-        // The user's rights are reported by themselves.
-        Err(error) if super::is_denied(&error) => {}
         Err(error) => {
             let text = format!(
                 "the replicas cannot be compared with their masters: {}",
@@ -76,7 +93,35 @@ pub(super) fn check(
     }
 }
 
-fn stale_tables(mut counter: Counter, tiers: &BTreeSet<&str>) -> Result<Vec<String>> {
+/// Reports the tables whose rows were not counted.
+fn report_uncounted(mut counter: Counter, report: &mut Report) -> Result<()> {
+    if let Some(reason) = counter.refused.values().next() {
+        let names: Vec<_> = counter.refused.keys().map(String::as_str).collect();
+        let text = format!(
+            "they are not compared for {}: {reason}",
+            shortened(names.join(", "))
+        );
+        report.warning(
+            "not-compared",
+            "replicas",
+            text,
+            "this needs Picodata 26.1, and the right to read the tables",
+        );
+    }
+    let rows = counter.connection.query(UNCOUNTED, ())?;
+    let names: Vec<String> = rows.typed().collect::<Result<_>>()?;
+    if !names.is_empty() {
+        let names = shortened(names.join(", "));
+        report.skipped(
+            "replicas",
+            format!("they are not compared for tables of vinyl: {names}"),
+        );
+    }
+    Ok(())
+}
+
+/// Global tables are copied by raft, and are not counted.
+fn stale_tables(counter: &mut Counter, tiers: &BTreeSet<&str>) -> Result<Vec<String>> {
     let rows = counter.connection.query(TABLES, ())?;
     let tables: Vec<(String, String)> = rows.typed().collect::<Result<_>>()?;
     let sharded = tables.into_iter().filter(|(_, distribution)| {
@@ -113,6 +158,8 @@ struct Counter {
     connection: Connection,
     /// The number of reads that reach every replica: an instance asks those of a replicaset in turn.
     reads: usize,
+    /// The tables that the masters have refused to count, each with the reason.
+    refused: BTreeMap<String, String>,
 }
 
 impl Counter {
@@ -120,7 +167,7 @@ impl Counter {
     /// stands for a refusal: vshard stops asking a replica whose replication has been broken for a while.
     fn other_counts(&mut self, table: &str) -> Result<BTreeSet<Option<i64>>> {
         let connection = &mut self.connection;
-        let table = table.replace('"', "\"\"");
+        let (name, table) = (table, table.replace('"', "\"\""));
         let mut count = |from: &str| {
             let sql = format!("SELECT count(*) FROM \"{table}\" OPTION (read_preference = {from})");
             connection
@@ -129,7 +176,11 @@ impl Counter {
         };
         let before = match count("leader") {
             // The user may not read the table, it is gone, or the server has no such option.
-            Err(error) if error.outcome() == Outcome::Rejected => return Ok(BTreeSet::new()),
+            Err(error) if error.outcome() == Outcome::Rejected => {
+                self.refused
+                    .insert(name.to_owned(), error.message().to_owned());
+                return Ok(BTreeSet::new());
+            }
             before => before?,
         };
         let mut counts = BTreeSet::new();

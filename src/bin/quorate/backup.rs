@@ -1,0 +1,222 @@
+//! `quorate backup`: copies all databases of a dqlite cluster or of a data directory to SQLite files.
+
+pub(crate) mod folder;
+pub(crate) mod manifest;
+pub(crate) mod place;
+pub(crate) mod restore;
+
+use std::ffi::OsString;
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::{Args, ValueHint};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use quorate::dqlite::ClusterClient;
+use quorate::dqlite::copies::{self, Copies};
+use quorate::dqlite::node::copy::{self, Activity};
+use quorate::{Config, ErrorKind};
+
+use crate::common::{Stop, say, tell};
+use folder::Folder;
+use manifest::{Entry, Manifest, file_name};
+use place::Place;
+
+const DESCRIPTION: &str = "\
+Copies all databases of SOURCE to a new folder in DIR, as SQLite files, and
+prints the path of that folder. SOURCE is a cluster, such as dqlite://host:port,
+or a data directory, which may be in use or on read-only media. A database in
+the connection string does not limit the backup; --database does.
+
+Each file has its database as it was at one moment, and has passed SQLite's
+integrity check. The folder gets its name once all of it is on disk. Only its
+owner can read it.
+
+To load all databases again, use quorate restore.";
+
+/// The longest time for which a node may send nothing.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// How often a closed directory is read, if a node begins to write to it meanwhile.
+const ATTEMPTS: u32 = 3;
+
+/// Copy all databases of a dqlite cluster or directory to SQLite files
+#[derive(Args)]
+#[command(override_usage = "quorate backup SOURCE DIR [OPTIONS]", before_help = DESCRIPTION)]
+pub(crate) struct Options {
+    #[arg(hide = true, value_hint = ValueHint::AnyPath)]
+    places: Vec<OsString>,
+    /// Afterwards, delete the backups of SOURCE in DIR but the last N
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
+    /// Copy only this database; may be repeated. Needed for nodes that quorate does not run
+    #[arg(long = "database", value_name = "NAME")]
+    databases: Vec<String>,
+}
+
+pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    let [source, directory] = place::two_arguments(options.places)?;
+    let source = Place::of_source(&source)?;
+    let directory = Path::new(&directory);
+    let mut chosen = options.databases;
+    chosen.sort_unstable();
+    chosen.dedup();
+    if let Some(data) = source.config.directory() {
+        check_apart(data, directory)?;
+    }
+    let folder = Folder::lock(directory)?;
+    let mut attempts = 1;
+    let (partial, names) = loop {
+        let partial = folder.begin()?;
+        match copy_all(&source, &chosen, partial.path()) {
+            Ok(names) => break (partial, names),
+            Err(Stop::Failure(error)) if error.kind() == ErrorKind::Busy && attempts < ATTEMPTS => {
+                attempts += 1;
+            }
+            Err(stop) => return Err(stop),
+        }
+    };
+    let mut entries = Vec::new();
+    for name in names {
+        entries.extend(verified(name, partial.path())?);
+    }
+    let is_missing = |name: &&String| entries.iter().all(|entry| entry.name != **name);
+    if let Some(name) = chosen.iter().find(is_missing) {
+        let message = format!("the source has no database {name}, or an empty one");
+        return Err(place::refused(message));
+    }
+    if entries.is_empty() {
+        // Such backups would push out those with data.
+        let message = "the source has no database with a table, so no backup is made";
+        return Err(place::refused(message));
+    }
+    let source = match chosen.is_empty() {
+        true => source.label()?,
+        false => format!("{} ({})", source.label()?, chosen.join(", ")),
+    };
+    let manifest = Manifest::new(&source, entries);
+    let made = partial.complete(&manifest)?;
+    say(&made.display().to_string())?;
+    match options.keep {
+        Some(count) => folder.keep_last(count.get(), &manifest.source),
+        None => Ok(()),
+    }
+}
+
+/// Fails if the backups would lie in the data directory, and so be lost with it.
+fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
+    let data = fs::canonicalize(data).map_err(place::cannot("open", data))?;
+    let absolute = std::path::absolute(backups).map_err(place::cannot("open", backups))?;
+    let existing = absolute
+        .ancestors()
+        .find_map(|path| fs::canonicalize(path).ok());
+    match existing.is_some_and(|path| path.starts_with(&data)) {
+        true => Err(Stop::Usage(format!(
+            "{} is in the data directory: give a folder outside of it",
+            backups.display()
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// Writes the databases to `folder`, and returns their names. All are `chosen` if none is.
+fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Vec<String>, Stop> {
+    let Some(directory) = source.config.directory() else {
+        return copy_from_leader(source.config.clone(), chosen, folder);
+    };
+    match copy::activity(directory)? {
+        Activity::Shared => copy_from_leader(source.config.clone(), chosen, folder),
+        Activity::At(address) => copy_from_leader(source.at(&address)?, chosen, folder),
+        Activity::Closed => {
+            let is_chosen = |name: &str| chosen.is_empty() || chosen.iter().any(|one| one == name);
+            let path_of = |name: &str| is_chosen(name).then(|| folder.join(file_name(name)));
+            let bar = progress("reading the log", "{msg}: {bytes}");
+            let copied = copy::databases(directory, path_of, |done| bar.set_position(done))?;
+            bar.finish_and_clear();
+            if copied.members > 1 {
+                tell(&format!(
+                    "quorate: warning: {} is that of one of {} nodes: the others may have later changes, and its last ones \
+                     may not have been acknowledged",
+                    directory.display(),
+                    copied.members
+                ));
+            }
+            Ok(copied.names)
+        }
+    }
+}
+
+fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<Vec<String>, Stop> {
+    let cluster = cluster(config)?;
+    let names = match chosen {
+        [] => cluster.names()?.ok_or_else(|| {
+            place::refused(
+                "the leader does not tell the names of its databases, because quorate does not run it: name each with \
+                 --database NAME, or stop a node and give its directory",
+            )
+        })?,
+        chosen => chosen.to_vec(),
+    };
+    let mut copied = Vec::new();
+    for name in names {
+        if save(&cluster, &name, &folder.join(file_name(&name)))? {
+            copied.push(name);
+        }
+    }
+    Ok(copied)
+}
+
+pub(crate) fn cluster(config: Config) -> Result<Copies, Stop> {
+    Ok(Copies::new(ClusterClient::with_config(config)?, PATIENCE))
+}
+
+/// Writes a database to the new file `path`. Returns false if nothing was ever written to the database.
+pub(crate) fn save(cluster: &Copies, name: &str, path: &Path) -> Result<bool, Stop> {
+    let bar = progress(
+        &format!("copying {name}"),
+        "{msg} {wide_bar} {bytes}/{total_bytes}",
+    );
+    let saved = cluster.save(name, path, |done, total| {
+        bar.set_length(total);
+        bar.set_position(done);
+    });
+    Ok(saved.map_err(|error| error.context(format_args!("the database {name}")))?)
+}
+
+/// Fails if the copy of a database is damaged. Returns false if it is empty.
+pub(crate) fn verify(name: &str, path: &Path) -> Result<bool, Stop> {
+    let bar = progress(&format!("checking {name}"), "{msg} {spinner}");
+    let verified = copies::verify(path)?;
+    bar.finish_and_clear();
+    if let Some(gap) = verified.gap {
+        tell(&format!(
+            "quorate: warning: {name} is copied, but was checked only in part: {gap}"
+        ));
+    }
+    Ok(!verified.is_empty)
+}
+
+/// Checks the copy of a database in `folder`. Removes an empty one.
+fn verified(name: String, folder: &Path) -> Result<Option<Entry>, Stop> {
+    let path = folder.join(file_name(&name));
+    if !verify(&name, &path)? {
+        fs::remove_file(&path).map_err(place::cannot("remove", &path))?;
+        return Ok(None);
+    }
+    let (sha256, size) = manifest::checksum(&path)?;
+    tell(&format!("{name}: {size} bytes"));
+    Ok(Some(Entry { name, sha256 }))
+}
+
+/// Returns a line of progress, which draws nothing if standard error is not a terminal.
+pub(crate) fn progress(message: &str, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("BUG: the template is wrong");
+    let bar = ProgressBar::new(0)
+        .with_style(style)
+        .with_message(crate::sql::output::text::escape(message))
+        .with_finish(ProgressFinish::AndClear);
+    if !bar.is_hidden() {
+        bar.enable_steady_tick(Duration::from_millis(100));
+    }
+    bar
+}

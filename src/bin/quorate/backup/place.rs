@@ -1,0 +1,144 @@
+//! The arguments that name a cluster or a data directory, and the errors that `backup`, `dump` and `restore` share.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate::dqlite::node::check_directory;
+use quorate::{Config, Database, Error, ErrorKind};
+
+use crate::common::{Stop, tell};
+
+/// The database of a connection string that names none. A client opens one to find the leader, and writes nothing to it.
+const UNNAMED: &str = "~backup";
+/// What is encoded of a path in a connection string.
+const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
+
+/// A cluster or a data directory.
+pub(crate) struct Place {
+    pub(crate) config: Config,
+    /// Whether the argument names one of its databases.
+    pub(crate) has_name: bool,
+    /// The options of the connection string, with their `?`.
+    options: String,
+}
+
+impl Place {
+    /// Reads the path of a directory, or a connection string with or without a database. For another database than dqlite,
+    /// fails with the message `otherwise`.
+    pub(crate) fn parse(argument: &OsStr, otherwise: &str) -> Result<Place, Stop> {
+        let text = utf8(argument)?;
+        // An address without its scheme must not become a directory, and no message may repeat a password.
+        if Path::new(text).is_dir() || !text.is_empty() && !text.contains([':', '=', '@']) {
+            return Place::of_directory(Path::new(text), "");
+        }
+        let (place, options) = text.split_at(text.find('?').unwrap_or(text.len()));
+        let missing = match place.trim().split_once("://") {
+            Some((scheme, _)) if !scheme.eq_ignore_ascii_case("dqlite") => None,
+            Some((_, rest)) if rest.ends_with('/') => Some(""),
+            Some((_, rest)) if !rest.contains('/') => Some("/"),
+            _ => None,
+        };
+        let url = match missing {
+            Some(slash) => format!("{}{slash}{UNNAMED}{options}", place.trim()),
+            None => text.to_owned(),
+        };
+        Ok(Place {
+            config: dqlite_config(url.as_ref(), otherwise)?,
+            has_name: missing.is_none(),
+            options: options.to_owned(),
+        })
+    }
+
+    fn of_directory(path: &Path, options: &str) -> Result<Place, Stop> {
+        let path = std::path::absolute(path).map_err(cannot("open", path))?;
+        let path = utf8_percent_encode(utf8(path.as_os_str())?.trim_end_matches('/'), IN_PATH);
+        Ok(Place {
+            config: dqlite_config(format!("dqlite://{path}/{UNNAMED}{options}").as_ref(), "")?,
+            has_name: false,
+            options: options.to_owned(),
+        })
+    }
+
+    /// Reads the source of a backup, which must exist.
+    pub(crate) fn of_source(argument: &OsStr) -> Result<Place, Stop> {
+        let place = Place::parse(
+            argument,
+            "backup copies only dqlite databases; for PostgreSQL, use pg_dumpall; for Picodata, export each table with \
+             quorate sql URL '.export FILE TABLE'",
+        )?;
+        let Some(directory) = place.config.directory() else {
+            return Ok(place);
+        };
+        // In dqlite:///var/lib/data, the last part may be the directory, and not a database.
+        let whole = directory.join(place.config.name());
+        match (check_directory(directory), check_directory(&whole)) {
+            (Ok(()), _) => Ok(place),
+            (Err(_), Ok(())) => Place::of_directory(&whole, &place.options),
+            (Err(error), Err(_)) => Err(error.into()),
+        }
+    }
+
+    /// Returns the configuration for the node at `address`, with the same options.
+    pub(crate) fn at(&self, address: &str) -> Result<Config, Stop> {
+        let url = format!("dqlite://{address}/{UNNAMED}{}", self.options);
+        dqlite_config(url.as_ref(), "")
+    }
+
+    /// Returns a text that tells this place from others, without its options.
+    pub(crate) fn label(&self) -> Result<String, Stop> {
+        let store = self.config.get("store")?.filter(|path| !path.is_empty());
+        if let Some(path) = self.config.directory().or(store.as_deref().map(Path::new)) {
+            let path = fs::canonicalize(path).map_err(cannot("open", path))?;
+            return Ok(path.display().to_string());
+        }
+        let mut hosts = self.config.hosts().to_vec();
+        hosts.sort_unstable();
+        Ok(format!("dqlite://{}", hosts.join(",")))
+    }
+}
+
+fn utf8(argument: &OsStr) -> Result<&str, Stop> {
+    let text = argument.to_str();
+    text.ok_or_else(|| Stop::Usage("the connection string is not UTF-8".into()))
+}
+
+pub(crate) fn two_arguments(places: Vec<OsString>) -> Result<[OsString; 2], Stop> {
+    let places = places.try_into();
+    places.map_err(|_| Stop::Usage("expected two arguments; see --help".into()))
+}
+
+/// Returns the configuration of a client of a dqlite database that accepts replies of any size. For another database,
+/// fails with the message `otherwise`.
+pub(crate) fn dqlite_config(url: &OsStr, otherwise: &str) -> Result<Config, Stop> {
+    let usage = |error: Error| Stop::Usage(error.to_string());
+    let mut config = Config::parse(utf8(url)?).map_err(usage)?;
+    if config.database() != Database::Dqlite {
+        return Err(Stop::Usage(otherwise.into()));
+    }
+    config
+        .set("max_message", &u32::MAX.to_string())
+        .map_err(usage)?;
+    Ok(config)
+}
+
+/// Reports an error about a file, or a refusal, without the words of its kind, which would only mislead here.
+pub(crate) fn plain(stop: Stop) -> Stop {
+    match stop {
+        Stop::Failure(error) if matches!(error.kind(), ErrorKind::Store | ErrorKind::Misuse) => {
+            tell(&format!("quorate: {}", error.message()));
+            Stop::Reported
+        }
+        other => other,
+    }
+}
+
+pub(crate) fn refused(message: impl Into<String>) -> Stop {
+    Stop::Failure(Error::new(ErrorKind::Misuse, message))
+}
+
+pub(crate) fn cannot(what: &str, path: &Path) -> impl FnOnce(io::Error) -> Stop + use<> {
+    Stop::cannot(ErrorKind::Store, format!("{what} {}", path.display()))
+}

@@ -1,0 +1,143 @@
+//! Reports the databases of a dqlite cluster, and whether each node keeps up with the leader and has the same copies.
+
+use std::time::Duration;
+
+use quorate::Result;
+use quorate::dqlite::ClusterClient;
+use quorate::dqlite::copies::{Comparison, Copies};
+
+use super::nodes::SETTLE;
+use crate::check::{Options, Report, metrics};
+
+/// The least time for which a node may send nothing. One that sends its copy to another client does nothing else.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+const ADVICE: &str = "see its messages and its free space, and check that it is a member and can reach the leader; if a restart \
+                      does not help, let it join again from an empty directory";
+
+/// `name` is the database of the connection string, and `others` are the nodes that have copies besides the leader.
+pub(super) fn check(
+    client: &ClusterClient,
+    name: &str,
+    leader: &str,
+    others: &[&str],
+    options: &Options,
+    report: &mut Report,
+) {
+    let copies = Copies::new(client.only(leader), PATIENCE.max(options.timeout));
+    let (names, is_complete) = match databases(&copies, name, report) {
+        Ok(found) => found,
+        Err(error) => {
+            let text = format!(
+                "its databases cannot be listed, so no copies are compared: {}",
+                error.message()
+            );
+            return report.warning("not-compared", leader, text, "check again");
+        }
+    };
+    if !is_complete {
+        let text = format!(
+            "only {name} is checked: {leader} does not tell its others, because quorate does not run it"
+        );
+        report.skipped("databases", text);
+    }
+    let settle = SETTLE.max(options.timeout);
+    for node in others {
+        let mut check = || {
+            if !keeps_up(&copies, node, settle, report)? {
+                return Ok(());
+            }
+            if options.no_compare {
+                report.skipped(node, "its copies are not compared, because of --no-compare");
+            } else if !names.is_empty() {
+                compare(&copies, &names, node, settle, report)?;
+            } else if !is_complete {
+                let text = format!("nothing is compared, because the database {name} is empty");
+                report.warning(
+                    "not-compared",
+                    node,
+                    text,
+                    "name one with data in the connection string",
+                );
+            }
+            Ok::<_, quorate::Error>(())
+        };
+        if let Err(error) = check() {
+            let text = format!("its copies are not compared: {}", error.message());
+            report.warning("not-compared", node, text, "");
+        }
+    }
+}
+
+/// Returns the databases that have data, and whether they are all.
+fn databases(copies: &Copies, name: &str, report: &mut Report) -> Result<(Vec<String>, bool)> {
+    let listed = copies.names()?;
+    let (is_complete, mut names) = (listed.is_some(), Vec::new());
+    for name in listed.unwrap_or_else(|| vec![name.to_owned()]) {
+        if let Some(size) = copies.size(&name)? {
+            report.measure(metrics::SIZE, &[("database", &name)], size as f64);
+            names.push(name);
+        }
+    }
+    Ok((names, is_complete))
+}
+
+/// Returns false if the node's log is known to have stopped.
+fn keeps_up(copies: &Copies, node: &str, settle: Duration, report: &mut Report) -> Result<bool> {
+    let Some(lag) = copies.lag(node, settle)? else {
+        return Ok(true);
+    };
+    report.measure(metrics::LAG_ENTRIES, &[("node", node)], lag.entries as f64);
+    if lag.is_stuck {
+        let text = format!(
+            "it lacks {} of the entries of the leader's log, and does not catch up",
+            lag.entries
+        );
+        report.problem("behind", node, text, ADVICE);
+    }
+    Ok(!lag.is_stuck)
+}
+
+/// Stops at the first database that is not equal, because each of those takes a wait.
+fn compare(
+    copies: &Copies,
+    names: &[String],
+    node: &str,
+    settle: Duration,
+    report: &mut Report,
+) -> Result<()> {
+    let mut unseen = 0;
+    for name in names {
+        let labels = [("node", node), ("database", name)];
+        match copies.compare(name, node, settle)? {
+            Comparison::Equal { written } => {
+                report.measure(metrics::DIFFERING, &labels, 0.0);
+                unseen += written;
+            }
+            Comparison::Differs { pages } => {
+                report.measure(metrics::DIFFERING, &labels, pages as f64);
+                let text = format!(
+                    "its copy of the database {name} differs from the leader's in {pages} of its pages, and does not catch up"
+                );
+                report.problem("behind", node, text, ADVICE);
+                return Ok(());
+            }
+            Comparison::Late => {
+                let text = format!(
+                    "its copy of the database {name} is not compared, because it is still catching up"
+                );
+                report.warning("not-compared", node, text, "check again later");
+                return Ok(());
+            }
+        }
+    }
+    let mut text = match names {
+        [name] => format!("its copy of {name} equals the leader's"),
+        _ => format!("its copies of {} databases equal the leader's", names.len()),
+    };
+    if unseen > 0 {
+        text += &format!(", apart from pages that were being written ({unseen})");
+    }
+    report.ok(node, text);
+    Ok(())
+}
