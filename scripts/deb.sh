@@ -1,5 +1,6 @@
 #!/bin/sh
-# Packs what install.sh installs into a Debian package, in target/packages. Run by `make deb`, after `make`.
+# Packs what install.sh installs, and the systemd units of scripts/debian, into a Debian package, in target/packages. Run by
+# `make deb`, after `make`.
 # dpkg-deb instead of cargo-deb: what belongs to an installation is said in install.sh alone.
 set -eu
 
@@ -24,6 +25,10 @@ engine=$root/usr/lib/$triplet/quorate/engine
 gzip -9n "$root/usr/share/man/man1/quorate.1"
 # Where Debian's zsh looks.
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
+install -D -m 644 -t "$root/usr/lib/systemd/system" scripts/debian/*.service scripts/debian/*.timer
+install -D -m 644 scripts/debian/default "$root/etc/default/quorate"
+install -m 755 scripts/debian/postinst scripts/debian/prerm scripts/debian/postrm "$root/DEBIAN"
+echo /etc/default/quorate >"$root/DEBIAN/conffiles"
 
 {
     echo 'Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/'
@@ -51,14 +56,15 @@ Version: $version
 Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
-Depends: ${depends#shlibs:Depends=}
+Depends: ${depends#shlibs:Depends=}, passwd
 Suggests: pkg-config
 Section: database
 Priority: optional
 Description: blocking driver and shell for dqlite, Picodata and PostgreSQL
  A library with a C interface for SQL databases that are replicated with raft,
  what is needed to compile programs in C and Go with it, and the program
- quorate: a shell, checks of clusters, and nodes of dqlite.
+ quorate: a shell, checks of clusters, and nodes and backups of dqlite, with
+ systemd units for both.
 END
 # libdqlite is opened by programs that run a node, as those with a database in a directory do. Clients do without it.
 [ -e "$engine" ] || echo 'Recommends: libdqlite0' >>"$root/DEBIAN/control"

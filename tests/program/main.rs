@@ -10,6 +10,7 @@ mod dump_restore;
 mod generated;
 mod operations;
 mod quickstart;
+mod services;
 mod shell;
 mod shell_cluster;
 mod shell_commands;
