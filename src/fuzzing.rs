@@ -201,6 +201,13 @@ pub fn node_log(data: &[u8]) {
     crate::embedded::node::copy::replay_as_any_file(data);
 }
 
+/// Calls the SQL functions of a node with the lines of a text as their arguments.
+pub fn sql_functions(data: &[u8]) {
+    if let Ok(text) = std::str::from_utf8(data) {
+        crate::embedded::node::call_each(text);
+    }
+}
+
 /// Parses a text as the file of a node store.
 pub fn node_store(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data) {

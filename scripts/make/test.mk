@@ -81,7 +81,7 @@ test-long: engine
 
 # The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
 # talk to servers that play a script.
-ENGINE_TESTS := abandoned:: batch:: directory:: dump:: files:: generated:: guarded_values:: hazards:: large_writes:: \
+ENGINE_TESTS := abandoned:: batch:: directory:: dump:: files:: functions:: generated:: guarded_values:: hazards:: large_writes:: \
 	partial_writes:: statements:: transactions:: values::
 
 # With the system's libdqlite, which on Debian 12 is 1.11.1.

@@ -81,6 +81,7 @@ targets!(
     postgres_session,
     request,
     response,
+    sql_functions,
     statements,
     topology,
 );

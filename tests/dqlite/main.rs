@@ -10,6 +10,7 @@ mod dump;
 mod ended_transactions;
 mod failover;
 mod files;
+mod functions;
 mod generated;
 mod groups;
 mod guarded_values;

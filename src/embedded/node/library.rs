@@ -6,6 +6,7 @@ use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::path::{Path, PathBuf};
 
 use crate::embedded::node::exit::Uv;
+use crate::embedded::node::functions::add_to_nodes;
 use crate::embedded::node::patches::Patches;
 use crate::embedded::node::search::choose;
 use crate::embedded::node::sqlite::{Sqlite, hold_locks_at_forks};
@@ -183,6 +184,12 @@ impl Library {
         // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
         let reported = version_of(unsafe { (functions.version_number)() });
         let version = version::corrected(reported, library);
+        if let Err(reason) = add_to_nodes(library) {
+            log::warn!(
+                target: "quorate",
+                "nodes have no REGEXP and none of the other SQL functions of quorate: {reason}"
+            );
+        }
         Ok(Library {
             patches: Patches::install(library, &name, version)?,
             version,

@@ -66,6 +66,7 @@ mod directory;
 mod election;
 mod exit;
 mod files;
+mod functions;
 mod history;
 mod identity;
 mod image;
@@ -89,6 +90,7 @@ mod storage;
 pub(crate) mod tls_record;
 mod transport;
 mod version;
+mod vfs;
 
 use std::ffi::CString;
 use std::fmt;
@@ -111,6 +113,8 @@ pub(crate) use crate::embedded::node::directory::{
 pub(crate) use crate::embedded::node::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
+#[cfg(any(test, fuzzing))]
+pub(crate) use crate::embedded::node::functions::call_each;
 pub(crate) use crate::embedded::node::identity::{CLUSTER, JOIN, is_first, members, recorded};
 pub(crate) use crate::embedded::node::library::PATH_VARIABLE;
 pub(crate) use crate::embedded::node::options::OptionValue;

@@ -14,15 +14,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::OnceLock;
 
 use crate::embedded::node::library::Library;
-
-/// The head of `sqlite3_vfs` (`sqlite3.h`), whose layout is part of SQLite's ABI.
-#[repr(C)]
-struct Vfs {
-    version: c_int,
-    file_size: c_int,
-    path_limit: c_int,
-    next: *mut Vfs,
-}
+use crate::embedded::node::vfs::Vfs;
 
 /// `SQLITE_MUTEX_STATIC_MAIN`, which guards the list.
 const MAIN_MUTEX: c_int = 2;
