@@ -65,6 +65,13 @@ def test_the_wheel_has_a_database_without_a_server(clean: Path, tmp_path: Path) 
     assert (done.stdout, done.stderr) == ("[('apple', 3)]\n", "")
 
 
+def test_the_wheel_has_the_backend_for_django(wheel: Path) -> None:
+    with zipfile.ZipFile(wheel) as archive:
+        assert "quorate/django/base.py" in archive.namelist()
+        (metadata,) = (name for name in archive.namelist() if name.endswith(".dist-info/METADATA"))
+        assert "Provides-Extra: django" in archive.read(metadata).decode()
+
+
 def test_the_wheel_has_the_program(clean: Path, tmp_path: Path) -> None:
     url = f"dqlite://{tmp_path}/main?node_process=separate"
     program = "import quorate, sys; quorate.Pool(sys.argv[1]).exec('CREATE TABLE t AS SELECT 7 AS n')"

@@ -1,0 +1,209 @@
+"""The connection and the cursor that Django uses in place of those of sqlite3."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Any
+
+from django.db.backends.sqlite3.base import SQLiteCursorWrapper
+
+import quorate
+from quorate.django._database import Database
+from quorate.django._journal import Request, RowId
+from quorate.django._session import Session
+from quorate.django._values import Row, adapted, bare_name, converter
+from quorate.sqlite3._exceptions import translated
+
+# SQLITE_LIMIT_COLUMN and SQLITE_LIMIT_VARIABLE_NUMBER, which sqlite3 has from Python 3.11 on.
+_COLUMNS, _PARAMETERS = 2, 9
+
+
+class Connection:
+    """What `django.db.connection.connection` is."""
+
+    def __init__(self, database: Database) -> None:
+        with translated:
+            self._server = database.server()
+            self._session = Session(database)
+
+    @property
+    def native(self) -> quorate.Connection:
+        """The connection of the driver. A transaction in which the program uses it is not run again after a failover."""
+        with translated:
+            self._session.note_change()
+        return self._session.native
+
+    @property
+    def closed(self) -> bool:
+        return self._session.native.closed
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the connection belongs to the parent of this process."""
+        return self._session.native.inherited
+
+    @property
+    def in_transaction(self) -> bool:
+        with translated:
+            return self._session.in_transaction
+
+    @property
+    def isolation_level(self) -> str | None:
+        """None if each statement is committed by itself; otherwise a write begins a transaction."""
+        return None if self._session.autocommit else ""
+
+    @isolation_level.setter
+    def isolation_level(self, level: str | None) -> None:
+        if level is None and self.in_transaction:
+            self.commit()
+        self._session.autocommit = level is None
+
+    def cursor(self) -> Cursor:
+        """Return a cursor whose statements have SQLite's own parameters, such as `?`."""
+        return Cursor(self._session)
+
+    def django_cursor(self, streams: bool) -> Cursor:
+        """Return a cursor whose statements have `%s` or `%(name)s`."""
+        return FormatCursor(self._session, streams)
+
+    def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
+        return self.cursor().execute(sql, parameters)
+
+    def executemany(self, sql: str, sets: Iterable[Any], /) -> Cursor:
+        return self.cursor().executemany(sql, sets)
+
+    def executescript(self, script: str, /) -> Cursor:
+        return self.cursor().executescript(script)
+
+    def commit(self) -> None:
+        with translated:
+            self._session.commit()
+
+    def rollback(self) -> None:
+        with translated:
+            self._session.rollback()
+
+    def close(self) -> None:
+        with translated:
+            self._session.close()
+
+    def getlimit(self, category: int, /) -> int:
+        if category not in (_COLUMNS, _PARAMETERS):
+            raise quorate.NotSupportedError("only the limits of columns and of parameters are known")
+        return 2000 if category == _COLUMNS else self._server.most_parameters
+
+    def __getattr__(self, name: str) -> Any:
+        """Return another method of sqlite3. The driver has it, or says what to do in its place."""
+        if name.startswith("_") or not hasattr(sqlite3.Connection, name):
+            raise AttributeError(f"the connection of quorate.django has no attribute {name!r}")
+        return getattr(self.native, name)
+
+
+class Cursor:
+    """Runs statements, and holds the rows of the last one."""
+
+    arraysize = 1
+
+    def __init__(self, session: Session, streams: bool = False) -> None:
+        self._session, self._streams, self._is_closed = session, streams, False
+        self._rowid = RowId(None)
+        self._forget()
+
+    def _forget(self) -> None:
+        self.rowcount = -1
+        self._names: Sequence[str] = ()
+        self._rows: Iterator[Row] = iter(())
+
+    @property
+    def description(self) -> tuple[tuple[Any, ...], ...] | None:
+        return tuple((bare_name(name), None, None, None, None, None, None) for name in self._names) or None
+
+    @property
+    def lastrowid(self) -> int | None:
+        self._rowid.is_read = True
+        return self._rowid.value
+
+    def _check(self) -> None:
+        if self._is_closed or self._session.native.closed:
+            raise quorate.ProgrammingError(f"Cannot operate on a closed {'cursor' if self._is_closed else 'database'}.")
+
+    def _run(self, request: Request) -> Cursor:
+        self._check()
+        self._forget()
+        streamed = self._session.stream(request) if self._streams else None
+        if streamed is None:
+            self._names, types, found, self.rowcount, self._rowid = self._session.run(request)
+            rows = iter(found)
+        else:
+            self._names, types, rows = streamed
+        convert = converter(self._names, types) if self._names else None
+        self._rows = rows if convert is None else map(convert, rows)
+        return self
+
+    def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
+        with translated:
+            return self._run(Request(sql, adapted(parameters)))
+
+    def executemany(self, sql: str, sets: Iterable[Any], /) -> Cursor:
+        with translated:
+            return self._run(Request(sql, list(map(adapted, sets))))
+
+    def executescript(self, script: str, /) -> Cursor:
+        """Commit an open transaction, as sqlite3 does, and run several statements."""
+        with translated:
+            self._check()
+            self._forget()
+            self._session.commit()
+            self._session.note_change()
+            self._session.native.executescript(script)
+        return self
+
+    def fetchmany(self, size: int | None = None) -> list[Row]:
+        return self._fetch(self.arraysize if size is None else size)
+
+    def fetchall(self) -> list[Row]:
+        return self._fetch(None)
+
+    def fetchone(self) -> Row | None:
+        return next(self, None)
+
+    def __iter__(self) -> Iterator[Row]:
+        return self
+
+    def __next__(self) -> Row:
+        with translated:
+            self._check()
+            return next(self._rows)
+
+    def _fetch(self, size: int | None) -> list[Row]:
+        with translated:
+            self._check()
+            return list(islice(self._rows, size))
+
+    def close(self) -> None:
+        self._rows, self._is_closed = iter(()), True
+
+    def setinputsizes(self, sizes: object, /) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def setoutputsize(self, size: object, column: object = None, /) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+
+class FormatCursor(Cursor):
+    """A cursor with Django's styles of parameters."""
+
+    convert_query = SQLiteCursorWrapper.convert_query
+
+    def _converted(self, sql: str, parameters: object) -> str:
+        return str(self.convert_query(sql, param_names=list(parameters) if isinstance(parameters, Mapping) else None))
+
+    def execute(self, sql: str, params: Any = None) -> Cursor:
+        return super().execute(sql) if params is None else super().execute(self._converted(sql, params), params)
+
+    def executemany(self, sql: str, param_list: Iterable[Any]) -> Cursor:
+        with translated:
+            sets = list(map(adapted, param_list))
+            return self._run(Request(self._converted(sql, sets and sets[0]), sets))

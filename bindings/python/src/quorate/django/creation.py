@@ -1,0 +1,114 @@
+"""Test databases. Unless TEST has a NAME, they are throwaway databases, and the site's own is not opened."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+import zlib
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import IO, Any
+from urllib.parse import quote
+
+from django.db.backends.base.creation import BaseDatabaseCreation
+
+import quorate
+from quorate._statements import quoted
+from quorate.django._database import THROWAWAY, release, url_of
+
+# The key in TEST for the file from which the workers of a parallel run fill their databases. Spawned ones get the settings.
+_COPY = "QUORATE_COPY"
+_OBJECTS = r"SELECT type, name FROM sqlite_master WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\_%' ESCAPE '\'"
+
+
+class DatabaseCreation(BaseDatabaseCreation):
+    _made_directory: str | None = None
+    _copy: IO[bytes] | None = None
+
+    @staticmethod
+    def is_in_memory_db(database_name: object) -> bool:
+        """Django means a database that ends with its connection, and that other threads cannot open."""
+        return False
+
+    def _get_test_db_name(self) -> Any:
+        name = self.connection.settings_dict["TEST"]["NAME"]
+        return f"{THROWAWAY}/test_{quote(self.connection.alias, safe='')}" if name in (None, "", ":memory:") else name
+
+    def test_db_signature(self) -> tuple[Any, ...]:
+        return self.connection.settings_dict["NAME"], self._get_test_db_name()
+
+    @contextmanager
+    def _connected(self, name: Any) -> Iterator[quorate.Connection]:
+        other = type(self.connection)({**self.connection.settings_dict, "NAME": name}, self.connection.alias)
+        with self.connection.wrap_database_errors, closing(other.database().connect()) as connection:
+            yield connection
+
+    def _is_throwaway(self, name: Any) -> bool:
+        return url_of(name, self.connection.alias).startswith(THROWAWAY)
+
+    def _create_test_db(self, verbosity: int, autoclobber: bool, keepdb: bool = False) -> Any:
+        name = self._get_test_db_name()
+        if "://" not in os.fspath(name) and not self._is_throwaway(name) and not os.path.lexists(name):
+            self._made_directory = os.path.abspath(name)
+        with self._connected(name) as connection:
+            if keepdb or not connection.execute(_OBJECTS).fetchall():
+                return name
+            question = f"The test database '{name}' has tables. Type 'yes' to drop them, or 'no' to cancel: "
+            if not autoclobber and not self._is_throwaway(name) and input(question) != "yes":
+                self.log("Tests cancelled.")
+                sys.exit(1)
+            if verbosity >= 1:
+                self.log(f"Destroying old test database for alias {self._get_database_display_str(verbosity, name)}...")
+            _drop_all(connection)
+        return name
+
+    def _destroy_test_db(self, test_database_name: Any, verbosity: int) -> None:
+        if self._copy is not None:
+            self._copy.close()
+            self._copy = None
+        is_made_here = self._made_directory == os.path.abspath(test_database_name)
+        if not is_made_here and not self._is_throwaway(test_database_name):
+            # A cluster and a directory that was there before may hold other things.
+            with self._connected(test_database_name) as connection:
+                _drop_all(connection)
+        release(url_of(test_database_name, self.connection.alias))
+        if is_made_here:
+            shutil.rmtree(test_database_name)
+
+    def set_as_test_mirror(self, primary_settings_dict: dict[str, Any]) -> None:
+        self.connection.close()
+        super().set_as_test_mirror(primary_settings_dict)
+        # A TestCase opens a transaction on the mirror too, which would wait for the lock of the first.
+        settings = self.connection.settings_dict
+        settings["OPTIONS"] = {**settings["OPTIONS"], "transaction_mode": "DEFERRED"}
+
+    def get_test_db_clone_settings(self, suffix: object) -> dict[str, Any]:
+        """Each worker has a node of its own, so that they share no lock. Aliases of one database get the same clone."""
+        source = url_of(self.connection.settings_dict["NAME"], self.connection.alias)
+        return {**self.connection.settings_dict, "NAME": f"{THROWAWAY}/clone_{zlib.crc32(source.encode()):x}_{suffix}"}
+
+    def _clone_test_db(self, suffix: str, verbosity: int, keepdb: bool = False) -> None:
+        if self._copy is None:
+            # It is closed, and so removed, with the test database or at the end of the process.
+            self._copy = tempfile.NamedTemporaryFile(prefix="quorate-django-")  # noqa: SIM115
+            with self._connected(self.connection.settings_dict["NAME"]) as connection:
+                Path(self._copy.name).write_bytes(connection.serialize())
+            self.connection.settings_dict["TEST"][_COPY] = self._copy.name
+
+    def setup_worker_connection(self, _worker_id: int) -> None:
+        super().setup_worker_connection(_worker_id)
+        # A mirror has none.
+        if copy := self.connection.settings_dict["TEST"].get(_COPY):
+            with self._connected(self.connection.settings_dict["NAME"]) as connection:
+                connection.deserialize(Path(copy).read_bytes())
+
+
+def _drop_all(connection: quorate.Connection) -> None:
+    connection.execute("PRAGMA foreign_keys = OFF")
+    with connection.transaction():
+        # Views and virtual tables have no pages. They come first, because the latter drop tables of their own.
+        for kind, name in connection.execute(f"{_OBJECTS} ORDER BY rootpage").fetchall():
+            connection.execute(f"DROP {kind} IF EXISTS {quoted(name)}")
