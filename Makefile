@@ -55,6 +55,8 @@ help:
 	@echo "make c-test        the C programs: plainly, under the sanitizers, under valgrind; also named ffi-test"
 	@echo "make ffi-bench     what the C interface costs, beside the Rust one"
 	@echo "make python-test   the Python package: its tests, SQLAlchemy's suite, the wheel in a clean environment"
+	@echo "make suite-django  Django's own suite beside sqlite3, and the site of its tutorial in a browser, with two releases"
+	@echo "make bench-django  that site under load, beside sqlite3 and PostgreSQL, and while the leader is killed"
 	@echo "make python-test-on INTERPRETER=python3.9    its tests with another Python"
 	@echo "make python-bench  a million rows into pandas, beside sqlite3"
 	@echo "make wheel         the Python package with the library, the program and the engine inside, into target/wheels"
@@ -116,6 +118,7 @@ include scripts/make/engine.mk
 include scripts/make/test.mk
 include scripts/make/ffi.mk
 include scripts/make/bindings.mk
+include bindings/python/suites/django/django.mk
 include tests/faults/faults.mk
 include benches/peers/peers.mk
 include scripts/make/packages.mk

@@ -344,6 +344,13 @@ python)
     need_test_servers
     need_packages
     ;;
+django)
+    need_compiler
+    need_libdqlite
+    need_test_servers
+    need_venv
+    has chromium && has chromedriver || need "Chromium and its chromedriver" "chromium chromium-driver"
+    ;;
 wheel | packages)
     need_engine
     need_packages
@@ -409,7 +416,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
     exit 2
     ;;
 esac

@@ -22,6 +22,7 @@ python-test: python-check
 	cd bindings/python && ../../$(PYTHON) -m pytest -q
 	$(MAKE) --no-print-directory python-suite
 	$(MAKE) --no-print-directory libraries-quick-python
+	$(MAKE) --no-print-directory django-quick
 
 # The tests with another Python: make python-test-on INTERPRETER=python3.9. A wheel has to be there for its own tests.
 python-test-on:

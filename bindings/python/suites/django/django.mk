@@ -1,0 +1,24 @@
+# The backend for Django: bindings/python/suites/django. Included by the Makefile.
+
+.PHONY: django-quick suite-django bench-django
+
+WITH_DJANGO := python3 bindings/python/suites/django/environments.py
+
+# For make test: the backend's own tests, and a few apps of Django's suite.
+django-quick:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	$(WITH_DJANGO) long-term -m pytest -q --ignore=test_browser.py .
+	python3 bindings/python/suites/django/run.py --quick
+
+# With the long-term release and the newest one. DJANGO has the arguments of run.py, such as the names of apps.
+suite-django:
+	@scripts/install-deps.sh django
+	$(DEBUG_BUILD)
+	SUITE_CASES=15000 $(WITH_DJANGO) all -m pytest -q .
+	python3 bindings/python/suites/django/run.py $(DJANGO)
+
+bench-django: engine
+	@scripts/install-deps.sh python
+	cargo build --release --lib --bin quorate
+	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so $(WITH_DJANGO) long-term load.py --write $(ARGUMENTS)

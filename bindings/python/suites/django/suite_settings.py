@@ -1,0 +1,11 @@
+"""The settings for Django's own suite. run.py chooses the backend."""
+
+import os
+
+DATABASES = {alias: {"ENGINE": os.environ["SUITE_ENGINE"], "NAME": ":memory:"} for alias in ("default", "other")}
+SECRET_KEY = "not a secret"
+PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+USE_TZ = False
+TEST_RUNNER = "suite_runner.Runner"
+if os.environ["SUITE_VERSION"].startswith("5."):
+    DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
