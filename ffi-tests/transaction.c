@@ -28,6 +28,7 @@ static int32_t write_after_trouble(void *user_data, const quorate_transaction *t
     if (work->runs++ > 0) return insert(transaction, out_error);
     int32_t status;
     if (is_dqlite()) {
+        CHECK(quorate_transaction_exec(transaction, TEXT("SELECT * FROM c_run"), NULL, 0, DEFAULT, NULL, NULL) == QUORATE_STATUS_OK);
         status = insert(transaction, out_error);
         CHECK(status == QUORATE_STATUS_BUSY && quorate_error_is_retryable(*out_error));
         quorate_transaction_free(work->blocker);
@@ -45,6 +46,8 @@ static int32_t keep_waiting(void *user_data, const quorate_transaction *transact
 {
     (void)out_error;
     ((struct work *)user_data)->runs++;
+    /* After a read, a write does not wait for the lock. */
+    CHECK(quorate_transaction_exec(transaction, TEXT("SELECT * FROM c_run"), NULL, 0, DEFAULT, NULL, NULL) == QUORATE_STATUS_OK);
     return quorate_transaction_exec(transaction, TEXT("INSERT INTO c_run VALUES (1)"), NULL, 0, 60000, NULL, NULL, NULL);
 }
 

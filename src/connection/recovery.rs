@@ -7,7 +7,8 @@
 //! - A statement that meets the lock of another connection is retried for `busy_timeout`, because dqlite refuses it
 //!   at once instead of waiting, and has not applied it. The writes of one pool take turns (`pool/writers`).
 //! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn.
-//! - In a transaction no statement is retried, except the first one (`transaction_state`): the data that the
+//! - In a transaction no statement is retried, except the first one (`transaction_state`), and on dqlite a write that
+//!   meets the lock before anything was read: the data that the
 //!   transaction has read may be out of date. [`Pool::transaction`](crate::Pool::transaction) retries the whole
 //!   transaction, and only before the commit was sent.
 
@@ -32,6 +33,9 @@ use crate::system;
 /// The first pause before a statement that met a lock is retried, and the longest.
 pub(super) const BUSY_PAUSE: (Duration, Duration) =
     (Duration::from_millis(2), Duration::from_millis(100));
+
+/// SQLite's code for a statement that has met another connection's lock, and has not begun.
+const LOCKED: i32 = 5;
 
 /// The session of a connection, and what is needed to recover from its failures.
 pub(super) struct RecoveringSession {
@@ -216,13 +220,16 @@ impl RecoveringSession {
         }
         self.by_savepoint = lease.was_begun_by_savepoint();
         let busy_timeout = lease.busy_timeout();
+        let is_first_write = error.code() == Some(LOCKED)
+            && error.outcome() == Outcome::Rejected
+            && lease.has_blank_transaction();
         let session = lease.session()?;
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;
         let endpoint = Arc::clone(lease.endpoint());
         if gone && let Some(lease) = self.lease.take() {
             lease.discard();
         }
-        if was_in_transaction {
+        if was_in_transaction && (gone || !is_first_write) {
             self.failed_in_transaction(&error, gone);
             return Err(error);
         }

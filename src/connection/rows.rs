@@ -84,7 +84,8 @@ impl<'c> Rows<'c> {
     }
 
     /// Returns the result of a statement that returns no rows, as [`exec`](Connection::exec) would; zeros for one
-    /// that returns rows. Makes no round trip. So a caller need not know in advance whether a statement returns rows.
+    /// that returns rows, except for the id of dqlite's INSERT with RETURNING, once its rows are read. Makes no round trip.
+    /// So a caller need not know in advance whether a statement returns rows.
     pub fn result(&self) -> ExecResult {
         self.connection.written()
     }

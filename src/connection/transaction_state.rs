@@ -290,12 +290,20 @@ impl RecoveringSession {
         };
         let session = lease.session()?;
         let Err(error) = session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) else {
-            // The transaction that has just begun ends with the connection.
             self.transaction = TransactionState::Lost(match check {
                 NeedsCheck::Statement => Lost::Ended,
                 NeedsCheck::Batch => Lost::InDoubt,
             });
-            self.discard();
+            // The transaction that has just begun ends with the connection, unless the program would miss its settings.
+            if !session.has_session_state()
+                || session
+                    .exec(&Text::rollback(), ParamsRef::Positional(&[]), call)
+                    .is_err()
+            {
+                self.discard();
+            } else if let Begun::At(ended) = &mut self.begun {
+                *ended = session.transactions_ended();
+            }
             return Ok(());
         };
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;

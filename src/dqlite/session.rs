@@ -286,7 +286,7 @@ impl Session for DqliteSession {
         let rows = self.drain(call)?;
         Ok(ExecResult {
             rows_affected: if kind.facts.returning { rows } else { 0 },
-            ..ExecResult::default()
+            ..self.written
         })
     }
 

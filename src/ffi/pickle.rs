@@ -169,7 +169,12 @@ pub unsafe extern "C" fn quorate_rows_fetch_pickle(
         pickle.begin(rows.columns());
         inside.read_rows(max_rows, |row, _| pickle.row(row))?;
         let done = inside.is_done();
-        pickle.end(done, rows.result());
+        let mut result = rows.result();
+        if done && let Ok(connection) = inside.connection() {
+            // That of an INSERT with RETURNING is known after its last row.
+            result.last_insert_id = connection.written().last_insert_id;
+        }
+        pickle.end(done, result);
         Ok(())
     })
 }

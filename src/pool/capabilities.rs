@@ -132,6 +132,9 @@ pub(crate) trait SingleWriter {
     /// Reports whether a savepoint opened the transaction, so that releasing it commits.
     fn was_begun_by_savepoint(&mut self) -> bool;
 
+    /// Reports whether a transaction is open that has neither read nor written, so that its first write may wait for the lock.
+    fn has_blank_transaction(&mut self) -> bool;
+
     /// Reports whether a write that has failed in a transaction may have kept rows that it would also keep outside of one.
     fn may_have_kept_rows(&mut self, error: &Error) -> bool;
 

@@ -136,6 +136,12 @@ impl Lease {
             .is_some_and(|one| one.was_begun_by_savepoint())
     }
 
+    /// See [`SingleWriter::has_blank_transaction`].
+    pub(crate) fn has_blank_transaction(&mut self) -> bool {
+        self.single_writer()
+            .is_some_and(|one| one.has_blank_transaction())
+    }
+
     fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
         self.session().ok()?.single_writer()
     }

@@ -5,6 +5,7 @@ mod batch;
 mod callbacks;
 mod consistency;
 mod deadlines;
+mod deferred;
 mod directory;
 mod dump;
 mod ended_transactions;

@@ -386,6 +386,7 @@ fn the_transaction_helper_retries_until_its_deadline() {
     let error = within
         .transaction(TransactionMode::Deferred, |connection| {
             runs += 1;
+            connection.exec("SELECT * FROM t", ())?;
             connection.exec("INSERT INTO t VALUES (2)", ())
         })
         .unwrap_err();

@@ -148,6 +148,8 @@ fn a_transaction_is_retried_after_a_transient_error_only() {
         {
             other.commit()?;
         }
+        // After a read, a write does not wait for the lock.
+        tx.exec("SELECT * FROM item", ())?;
         tx.exec("INSERT INTO item VALUES (1)", ())?;
         Ok(runs.get())
     });
@@ -157,6 +159,7 @@ fn a_transaction_is_retried_after_a_transient_error_only() {
     let other = pool.begin(TransactionMode::Immediate).unwrap();
     let done = pool.try_transaction(TransactionMode::Deferred, |tx| {
         runs.set(runs.get() + 1);
+        tx.exec("SELECT * FROM item", ())?;
         assert_eq!(
             tx.exec("INSERT INTO item VALUES (2)", ())
                 .unwrap_err()

@@ -10,7 +10,7 @@ use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::pending::Step;
 use crate::dqlite::session::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Statement, one_statement};
-use crate::dqlite::session::{DB, DqliteSession};
+use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
 use crate::error::{ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -58,6 +58,13 @@ impl DqliteSession {
         if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
             self.send_settings(call)?;
         }
+        let mut later = kinds.iter().map(|(_, kind)| kind);
+        if self.transaction.is_blank()
+            && (later.find(|kind| kind.takes_snapshot || kind.facts.effect == Effect::End))
+                .is_some_and(|kind| kind.has_counts() || kind.facts.defines)
+        {
+            self.take_lock(call)?;
+        }
         let savepoints = self.savepoints_of(kinds.iter().copied(), call)?;
         let (part, rest) = kinds.split_at(savepoints.len());
         if !rest.is_empty() {
@@ -72,6 +79,31 @@ impl DqliteSession {
         let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
         self.steps.replace_unsent(rest.iter().map(owned).collect());
         Ok(())
+    }
+
+    /// Takes the write lock for the open transaction, so that a batch can wait for it as a whole, before any of it is sent.
+    ///
+    /// BEGIN IMMEDIATE takes the lock, and only then finds that a transaction is open, which keeps it (`sqlite3BeginTransaction`).
+    #[cold]
+    fn take_lock(&mut self, call: &Call<'_>) -> Result<()> {
+        self.converse(&own::request("BEGIN IMMEDIATE", &[]), call)
+            .map_err(as_not_sent)?;
+        if !self.channel.is_failure() {
+            // The end of a transaction that a savepoint has opened is not always noticed.
+            return self.end_by_rollback(call).map(drop).map_err(as_not_sent);
+        }
+        let error = self.channel.unexpected("RESULT");
+        if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader {
+            return Err(as_not_sent(error));
+        }
+        // The statements report any other error themselves.
+        self.transaction
+            .note_snapshot(error.kind() != ErrorKind::Busy);
+        if error.kind() == ErrorKind::Busy {
+            Err(error)
+        } else {
+            Ok(())
+        }
     }
 
     /// Sends the next part of a batch. After an error, its first statement is dropped.

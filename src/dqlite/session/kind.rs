@@ -4,7 +4,7 @@
 
 use crate::dqlite::session::pragmas::{self, Treatment};
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::{self, Attached, Dialect, Facts, Keyword, Writes, names};
+use crate::sql::{self, Attached, Dialect, Effect, Facts, Keyword, Writes, names};
 
 /// The most columns whose types fit into the space that the server's buffer has left at its first size.
 const SAFE_COLUMNS: u8 = 32;
@@ -22,6 +22,8 @@ pub(super) struct Kind {
     /// It is known only after the run whether it returns rows.
     pub(super) pragma: bool,
     pub(super) hazard: Option<Hazard>,
+    /// It reads or writes the database, as far as its text tells, and so fixes what its transaction sees.
+    pub(super) takes_snapshot: bool,
 }
 
 impl Kind {
@@ -39,6 +41,7 @@ impl Kind {
             rows: false,
             pragma: false,
             hazard: None,
+            takes_snapshot: false,
         }
     }
 
@@ -75,6 +78,12 @@ impl Kind {
             kind.pragma = !is_delete_database(text);
             kind.rows = kind.pragma && !text.contains('=');
         }
+        kind.takes_snapshot = match facts.verb {
+            _ if facts.has_several() => true,
+            Keyword::Select | Keyword::Values => names(text, "from"),
+            Keyword::Pragma => kind.rows,
+            _ => facts.effect == Effect::None && !facts.is_empty(),
+        };
         kind.hazard = match facts.has_several() {
             true => Hazard::of_script(text, facts.count),
             false => Hazard::of(text, &facts, kind.rows),

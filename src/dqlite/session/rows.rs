@@ -7,7 +7,7 @@
 
 use crate::dqlite::channel::violation;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::{DB, DqliteSession};
+use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -16,6 +16,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::NextRow;
+use crate::sql::Keyword;
 use crate::value::row::{Cell, Columns};
 
 /// The most bytes of an abandoned result set that are read: about as many as arrive in the time that a new connection
@@ -38,9 +39,17 @@ pub(super) struct Reading {
     statement: Option<u32>,
     /// Whether booleans and times are returned as the integers and texts that SQLite stores.
     is_as_stored: bool,
+    /// Whether the rows are those of an INSERT whose last id is not known yet.
+    lacks_last_id: bool,
 }
 
 impl Reading {
+    /// Records the statement that is about to be sent as a query.
+    pub(super) fn expect(&mut self, kind: Kind) {
+        self.lacks_last_id =
+            kind.facts.returning && matches!(kind.facts.verb, Keyword::Insert | Keyword::Replace);
+    }
+
     pub(super) fn set_as_stored(&mut self, is_as_stored: bool) {
         self.is_as_stored = is_as_stored;
     }
@@ -210,6 +219,8 @@ impl DqliteSession {
 
     /// Starts reading the rows whose first part has been received.
     pub(super) fn begin_rows(&mut self, kind: Kind, statement: Option<u32>) -> Result<()> {
+        self.transaction
+            .note_snapshot(kind.takes_snapshot && self.channel.is_rows());
         if self.channel.is_rows()
             && let Some(cursor) = self.reading.known_part(self.channel.body())
         {
@@ -225,6 +236,38 @@ impl DqliteSession {
                 .map_err(violation),
             _ => Err(self.statement_failure("ROWS", kind)),
         }
+    }
+
+    /// Takes the id of the last row that was inserted from the response to a later request, if the rows lack it.
+    pub(super) fn take_last_id(&mut self) {
+        if std::mem::take(&mut self.reading.lacks_last_id)
+            && let Ok(Response::Result { last_insert_id, .. }) = self.channel.response()
+        {
+            self.written.last_insert_id = last_insert_id.cast_signed();
+        }
+    }
+
+    /// Asks for that id once the last rows have arrived, with a text that has no statement. Outside of a transaction, the
+    /// response to the RELEASE has told it.
+    #[inline]
+    pub(super) fn ask_last_id(&mut self, call: &Call<'_>) -> Result<()> {
+        let is_due = self.reading.lacks_last_id
+            && self.channel.is_rows()
+            && self.channel.is_answered()
+            && self.steps.is_empty()
+            && !self.may_autocommit();
+        if !is_due {
+            return Ok(());
+        }
+        let rows = self.channel.hold();
+        self.channel.stream.expect(ResponsePattern::One);
+        if let Err(error) = self.channel.request(&own::request("", &[]), call) {
+            self.give_up();
+            return Err(error.with_outcome(Outcome::Unknown));
+        }
+        self.take_last_id();
+        self.channel.restore(&rows);
+        Ok(())
     }
 
     /// Reads the remaining rows and returns their number. After an error, no rows are in progress.
@@ -358,6 +401,7 @@ impl DqliteSession {
                 });
             }
         }
+        self.ask_last_id(call)?;
         let known = self.reading.known_part(self.channel.body());
         let cursor = match known.filter(|_| self.channel.is_rows()) {
             Some(cursor) => cursor,

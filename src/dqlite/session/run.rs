@@ -69,6 +69,9 @@ impl DqliteSession {
     /// Returns the error of an unsuccessful answer to a statement of `kind`.
     pub(super) fn statement_failure(&mut self, wanted: &str, kind: Kind) -> Error {
         let error = self.channel.unexpected(wanted);
+        // A write that has failed otherwise keeps the lock.
+        self.transaction
+            .note_snapshot(kind.may_fail_partly() && error.kind() == ErrorKind::Constraint);
         if !kind.facts.has_several() {
             return match kind.pragma {
                 true => error,
@@ -202,7 +205,9 @@ impl DqliteSession {
         if self.may_need_settings(statement.kind) && !statement.kind.pragma {
             self.send_settings(call)?;
         }
+        self.reading.expect(statement.kind);
         self.send(statement, true, params, call)?;
+        self.ask_last_id(call)?;
         self.begin_rows(statement.kind, statement.id)?;
         self.abilities.note_run();
         Ok(())

@@ -237,6 +237,7 @@ impl DqliteSession {
     /// Releases the savepoint, or undoes it if that fails.
     fn release(&mut self, call: &Call<'_>) -> Result<()> {
         self.run_result(RELEASE, call)
+            .inspect(|()| self.take_last_id())
             .inspect_err(|_| self.undo(call))
     }
 

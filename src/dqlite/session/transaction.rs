@@ -11,6 +11,8 @@ pub(super) struct Transaction {
     holds_lock: bool,
     /// Whether one of its statements has changed rows, and so has taken that lock.
     has_written: bool,
+    /// Whether one of its statements has read or written the database.
+    has_snapshot: bool,
     /// The write that was last examined in it, and whether a conflict of that may roll it back.
     examined: Option<(String, bool)>,
     /// Whether a savepoint opened it.
@@ -34,6 +36,15 @@ impl Transaction {
         self.has_written
     }
 
+    /// Reports whether it is open and has seen nothing that another connection's commit could outdate.
+    pub(super) fn is_blank(&self) -> bool {
+        self.is_open && !self.holds_lock && !self.has_snapshot
+    }
+
+    pub(super) fn note_snapshot(&mut self, is_taken: bool) {
+        self.has_snapshot |= is_taken && self.is_open;
+    }
+
     pub(super) fn by_savepoint(&self) -> bool {
         self.by_savepoint
     }
@@ -55,6 +66,7 @@ impl Transaction {
     fn end(&mut self) {
         self.is_open = false;
         self.has_written = false;
+        self.has_snapshot = false;
         self.by_savepoint = false;
         self.ended += 1;
     }
@@ -99,5 +111,6 @@ impl Transaction {
             }
             Effect::None | Effect::Release | Effect::RollbackTo => {}
         }
+        self.note_snapshot(kind.takes_snapshot);
     }
 }

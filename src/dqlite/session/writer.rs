@@ -17,7 +17,7 @@ impl SingleWriter for DqliteSession {
     }
 
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
-        if self.transaction.is_open() {
+        if self.transaction.is_open() && !self.transaction.is_blank() {
             return false;
         }
         let facts = match self.statements.get(sql) {
@@ -35,6 +35,10 @@ impl SingleWriter for DqliteSession {
 
     fn was_begun_by_savepoint(&mut self) -> bool {
         self.transaction.by_savepoint()
+    }
+
+    fn has_blank_transaction(&mut self) -> bool {
+        self.transaction.is_blank()
     }
 
     fn may_have_kept_rows(&mut self, error: &Error) -> bool {

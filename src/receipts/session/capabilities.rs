@@ -55,6 +55,11 @@ impl SingleWriter for ReceiptSession {
             .is_ok_and(|writer| writer.was_begun_by_savepoint())
     }
 
+    fn has_blank_transaction(&mut self) -> bool {
+        self.writer()
+            .is_ok_and(|writer| writer.has_blank_transaction())
+    }
+
     fn may_have_kept_rows(&mut self, error: &Error) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.may_have_kept_rows(error))
