@@ -368,6 +368,11 @@ enum quorate_type
      * A JSON document in its text form: `data.bytes`.
      */
     QUORATE_TYPE_JSON = 10,
+    /**
+     * Only as a parameter: a value of another type of PostgreSQL. `data.bytes` is the number of the type, a blank, and the
+     * text that the server reads, such as `1186 2 days`. It keeps that type where the statement would give it another one.
+     */
+    QUORATE_TYPE_TYPED = 11,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L

@@ -202,7 +202,7 @@ fn declared(types: &[i32], columns: &Columns) -> FfiResult<Vec<Option<Kind>>> {
     types
         .iter()
         .enumerate()
-        .map(|(index, number)| match quorate_type::of(*number) {
+        .map(|(index, number)| match quorate_type::of_result(*number) {
             Some(quorate_type::Text | quorate_type::Json) => Ok(Some(Kind::Text)),
             Some(kind) => Ok(Kind::of_type(kind).map(|kind| kind.in_column(columns, index))),
             None => Err(Failure::misuse(format!("{number} is not a quorate_type"))),

@@ -433,7 +433,7 @@ impl<'a> Sink<'a> {
     /// during `'a`.
     unsafe fn new(column: &'a mut quorate_column, max_rows: usize) -> FfiResult<Self> {
         (column.bytes_needed, column.null_count) = (0, 0);
-        let Some(kind) = quorate_type::of(column.kind) else {
+        let Some(kind) = quorate_type::of_result(column.kind) else {
             return Err(Failure::misuse(format!(
                 "{} is not a quorate_type",
                 column.kind
@@ -455,7 +455,9 @@ impl<'a> Sink<'a> {
                 quorate_type::Timestamp => Target::Timestamp(array(column.values, max_rows)?),
                 quorate_type::Date => Target::Date(array(column.values, max_rows)?),
                 quorate_type::Uuid => Target::Uuid(array(column.values, max_rows)?),
-                quorate_type::Text | quorate_type::Json => Target::Text(bytes()?),
+                quorate_type::Text | quorate_type::Json | quorate_type::Typed => {
+                    Target::Text(bytes()?)
+                }
                 quorate_type::Blob => Target::Blob(bytes()?),
                 quorate_type::Decimal => Target::Decimal(bytes()?),
             };

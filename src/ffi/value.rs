@@ -47,6 +47,9 @@ pub enum quorate_type {
     Decimal = 9,
     /// A JSON document in its text form: `data.bytes`.
     Json = 10,
+    /// Only as a parameter: a value of another type of PostgreSQL. `data.bytes` is the number of the type, a blank, and the
+    /// text that the server reads, such as `1186 2 days`. It keeps that type where the statement would give it another one.
+    Typed = 11,
 }
 
 impl quorate_type {
@@ -63,8 +66,14 @@ impl quorate_type {
             8 => quorate_type::Uuid,
             9 => quorate_type::Decimal,
             10 => quorate_type::Json,
+            11 => quorate_type::Typed,
             _ => return None,
         })
+    }
+
+    /// Like [`of`](Self::of), for the types that a row can have.
+    pub(super) fn of_result(number: i32) -> Option<Self> {
+        quorate_type::of(number).filter(|kind| *kind != quorate_type::Typed)
     }
 
     /// Returns the type of a column; `Null` if it is not known.
@@ -92,7 +101,7 @@ impl quorate_type {
             ValueRef::Bool(_) => quorate_type::Bool,
             ValueRef::Int(_) => quorate_type::Int64,
             ValueRef::Float(_) => quorate_type::Double,
-            ValueRef::Text(_) => quorate_type::Text,
+            ValueRef::Text(_) | ValueRef::Typed(..) => quorate_type::Text,
             ValueRef::Blob(_) => quorate_type::Blob,
             ValueRef::Timestamp(_) => quorate_type::Timestamp,
             ValueRef::Date(_) => quorate_type::Date,
@@ -222,9 +231,10 @@ impl quorate_value {
             ValueRef::Bool(value) => integer(i64::from(value)),
             ValueRef::Int(value) => integer(value),
             ValueRef::Float(real) => quorate_value_data { real },
-            ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
-                bytes(text.as_bytes())
-            }
+            ValueRef::Text(text)
+            | ValueRef::Decimal(text)
+            | ValueRef::Json(text)
+            | ValueRef::Typed(_, text) => bytes(text.as_bytes()),
             ValueRef::Blob(blob) => bytes(blob),
             ValueRef::Timestamp(time) => quorate_value_data {
                 timestamp: time.into(),
@@ -298,6 +308,7 @@ impl quorate_value {
                 quorate_type::Uuid => ValueRef::Uuid(Uuid::from_bytes(self.data.uuid)),
                 quorate_type::Decimal => ValueRef::Decimal(self.text()?),
                 quorate_type::Json => ValueRef::Json(self.text()?),
+                quorate_type::Typed => typed(self.text()?)?,
             })
         }
     }
@@ -347,6 +358,15 @@ impl quorate_value {
 pub(super) fn value_or_bytes<'a>(row: &Row<'a>, column: usize) -> Result<ValueRef<'a>> {
     row.value(column)
         .or_else(|error| row.get(column).map(ValueRef::Blob).map_err(|_| error))
+}
+
+#[cold]
+fn typed(text: &str) -> FfiResult<ValueRef<'_>> {
+    let parts = text.split_once(' ');
+    let value = parts.and_then(|(number, text)| Some(ValueRef::Typed(number.parse().ok()?, text)));
+    value.ok_or_else(|| {
+        Failure::misuse("the text does not begin with the number of a type and a blank")
+    })
 }
 
 #[cold]

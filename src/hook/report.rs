@@ -138,14 +138,15 @@ pub(super) fn shortened(text: &str, limit: usize) -> String {
 }
 
 fn shown(value: &ValueRef<'_>) -> String {
-    match value {
+    match value.untyped() {
         ValueRef::Null => "NULL".to_owned(),
         ValueRef::Bool(truth) => truth.to_string(),
         ValueRef::Int(number) => number.to_string(),
         ValueRef::Float(number) => format!("{number:?}"),
-        ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
-            shortened(text, SHOWN_VALUE)
-        }
+        ValueRef::Text(text)
+        | ValueRef::Decimal(text)
+        | ValueRef::Json(text)
+        | ValueRef::Typed(_, text) => shortened(text, SHOWN_VALUE),
         ValueRef::Blob(bytes) => {
             let start = bytes.iter().take(SHOWN_VALUE);
             let digits: String = start.map(|byte| format!("{byte:02x}")).collect();

@@ -74,7 +74,7 @@ impl Template {
     ) -> Result<Self> {
         let (mut head, mut after, mut run) = (Vec::new(), Vec::new(), Vec::new());
         if name.is_none() {
-            parse("", text, types.clone(), &mut head)?;
+            parse("", text, types.clone().map(Type::oid), &mut head)?;
             describe("", &mut run)?;
         }
         let bind = head.len();
@@ -156,7 +156,7 @@ impl Template {
     }
 }
 
-/// Appends the messages that run an SQL text without preparing it: the server infers the types of its parameters and
+/// Appends the messages that run an SQL text without preparing it: the server infers the types that are not `declared` and
 /// describes its columns. Values are sent as text, except bytes, which go to PostgreSQL in binary, where `bytea` and
 /// `text` have the same form. `formats` are the format codes to request for the columns.
 ///
@@ -166,7 +166,7 @@ impl Template {
 /// are then partly appended.
 pub(crate) fn write_text(
     text: &str,
-    values: &[ValueRef<'_>],
+    (values, declared): (&[ValueRef<'_>], &[u32]),
     server: Server,
     formats: &[i16],
     out: &mut Vec<u8>,
@@ -175,7 +175,10 @@ pub(crate) fn write_text(
         |value: &ValueRef<'_>| server == Server::Postgres && matches!(value, ValueRef::Blob(_));
     let format = |value| if is_binary(value) { BINARY } else { TEXT };
     Checks::run_untyped(text, values, server)?;
-    let types = std::iter::repeat_n(&Type::UNKNOWN, values.len());
+    let types = (0..values.len()).map(|index| match declared.get(index) {
+        None | Some(0) => Type::UNKNOWN.oid(),
+        Some(number) => *number,
+    });
     parse("", text, types, out)?;
     let start = out.len();
     begin_bind("", values.iter().map(format), out)?;
@@ -204,20 +207,21 @@ pub(crate) fn query(text: &str, out: &mut Vec<u8>) -> Result<()> {
     message(QUERY, out, |out| put_text(text, out))
 }
 
-/// Appends the messages that parse and describe an SQL text, under a name or none.
+/// Appends the messages that parse and describe an SQL text, under a name or none. The server derives the types
+/// of the parameters, except for those that are `declared`.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Misuse`] if the text is too long for a message.
-pub(crate) fn prepare(name: &str, text: &str, out: &mut Vec<u8>) -> Result<()> {
-    parse(name, text, [].iter(), out)?;
+pub(crate) fn prepare(name: &str, text: &str, declared: &[u32], out: &mut Vec<u8>) -> Result<()> {
+    parse(name, text, declared.iter().copied(), out)?;
     describe(name, out)?;
     sync(out)
 }
 
 /// Appends the messages that begin a transaction, without a Sync: an error skips the request that follows.
 pub(crate) fn begin_transaction(out: &mut Vec<u8>) -> Result<()> {
-    parse("", "BEGIN", [].iter(), out)?;
+    parse("", "BEGIN", std::iter::empty(), out)?;
     let start = out.len();
     begin_bind("", std::iter::empty(), out)?;
     put_count(0, out)?;
@@ -263,18 +267,18 @@ fn of_statement(tag: u8, name: &str, out: &mut Vec<u8>) -> Result<()> {
     })
 }
 
-fn parse<'t>(
+fn parse(
     name: &str,
     text: &str,
-    types: impl ExactSizeIterator<Item = &'t Type>,
+    types: impl ExactSizeIterator<Item = u32>,
     out: &mut Vec<u8>,
 ) -> Result<()> {
     message(PARSE, out, |out| {
         put_text(name, out)?;
         put_text(text, out)?;
         put_count(types.len(), out)?;
-        for kind in types {
-            out.extend_from_slice(&kind.oid().to_be_bytes());
+        for number in types {
+            out.extend_from_slice(&number.to_be_bytes());
         }
         Ok(())
     })

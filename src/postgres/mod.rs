@@ -33,6 +33,7 @@ pub(crate) mod message;
 mod narrow_params;
 pub(crate) mod options;
 pub(crate) mod outcome;
+mod own_types;
 pub(crate) mod picodata;
 mod pooler;
 mod reset_rule;

@@ -6,6 +6,7 @@
 
 use postgres_types::Type;
 
+use crate::postgres::own_types::Declared;
 use crate::postgres::server::Server;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::encode::base;
@@ -52,6 +53,14 @@ impl NarrowParams {
         }
     }
 
+    /// Leaves out the parameters whose type is that of their value.
+    pub(crate) fn without(mut self, declared: &[Declared]) -> Self {
+        let mut params = self.params.into_vec();
+        params.retain(|(index, _)| declared.binary_search_by_key(index, |one| one.0).is_err());
+        self.params = params.into();
+        self
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.params.is_empty()
     }
@@ -60,7 +69,7 @@ impl NarrowParams {
     pub(crate) fn narrows(&self, values: &[ValueRef<'_>], is_utc: bool) -> bool {
         self.params.iter().any(|(index, kind)| {
             let value = values.get(*index);
-            value.is_some_and(|value| narrows(*value, kind, is_utc))
+            value.is_some_and(|value| narrows(value.untyped(), kind, is_utc))
         })
     }
 }

@@ -54,6 +54,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether to refuse what ends or damages a Picodata instance.
     pub(crate) crash_guard: bool,
+    /// Whether every parameter but a text has the type of its value.
+    pub(crate) has_own_types: bool,
     /// Whether the pool has several hosts, and whether it reads Picodata's topology to find more.
     pub(crate) has_several_hosts: bool,
     pub(crate) reads_topology: bool,
@@ -114,6 +116,7 @@ impl ConnectOptions {
             waits_for_cluster: true,
             startup_parameters: Vec::new(),
             crash_guard: true,
+            has_own_types: false,
             has_several_hosts: false,
             reads_topology: false,
             placeholders: Placeholders::Native,

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! | --- | --- |
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
+//! | `declared` | prepares a text again for values that need their own types |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `commit` | a COMMIT behind statements of the driver |
@@ -16,6 +17,7 @@
 mod batch;
 mod commit;
 mod copy;
+mod declared;
 mod listen;
 mod prepare;
 mod reset;

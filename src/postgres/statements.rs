@@ -13,6 +13,7 @@ use crate::postgres::channel::Requests;
 use crate::postgres::kind::Kind;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
+use crate::postgres::own_types::{Declared, OwnTypes};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::value::check::Checks;
@@ -49,6 +50,9 @@ pub(crate) struct Prepared {
     pub(crate) plain_read: Option<Arc<str>>,
     /// The parameters whose type may drop a part of a value.
     pub(crate) narrow: NarrowParams,
+    /// Which values need their own types, if it is the first statement of its text; and the types that it has declared.
+    pub(crate) own_types: OwnTypes,
+    declared: Box<[Declared]>,
 }
 
 impl Cached for Arc<Prepared> {
@@ -144,6 +148,19 @@ pub(crate) struct ToDescribe<'a> {
     pub(crate) kind: Kind,
     /// The name under which it is prepared, if any.
     pub(crate) name: Option<Box<str>>,
+    pub(crate) typing: Typing,
+}
+
+/// How the parameters of a text get their types. By default, the server derives all.
+#[derive(Clone, Default)]
+pub(crate) struct Typing {
+    pub(crate) declared: Vec<Declared>,
+    /// The rule for later values, unless that depends on the derived types.
+    pub(crate) rule: Option<OwnTypes>,
+    /// The key in the cache, if that is not the text.
+    pub(crate) key: Option<String>,
+    /// Whether a savepoint around the description is only released, so that its locks and its error stay.
+    pub(crate) releases: bool,
 }
 
 impl Prepared {
@@ -182,7 +199,9 @@ impl Prepared {
                 let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
                 start.into()
             }),
-            narrow: NarrowParams::of(&asked.text, &params, server),
+            narrow: NarrowParams::of(&asked.text, &params, server).without(&asked.typing.declared),
+            own_types: asked.typing.rule.unwrap_or_default(),
+            declared: asked.typing.declared.into(),
             params,
             kind: asked.kind,
             names: asked.names,
@@ -257,6 +276,26 @@ impl Prepared {
                 .is_ok_and(|values| self.narrow.narrows(&values, is_utc))
     }
 
+    /// Reports whether it has the types that these values need. Sending them reports what else is wrong.
+    #[inline]
+    pub(crate) fn serves(&self, params: ParamsRef<'_>) -> bool {
+        self.own_types.is_empty() || self.has_types_for(params)
+    }
+
+    fn has_types_for(&self, params: ParamsRef<'_>) -> bool {
+        let declared = self.declared.iter().copied();
+        let Ok(values) = in_order(params, self.names.as_ref()) else {
+            return true;
+        };
+        self.own_types.of(&values).eq(declared)
+    }
+
+    /// Returns the types to declare for these values.
+    pub(crate) fn types_for(&self, params: ParamsRef<'_>) -> Vec<Declared> {
+        let values = in_order(params, self.names.as_ref()).unwrap_or_default();
+        self.own_types.of(&values).collect()
+    }
+
     /// Returns the placeholder style of its text, given the configured style `option`.
     pub(crate) fn style(&self, option: Placeholders) -> Placeholders {
         match self.names {
@@ -268,7 +307,7 @@ impl Prepared {
     /// Puts parameters in the order of the statement. Checks their number, and that the server will not
     /// take one for another value.
     fn bind<'p>(&self, params: ParamsRef<'p>) -> Result<Cow<'p, [ValueRef<'p>]>> {
-        let values = in_order(params, self.names.as_ref())?;
+        let values = untyped(in_order(params, self.names.as_ref())?);
         check_count(self.params.len(), values.len())?;
         check_doubles(self.server, self.params.iter(), &values)?;
         self.checks.run(&values)?;
@@ -276,6 +315,15 @@ impl Prepared {
             uuids.check(self.params.iter(), &values)?;
         }
         Ok(values)
+    }
+}
+
+/// Returns values as they are encoded, once their types are settled.
+#[inline]
+pub(crate) fn untyped<'p>(values: Cow<'p, [ValueRef<'p>]>) -> Cow<'p, [ValueRef<'p>]> {
+    match (values.iter()).any(|value| matches!(value, ValueRef::Typed(..))) {
+        true => values.iter().map(|value| value.untyped()).collect(),
+        false => values,
     }
 }
 

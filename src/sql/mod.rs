@@ -25,6 +25,7 @@
 //! | `row_insert` | which text inserts many rows as it inserts one? |
 //! | `doubles` | which text keeps the fractions of its parameters on Picodata? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
+//! | `usage` | is a parameter stored, compared or computed with? |
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
@@ -53,6 +54,7 @@ pub(crate) mod statement_cache;
 mod texts;
 mod token;
 mod transaction;
+mod usage;
 mod words;
 mod work;
 mod written;
@@ -94,6 +96,7 @@ pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 pub(crate) use crate::sql::token::SCANNED;
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{Effect, may_end_transaction};
+pub(crate) use crate::sql::usage::{Usage, usages};
 pub(crate) use crate::sql::words::names;
 pub(crate) use crate::sql::work::Work;
 pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

@@ -9,8 +9,11 @@ pub(crate) mod terminated;
 pub(crate) mod text;
 pub(crate) mod time;
 
-use chrono::{DateTime, FixedOffset, NaiveDate, Utc};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Utc};
 use uuid::Uuid;
+
+/// PostgreSQL's number of the type `timestamp`.
+const TIMESTAMP: u32 = 1114;
 
 /// A value that borrows its text and bytes.
 ///
@@ -49,6 +52,10 @@ pub enum ValueRef<'a> {
     /// A JSON document in its text form. With PostgreSQL and Picodata also an array, both as a column and as a
     /// parameter: PostgreSQL's `WHERE id = ANY($1)` accepts `[1,2]`. An array is refused as a member of `IN (…)`.
     Json(&'a str),
+    /// A parameter of a type that has no variant, such as `interval`: PostgreSQL's number of the type, and the text that the
+    /// server reads. Unlike a [`Text`](ValueRef::Text), it keeps that type where the statement would give it another one. The
+    /// text of a `timestamp` is `2024-01-31T12:00:00`, and for a `timestamptz` that is UTC. No row has such a value.
+    Typed(u32, &'a str),
 }
 
 /// A value that owns its text and bytes.
@@ -78,6 +85,8 @@ pub enum Value {
     Decimal(String),
     /// A JSON document in its text form.
     Json(String),
+    /// See [`ValueRef::Typed`].
+    Typed(u32, String),
 }
 
 /// The type of a value that is not NULL.
@@ -121,6 +130,20 @@ impl ValueRef<'_> {
             ValueRef::Uuid(_) => "uuid",
             ValueRef::Decimal(_) => "decimal",
             ValueRef::Json(_) => "json",
+            ValueRef::Typed(..) => "text",
+        }
+    }
+
+    /// Returns the value that stands for a [`Typed`](ValueRef::Typed) one where its type is not asked for.
+    #[inline]
+    pub(crate) fn untyped(self) -> Self {
+        match self {
+            ValueRef::Typed(TIMESTAMP, text) => (text.parse::<NaiveDateTime>())
+                .map_or(ValueRef::Text(text), |time| {
+                    ValueRef::Timestamp(time.and_utc().fixed_offset())
+                }),
+            ValueRef::Typed(_, text) => ValueRef::Text(text),
+            other => other,
         }
     }
 
@@ -143,6 +166,7 @@ impl ValueRef<'_> {
             ValueRef::Uuid(value) => Value::Uuid(value),
             ValueRef::Decimal(value) => Value::Decimal(value.into()),
             ValueRef::Json(value) => Value::Json(value.into()),
+            ValueRef::Typed(number, text) => Value::Typed(number, text.into()),
         }
     }
 }
@@ -162,6 +186,7 @@ impl Value {
             Value::Uuid(value) => ValueRef::Uuid(*value),
             Value::Decimal(value) => ValueRef::Decimal(value),
             Value::Json(value) => ValueRef::Json(value),
+            Value::Typed(number, text) => ValueRef::Typed(*number, text),
         }
     }
 }

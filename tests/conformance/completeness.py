@@ -45,7 +45,8 @@ def gaps(cases: list[Case]) -> list[str]:
     sent = {word.partition(":")[0] for step in plain for word in notation.words(step.values)}
     read = [step.expected for step in plain if step.verb == "query" and not re.match(r"ok|error|no rows", step.expected)]
     received = {word.partition(":")[0] for rows in read for word in notation.words(rows)}
-    types = set(constants("TYPE").values())
+    # Only a parameter of Rust, C and Python is `typed`: tests/postgres/own_types.rs, and test_beside_psycopg.py.
+    types = set(constants("TYPE").values()) - {"typed"}
     missing = {
         # This also fails if `options` no longer finds a table.
         "src/config has no option {}, which a case sets": named - options(),

@@ -8,6 +8,7 @@ mod hosts;
 mod identity;
 mod limits;
 mod outcomes;
+mod own_types;
 mod passwords;
 mod pooler;
 mod pooler_neighbours;

@@ -265,6 +265,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("wait_for_cluster", "off"),
     ("startup_parameters", r"search_path=a,\ b TimeZone=UTC"),
     ("crash_guard", "off"),
+    ("parameter_types", "value"),
     ("forbidden_tiers", "arbiter,archive"),
     ("balance", "lowest_latency"),
     ("role", "replica"),
@@ -336,7 +337,12 @@ fn shown_options_are_read_back_unchanged() {
             let Some(entry) = options(start.database).find(|entry| entry.name == name) else {
                 continue;
             };
-            let not_on_picodata = ["target_session_attrs", "channel_binding", "exactly_once"];
+            let not_on_picodata = [
+                "target_session_attrs",
+                "channel_binding",
+                "exactly_once",
+                "parameter_types",
+            ];
             if is_picodata && not_on_picodata.contains(&name) {
                 continue;
             }

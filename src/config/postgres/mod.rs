@@ -305,6 +305,10 @@ pub(crate) struct PostgresConfig {
     pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether what ends or damages a Picodata instance is refused.
     pub(crate) crash_guard: bool,
+    /// Whether every parameter but a text has the type of its value.
+    pub(crate) has_own_types: bool,
+    /// Addresses of `hostaddr`, each with its name of `host`.
+    pub(crate) host_names: Vec<(String, String)>,
     /// Whether statements are sent to the master of their bucket, if the server reports it.
     pub(crate) sharding: bool,
     /// How long the bucket maps of all instances must be the same before statements are routed by them.
@@ -345,6 +349,8 @@ impl Default for PostgresConfig {
             wait_for_cluster: true,
             startup_parameters: Vec::new(),
             crash_guard: true,
+            has_own_types: false,
+            host_names: Vec::new(),
             sharding: true,
             sharding_delay: Duration::from_secs(15),
             rows_in_flight: 256,
@@ -373,6 +379,11 @@ impl PostgresConfig {
                 "the options tier and forbidden_tiers both name {tier:?}; leave it out of one"
             )));
         }
+        if self.has_own_types && self.scheme == Scheme::Picodata {
+            return Err(bad(
+                "parameter_types=value is for PostgreSQL; on Picodata, cast the parameter: `$1::double`",
+            ));
+        }
         if !self.topology {
             let needs = [
                 ("role", self.filter.role != RoleFilter::Any),
@@ -394,6 +405,9 @@ impl PostgresConfig {
     pub(crate) fn tls(&self, given: &TlsConfig) -> TlsConfig {
         let mut tls = given.clone();
         tls.follows_libpq = true;
+        tls.host_names.clone_from(&self.host_names);
+        // No certificate names the directory of a socket.
+        (tls.host_names).retain(|(_, name)| !name.starts_with(['/', '@']));
         tls.revocation = self.revocation.clone();
         if let Some(path) = self
             .default_ca

@@ -156,6 +156,10 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         |c| named(&startup::text(&c.postgres.startup_parameters)),
     ),
     field!("crash_guard", postgres.crash_guard, switch),
+    words!("parameter_types", postgres.has_own_types, "auto or value", [
+        "auto" => false,
+        "value" => true
+    ]),
     entry(
         "balance",
         |c, v| {

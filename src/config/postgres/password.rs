@@ -29,6 +29,8 @@ pub(crate) struct Passwords {
     general: Option<Secret>,
     /// In the order of the file. The first match counts.
     lines: Vec<Line>,
+    /// Addresses that the file knows by a name.
+    names: Vec<(String, String)>,
 }
 
 /// A line for the right database and user.
@@ -46,7 +48,7 @@ impl Passwords {
     pub(crate) fn given(password: Secret) -> Self {
         Passwords {
             general: Some(password),
-            lines: Vec::new(),
+            ..Passwords::default()
         }
     }
 
@@ -78,16 +80,28 @@ impl Passwords {
             .filter_map(|line| Line::parse(line, database, user))
             .collect();
         let mut passwords = Passwords {
-            general: None,
             lines,
+            ..Passwords::default()
         };
+        passwords.find_general(hosts);
+        passwords
+    }
+
+    /// Has the lines for each name count in place of those for its address: libpq's `host` beside `hostaddr`.
+    pub(crate) fn with_names(mut self, names: &[(String, String)], hosts: &[String]) -> Self {
+        self.names = names.to_vec();
+        self.find_general(hosts);
+        self
+    }
+
+    fn find_general(&mut self, hosts: &[String]) {
+        self.general = None;
         // The other instances of a Picodata cluster have the same users, but no file contains their addresses. Any of the hosts
         // may name them, so they get a password only if each of the hosts could have asked for it itself.
-        let mut of_hosts = hosts.iter().map(|host| passwords.of(host));
+        let mut of_hosts = hosts.iter().map(|host| self.of(host));
         let first = of_hosts.next().flatten();
         let shared = first.filter(|_| of_hosts.all(|other| other == first));
-        passwords.general = shared.cloned();
-        passwords
+        self.general = shared.cloned();
     }
 
     /// Returns the password for the instance at `address`, which is `host:port` or the path of a Unix socket.
@@ -96,6 +110,8 @@ impl Passwords {
         // PostgreSQL's sockets are named after the port, and the file contains their directory.
         let socket = address.rsplit_once("/.s.PGSQL.");
         let (host, port) = socket.or_else(|| address.rsplit_once(':'))?;
+        let named = self.names.iter().find(|(known, _)| known == bare(host));
+        let host = named.map_or(host, |(_, name)| name);
         let is_host = |wanted: &str| match socket {
             Some(_) => wanted == host || wanted == "localhost" && DEFAULT_SOCKETS.contains(&host),
             None => wanted.eq_ignore_ascii_case(bare(host)),

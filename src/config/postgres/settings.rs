@@ -12,7 +12,7 @@ use crate::config::postgres::url::parse_service_url_in;
 use crate::config::text::{bad_host, trim};
 use crate::config::{Config, Database, bad};
 use crate::error::{Error, Result};
-use crate::net::address::{Address, parse_port};
+use crate::net::address::{Address, bare, parse_port};
 
 /// The origin of a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,6 +113,7 @@ pub(crate) fn resolve(
         }
     }
     let mut config = Config::new(Database::Picodata, hosts(scheme, &settings)?, String::new());
+    config.postgres.host_names = host_names(&settings)?;
     config.postgres.scheme = scheme;
     config.postgres.default_passfile = environment.home_file(".pgpass");
     config.postgres.default_ca = environment.home_file(".postgresql/root.crt");
@@ -154,24 +155,59 @@ pub(crate) fn resolve(
     Ok(config)
 }
 
+/// Returns the elements of a setting that is a list.
+fn list<'a>(settings: &'a Settings, name: &str) -> Vec<&'a str> {
+    let elements = settings.value(name).map(|list| list.split(','));
+    elements.into_iter().flatten().map(str::trim).collect()
+}
+
+/// Returns each address of `hostaddr` with its name of `host`, which counts for the certificate and the passfile.
+fn host_names(settings: &Settings) -> Result<Vec<(String, String)>> {
+    let mut found: Vec<(String, String)> = Vec::new();
+    for (address, name) in list(settings, "hostaddr")
+        .into_iter()
+        .zip(list(settings, "host"))
+    {
+        if address.is_empty() || name.is_empty() {
+            continue;
+        }
+        let dialled = Address::tcp(address, 1).map(|dialled| dialled.to_string());
+        let dialled = dialled.map_err(|fault| bad(format!("an address of hostaddr {fault}")))?;
+        let address = bare(dialled.strip_suffix(":1").unwrap_or(address));
+        if (found.iter()).any(|(known, other)| known == address && other != name) {
+            return Err(bad(
+                "hostaddr has one address for two names of host: give it one name",
+            ));
+        }
+        found.push((address.to_owned(), name.to_owned()));
+    }
+    Ok(found)
+}
+
 /// Returns the addresses of the hosts, without duplicates.
 fn hosts(scheme: Scheme, settings: &Settings) -> Result<Vec<String>> {
     let explain = |name: &str, error| match settings.get(name) {
         Some(setting) => setting.origin.explain(error),
         None => error,
     };
-    let (from, names) = match (settings.value("host"), settings.value("hostaddr")) {
-        (Some(_), Some(_)) => {
-            let error = bad(
-                "host and hostaddr are both given, which is not supported: give hostaddr alone, and \
-                 sslservername for the name in the certificate",
-            );
+    let (mut from, mut names) = ("host", list(settings, "host"));
+    let addresses = list(settings, "hostaddr");
+    if !addresses.is_empty() {
+        if !names.is_empty() && names.len() != addresses.len() {
+            let error = bad(format!(
+                "host has {} names and hostaddr {} addresses: give an address for each name",
+                names.len(),
+                addresses.len()
+            ));
             return Err(explain("hostaddr", error));
         }
-        (None, Some(addresses)) => ("hostaddr", addresses),
-        (names, None) => ("host", names.unwrap_or("localhost")),
-    };
-    let names: Vec<_> = names.split(',').map(str::trim).collect();
+        names.resize(addresses.len(), "");
+        let given = (names.iter_mut().zip(addresses)).filter(|(_, address)| !address.is_empty());
+        given.for_each(|(name, address)| *name = address);
+        from = "hostaddr";
+    }
+    // An empty name is localhost.
+    names.resize(names.len().max(1), "");
     let ports: Vec<_> = settings
         .value("port")
         .unwrap_or_default()

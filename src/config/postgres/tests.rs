@@ -62,6 +62,7 @@ fn hosts_are_read_in_every_form() {
         ("postgres://a:1?port=2", &["a:2"]),
         ("postgres://a?hostaddr=", &["a:5432"]),
         ("postgres://?hostaddr=10.0.0.1", &["10.0.0.1:5432"]),
+        ("postgres://a,b?hostaddr=::1,", &["[::1]:5432", "b:5432"]),
         ("host=a", &["a:5432"]),
         ("host=a,b port=1", &["a:1", "b:1"]),
         ("host=a,b port=1,2", &["a:1", "b:2"]),
@@ -276,7 +277,7 @@ fn errors_name_the_cause() {
         ),
         ("picodata://u@a?balance", "no value"),
         ("picodata://u%00@a", "NUL"),
-        ("picodata://u@a?host=b&hostaddr=10.0.0.1", "hostaddr"),
+        ("picodata://u@a?host=b,c&hostaddr=10.0.0.1", "hostaddr"),
         ("picodata://u@a?pool_min_conns=11", "pool_min_conns"),
         (
             "picodata://u@a?topology=off&role=master",

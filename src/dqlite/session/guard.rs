@@ -268,9 +268,10 @@ fn fits(holds: Holds, value: &ValueRef<'_>) -> bool {
     match value {
         ValueRef::Null | ValueRef::Bool(_) | ValueRef::Int(_) => true,
         ValueRef::Float(number) => number.is_nan() || is_integer(*number),
-        ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
-            as_number(text).map_or(texts, is_integer)
-        }
+        ValueRef::Text(text)
+        | ValueRef::Decimal(text)
+        | ValueRef::Json(text)
+        | ValueRef::Typed(_, text) => as_number(text).map_or(texts, is_integer),
         ValueRef::Timestamp(_) | ValueRef::Date(_) | ValueRef::Uuid(_) => texts,
         ValueRef::Blob(_) => false,
     }

@@ -273,9 +273,11 @@ pub(super) fn type_code(value: &ValueRef<'_>) -> u8 {
         ValueRef::Bool(_) => TYPE_BOOL,
         ValueRef::Int(_) => TYPE_INT,
         ValueRef::Float(_) => TYPE_FLOAT,
-        ValueRef::Text(_) | ValueRef::Uuid(_) | ValueRef::Decimal(_) | ValueRef::Json(_) => {
-            TYPE_TEXT
-        }
+        ValueRef::Text(_)
+        | ValueRef::Uuid(_)
+        | ValueRef::Decimal(_)
+        | ValueRef::Json(_)
+        | ValueRef::Typed(..) => TYPE_TEXT,
         ValueRef::Blob(_) => TYPE_BLOB,
         ValueRef::Timestamp(_) | ValueRef::Date(_) => TYPE_ISO_8601,
     }
@@ -292,7 +294,10 @@ pub(super) fn encode_value(
         ValueRef::Bool(value) => writer.u64(u64::from(*value)),
         ValueRef::Int(value) => writer.u64(value.cast_unsigned()),
         ValueRef::Float(value) => writer.u64(value.to_bits()),
-        ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
+        ValueRef::Text(text)
+        | ValueRef::Decimal(text)
+        | ValueRef::Json(text)
+        | ValueRef::Typed(_, text) => {
             writer.text(place, text)?;
         }
         ValueRef::Blob(bytes) => writer.blob(bytes),

@@ -48,7 +48,10 @@ impl Kind {
             quorate_type::Bool => Kind::Bool,
             quorate_type::Int64 => Kind::Int64,
             quorate_type::Double => Kind::Double,
-            quorate_type::Text | quorate_type::Decimal | quorate_type::Json => Kind::Text,
+            quorate_type::Text
+            | quorate_type::Decimal
+            | quorate_type::Json
+            | quorate_type::Typed => Kind::Text,
             quorate_type::Blob => Kind::Binary,
             quorate_type::Timestamp => Kind::Timestamp,
             quorate_type::Date => Kind::Date,
@@ -386,7 +389,10 @@ fn push_bit(bits: &mut Vec<u8>, index: usize, bit: bool) {
 fn push_text(bytes: &mut Vec<u8>, value: ValueRef<'_>) -> Result<()> {
     let text = match value {
         ValueRef::Null => return Ok(()),
-        ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
+        ValueRef::Text(text)
+        | ValueRef::Decimal(text)
+        | ValueRef::Json(text)
+        | ValueRef::Typed(_, text) => {
             bytes.extend_from_slice(text.as_bytes());
             return Ok(());
         }

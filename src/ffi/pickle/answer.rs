@@ -216,7 +216,9 @@ impl<'b> Pickle<'b> {
             ValueRef::Bool(truth) => self.out.put([if truth { TRUE } else { FALSE }]),
             ValueRef::Int(integer) => self.out.integer(integer),
             ValueRef::Float(real) => self.out.real(real),
-            ValueRef::Text(text) => self.out.sized(TEXT, text.as_bytes()),
+            ValueRef::Text(text) | ValueRef::Typed(_, text) => {
+                self.out.sized(TEXT, text.as_bytes())
+            }
             ValueRef::Blob(bytes) => self.out.sized(BYTES, bytes),
             ValueRef::Timestamp(time) => {
                 let has_zone = row.columns().has_time_zone(column) != Some(false);

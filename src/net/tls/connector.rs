@@ -30,6 +30,7 @@ use crate::net::tls::{Roots, TlsConfig, TlsMode, TlsVersion};
 pub struct TlsConnector {
     config: Arc<ReloadedOnChange<Arc<ClientConfig>>>,
     server_name: Option<ServerName<'static>>,
+    host_names: Arc<[(String, String)]>,
     has_client_cert: bool,
     protocol: Option<&'static str>,
 }
@@ -45,6 +46,7 @@ impl TlsConnector {
         Ok(TlsConnector {
             config: Arc::new(config),
             server_name,
+            host_names: options.host_names.as_slice().into(),
             has_client_cert: options.cert.is_some() && options.sends_cert,
             protocol: options.protocol,
         })
@@ -69,6 +71,8 @@ impl TlsConnector {
     /// # Errors
     /// [`ErrorKind::Config`] for a Unix socket without a server name, or if the host is not a valid DNS name.
     pub fn session(&self, host: &str) -> Result<TlsSession> {
+        let named = self.host_names.iter().find(|(address, _)| address == host);
+        let host = named.map_or(host, |(_, name)| name);
         let name = match &self.server_name {
             Some(name) => name.clone(),
             None if host.is_empty() || host.starts_with(['/', '@']) => {

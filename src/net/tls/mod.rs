@@ -157,6 +157,8 @@ pub struct TlsConfig {
     cert: Option<Source>,
     key: Option<Source>,
     server_name: Option<String>,
+    /// Addresses that are dialled, each with the name of its host: libpq's `hostaddr` and `host`.
+    pub(crate) host_names: Vec<(String, String)>,
     /// The oldest version that is used. `max_version` is the newest.
     pub(crate) min_version: TlsVersion,
     pub(crate) max_version: TlsVersion,
@@ -181,6 +183,7 @@ impl TlsConfig {
             cert: None,
             key: None,
             server_name: None,
+            host_names: Vec::new(),
             min_version: TlsVersion::V1_2,
             max_version: TlsVersion::V1_3,
             sends_name: true,

@@ -151,7 +151,7 @@ fn encode(
     doubles: DoubleForm,
     out: &mut Vec<u8>,
 ) -> Option<()> {
-    match (key_type, value) {
+    match (key_type, value.untyped()) {
         (_, ValueRef::Null) => out.push(0xc0),
         (KeyType::Boolean, ValueRef::Bool(value)) => out.push(if value { 0xc3 } else { 0xc2 }),
         (KeyType::Integer, ValueRef::Int(value)) => integer(value.into(), out),

@@ -111,6 +111,7 @@ impl Login {
                 waits_for_cluster: own.wait_for_cluster,
                 startup_parameters: own.startup_parameters.clone(),
                 crash_guard: own.crash_guard,
+                has_own_types: own.has_own_types,
                 has_several_hosts: config.hosts.len() > 1,
                 reads_topology: own.topology,
                 placeholders: config.placeholders,

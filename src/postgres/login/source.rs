@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(super) struct Source {
     user: String,
     database: String,
     hosts: Vec<String>,
+    host_names: Vec<(String, String)>,
     /// `None` if there is a password.
     passfile: Option<PathBuf>,
     last: Mutex<LastRead>,
@@ -62,6 +63,7 @@ impl Source {
             user: own.user.clone(),
             database: config.name().to_owned(),
             hosts: config.hosts.clone(),
+            host_names: own.host_names.clone(),
             passfile: passfile.filter(|_| given.is_none()).cloned(),
             last: Mutex::new(LastRead {
                 passwords: Arc::new(given.unwrap_or_default()),
@@ -92,7 +94,7 @@ impl Source {
         let Some(path) = &self.passfile else {
             return Arc::clone(&self.last.lock().passwords);
         };
-        let read = Passwords::read(path, &self.database, &self.user, &self.hosts);
+        let read = self.read(path, &self.user);
         let mut last = self.last.lock();
         let fault = read.as_ref().err().cloned();
         let before = std::mem::replace(&mut last.fault, fault.clone());
@@ -107,6 +109,11 @@ impl Source {
                 .warn(format_args!("the password file {path} is ignored: {fault}"));
         }
         passwords
+    }
+
+    fn read(&self, passfile: &Path, user: &str) -> Result<Option<Passwords>, String> {
+        let read = Passwords::read(passfile, &self.database, user, &self.hosts)?;
+        Ok(read.map(|read| read.with_names(&self.host_names, &self.hosts)))
     }
 
     /// Returns the fingerprint of the configured user and passwords.
@@ -147,10 +154,7 @@ impl Source {
             return Err(failure("has returned an empty user"));
         }
         let password = password.or_else(|| match &self.passfile {
-            Some(path) if user != self.user => {
-                let read = Passwords::read(path, &self.database, &user, &self.hosts);
-                read.ok()??.of(address).cloned()
-            }
+            Some(path) if user != self.user => self.read(path, &user).ok()??.of(address).cloned(),
             _ => configured().0,
         });
         let fingerprint = Fingerprint::of((&user, password.as_ref().map(Secret::expose)));

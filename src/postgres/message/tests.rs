@@ -66,7 +66,7 @@ fn a_text_has_the_bytes_of_the_codec() {
     let oids = unknown.iter().map(Type::oid);
     frontend::parse("", text, oids, &mut parsed).unwrap();
     let mut out = Vec::new();
-    write_text(text, &VALUES, Server::Postgres, &[1], &mut out).unwrap();
+    write_text(text, (&VALUES, &[]), Server::Postgres, &[1], &mut out).unwrap();
     let run = by_codec("", &unknown, &[1], true);
     assert_eq!(out, [&*parsed, &*run].concat());
 }
@@ -76,7 +76,7 @@ fn values_that_no_message_can_hold_are_refused() {
     let mut out = Vec::new();
     let many = vec![ValueRef::Null; 65_536];
     for (text, values) in [("SELECT '\0'", &[][..]), ("SELECT 1", &many)] {
-        let error = write_text(text, values, Server::Postgres, &[1], &mut out).unwrap_err();
+        let error = write_text(text, (values, &[]), Server::Postgres, &[1], &mut out).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Misuse);
     }
     let template = Template::new(Some("s7"), "", Server::Postgres, TYPES.iter(), &[1]).unwrap();

@@ -13,7 +13,9 @@ use crate::pool::capabilities::{GatheredInserts, InsertPlan};
 use crate::pool::driver::ExecResult;
 use crate::postgres::picodata::doubles;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{Prepared, StatementParams, ToDescribe, in_order, rewritten};
+use crate::postgres::statements::{
+    Prepared, StatementParams, ToDescribe, Typing, in_order, rewritten,
+};
 use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 use crate::value::{Value, ValueRef};
@@ -75,6 +77,7 @@ impl GatheredInserts for PostgresSession {
             // An error proves the same for any number of rows above one.
             kind: self.kind_of(&Text::new(&plan.insert.text(rows.len().min(2))))?,
             name: None,
+            typing: Typing::default(),
         };
         let types = rows.iter().flat_map(|_| plan.types.iter().cloned());
         let prepared = Prepared::new(asked, types.collect(), Vec::new(), self.options.server)?;

@@ -12,7 +12,7 @@ use crate::postgres::picodata::hazards::{
 };
 use crate::postgres::picodata::outcome::Reach;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{ToDescribe, rewritten};
+use crate::postgres::statements::{ToDescribe, Typing, rewritten};
 use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
@@ -102,6 +102,7 @@ impl PostgresSession {
             names: None,
             kind,
             name: None,
+            typing: Typing::default(),
         };
         let refusal = match self.describe(vec![asked], false, false, call)?.pop() {
             Some(Ok(described)) => {

@@ -21,17 +21,20 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::outcome::Evidence;
+use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
+use crate::postgres::session::declared::Replacements;
 use crate::postgres::session::run::retryable;
 use crate::postgres::session::shared_sync::{Planned, SyncPlan, count_syncs};
 use crate::postgres::session::steps::BatchStatement;
 use crate::postgres::settings::{sets_other_encoding, sets_search_path};
 use crate::postgres::statements::{
-    Prepared, StatementParams, ToDescribe, format_of_text, in_order, rewritten, style_of,
+    Prepared, StatementParams, ToDescribe, Typing, format_of_text, in_order, rewritten, style_of,
+    untyped,
 };
 use crate::postgres::value::encode::check_doubles;
 use crate::sql::{Dialect, Placeholders, Text};
@@ -80,7 +83,8 @@ impl PostgresSession {
         self.drain(call)?;
         let mut renewed = HashSet::new();
         let steps = loop {
-            let (index, error) = match self.queue_batch(&kinds, &once) {
+            let others = self.prepare_others(&kinds, &once, call)?;
+            let (index, error) = match self.queue_batch(&kinds, &once, others) {
                 Ok(steps) => break steps,
                 Err(refused) => refused,
             };
@@ -107,7 +111,8 @@ impl PostgresSession {
         Ok(())
     }
 
-    /// Queues the requests of all statements. `once` has the prepared statements that are not cached.
+    /// Queues the requests of all statements. `once` has the prepared statements that are not cached, and `others`
+    /// those for values that need their own types.
     ///
     /// # Errors
     ///
@@ -116,6 +121,7 @@ impl PostgresSession {
         &mut self,
         kinds: &[(&BatchItem, Kind)],
         once: &HashMap<String, Arc<Prepared>>,
+        mut others: Replacements,
     ) -> Result<VecDeque<BatchStatement>, (usize, Error)> {
         let (options, dialect) = (Arc::clone(&self.options), self.dialect);
         let in_transaction = self.in_transaction();
@@ -129,7 +135,13 @@ impl PostgresSession {
             let is_quick = (known.is_some() || in_transaction)
                 && self.batch.was_quick(&item.sql, known.as_deref());
             planned.extend(repeat_n(Planned { kind, is_quick }, equal.len()));
+            let start = found.len();
             found.extend(repeat_n(known, equal.len()));
+            if !others.is_empty() && !may_be_stale {
+                for (index, place) in found.iter_mut().enumerate().skip(start) {
+                    *place = others.remove(&index).unwrap_or_else(|| place.take());
+                }
+            }
             // The server refuses to run a prepared statement whose columns have changed, or which it has dropped. In
             // another schema, a table of the same name may have other columns.
             may_be_stale |= kind.facts.defines
@@ -252,13 +264,19 @@ impl PostgresSession {
                 rewritten(&Text::new(&item.sql), params, style, dialect)
                     .map(|(text, names)| (text.into_owned(), names))
             })?;
-            asked.push(ToDescribe {
+            let mut one = ToDescribe {
                 sql: &item.sql,
                 text: text.into(),
                 names,
                 kind,
                 name: None,
-            });
+                typing: Typing::default(),
+            };
+            item.params.with_values(|params| {
+                self.declare_if_asked(&mut one, params);
+                Ok(())
+            })?;
+            asked.push(one);
         }
         let texts: Vec<_> = asked.iter().map(|asked| asked.sql).collect();
         let described = self.describe(asked, is_named, in_transaction, call)?;
@@ -395,7 +413,11 @@ impl PostgresSession {
         }
         let was_known = self.statements.get(sql).is_some();
         let prepared = self.look_up(sql, values, call)?;
-        if prepared.name.is_none() {
+        let has_one_statement = self.statements.get(sql).is_some_and(|known| {
+            let types = |set| known.own_types.of(set);
+            sets.iter().all(|set| types(set).eq(types(first)))
+        });
+        if prepared.name.is_none() || !has_one_statement {
             return Ok(None);
         }
         let done = self.run_sets(&prepared, sets, call).or_else(|failure| {
@@ -475,6 +497,12 @@ fn request(
         }
         let (text, names) = rewritten(&Text::new(&item.sql), params, option, dialect)?;
         let values = in_order(params, names.as_ref())?;
+        let mut declared = Vec::new();
+        if server == Server::Postgres && !values.is_empty() {
+            let rule = OwnTypes::alone(&text, dialect, options.has_own_types);
+            declared = own_types::numbers(&rule.of(&values).collect::<Vec<_>>());
+        }
+        let values = untyped(values);
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
         if let Some(uuids) = kind.uuids {
             uuids.check(repeat(&Type::UNKNOWN), &values)?;
@@ -484,7 +512,13 @@ fn request(
             Server::Picodata => doubles::by_fractions(text, &values),
             Server::Postgres => text,
         };
-        message::write_text(&text, &values, server, &format, requests.messages)?;
+        message::write_text(
+            &text,
+            (&values, &declared),
+            server,
+            &format,
+            requests.messages,
+        )?;
         let response = Response::new(TO_TEXT, requests.end()).of(kind.evidence());
         Ok((Some(response), style_of(params, option)))
     })

@@ -67,7 +67,7 @@ impl PostgresSession {
     /// Returns the type numbers of a query's columns. The request is ended only if it fails.
     fn describe_locked(&mut self, query: &str, call: &Call<'_>) -> Result<Vec<u32>> {
         self.channel.queue(|requests| {
-            message::prepare("", query, requests.messages)?;
+            message::prepare("", query, &[], requests.messages)?;
             requests.end();
             requests.flush_in_place_of_sync();
             Ok::<_, Error>(())

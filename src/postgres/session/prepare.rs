@@ -10,10 +10,11 @@ use crate::postgres::channel::Channel;
 use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::kind::Kind;
 use crate::postgres::message;
+use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{Prepared, ToDescribe, rewritten, style_of};
+use crate::postgres::statements::{Prepared, ToDescribe, Typing, rewritten, style_of};
 use crate::sql::Text;
 use crate::value::params::{Params, ParamsRef};
 
@@ -55,7 +56,8 @@ fn random_prefix() -> Result<Box<str>> {
 /// The texts around the preparation of a statement whose error must not fail the transaction. A rollback keeps prepared
 /// statements.
 const SAVEPOINT: &str = "SAVEPOINT quorate_prepare";
-const UNDO: &str = "ROLLBACK TO quorate_prepare; RELEASE quorate_prepare";
+const RELEASE: &str = "RELEASE quorate_prepare";
+pub(super) const UNDO: &str = "ROLLBACK TO quorate_prepare; RELEASE quorate_prepare";
 
 impl PostgresSession {
     /// Returns the prepared statement of a text. Has the text described first if it is not known yet.
@@ -65,8 +67,8 @@ impl PostgresSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
-        if let Some(prepared) = self.statements.get(sql) {
-            return Ok(Arc::clone(prepared));
+        if let Some(prepared) = self.statements.get(sql).map(Arc::clone) {
+            return self.serving(sql, prepared, params, call);
         }
         let kind = self.kind_of(sql)?.one(sql, self.dialect)?;
         self.prepare_text(sql, kind, params, call)
@@ -93,22 +95,38 @@ impl PostgresSession {
             names,
             kind,
             name: None,
+            typing: Typing::default(),
         };
-        let prepared = self.describe(vec![asked], is_named, false, call)?.pop();
-        let prepared = prepared.ok_or_else(|| {
-            Error::new(
-                ErrorKind::Internal,
-                "the description of a statement has no response",
-            )
-        })?;
-        prepared.map_err(|error| {
-            let style = style_of(params, self.options.placeholders);
-            let error = placed(error, sql, (style, self.dialect));
-            match error.outcome() {
-                Outcome::Unknown => error.with_outcome(Outcome::NotSent),
-                _ => error,
-            }
-        })
+        let first = self.describe_first(asked, params, is_named, call)?;
+        let first = first.map_err(|error| self.refused(error, sql, params))?;
+        self.serving(sql, first, params, call)
+    }
+
+    /// Returns the statement that runs a text with these values: its first one, unless they need other types.
+    #[inline]
+    pub(crate) fn serving(
+        &mut self,
+        sql: &Text<'_>,
+        first: Arc<Prepared>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Arc<Prepared>> {
+        if first.serves(params) {
+            return Ok(first);
+        }
+        let other = self.describe_other(sql, &first, params, (false, true), call)?;
+        other.map_err(|error| self.refused(error, sql, params))
+    }
+
+    /// Returns the error of a text that the server has not prepared.
+    #[cold]
+    fn refused(&self, error: Error, sql: &str, params: ParamsRef<'_>) -> Error {
+        let style = style_of(params, self.options.placeholders);
+        let error = placed(error, sql, (style, self.dialect));
+        match error.outcome() {
+            Outcome::Unknown => error.with_outcome(Outcome::NotSent),
+            _ => error,
+        }
     }
 
     /// Has the server describe texts in one round trip, plus one for each type that is new to the session. Statements
@@ -178,12 +196,16 @@ impl PostgresSession {
     }
 
     /// Keeps a statement that the server has described, if it has a name.
-    fn keep(&mut self, asked: ToDescribe<'_>, said: Response) -> Result<Arc<Prepared>> {
+    fn keep(&mut self, mut asked: ToDescribe<'_>, said: Response) -> Result<Arc<Prepared>> {
         if let Some(observer) = &self.options.observer {
             observer.prepared(asked.sql, &asked.text, asked.names.as_ref());
         }
         let (sql, is_named) = (asked.sql, asked.name.is_some());
-        let params = said.params.iter().map(|oid| self.type_of(*oid)).collect();
+        let params: Box<[_]> = said.params.iter().map(|oid| self.type_of(*oid)).collect();
+        if asked.typing.rule.is_none() && self.may_declare(&asked.kind) {
+            asked.typing.rule = Some(OwnTypes::beside(&asked.text, self.dialect, &params));
+        }
+        let key = asked.typing.key.take();
         let columns = said.columns.into_iter().map(|column| {
             let kind = self.type_of(column.oid);
             (column, kind)
@@ -192,7 +214,8 @@ impl PostgresSession {
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
         let prepared = Arc::new(prepared);
         if is_named {
-            self.statements.put(sql, Arc::clone(&prepared));
+            self.statements
+                .put(key.as_deref().unwrap_or(sql), Arc::clone(&prepared));
         }
         Ok(prepared)
     }
@@ -228,10 +251,12 @@ impl PostgresSession {
                     message::query(SAVEPOINT, requests.messages)?;
                     responses.push(Response::new(TO_QUERY, requests.end()));
                 }
-                message::prepare(name, &asked.text, requests.messages)?;
+                let declared = own_types::numbers(&asked.typing.declared);
+                message::prepare(name, &asked.text, &declared, requests.messages)?;
                 responses.push(Response::new(TO_PARSE, requests.end()));
                 if in_savepoints {
-                    message::query(UNDO, requests.messages)?;
+                    let end = if asked.typing.releases { RELEASE } else { UNDO };
+                    message::query(end, requests.messages)?;
                     responses.push(Response::new(TO_QUERY, requests.end()));
                 }
             }

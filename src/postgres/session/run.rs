@@ -105,7 +105,7 @@ impl PostgresSession {
             Some((prepared, response)) => (prepared, false, Some(response)),
             None => match known {
                 Some(known) if !self.must_check_types(&known, given.values()) => {
-                    (known, true, None)
+                    (self.serving(sql, known, given.values(), call)?, true, None)
                 }
                 _ => {
                     self.statements.remove(sql);
@@ -299,7 +299,8 @@ impl PostgresSession {
             return None;
         }
         let prepared = self.statements.get(sql).map(Arc::clone)?;
-        if self.must_check_types(&prepared, params)
+        if !prepared.serves(params)
+            || self.must_check_types(&prepared, params)
             || self.is_picodata() && self.may_lack_leader(sql, &prepared.kind)
         {
             return None;

@@ -1,5 +1,5 @@
 //! Encodes rows for COPY FROM, in the formats `text` and `binary` (PostgreSQL's manual, COPY, "File Formats"). A value is
-//! converted as a parameter of its column's type is. No I/O.
+//! converted as a parameter of its column's type is, and a column of texts also takes numbers. No I/O.
 
 use std::io::Write;
 
@@ -112,7 +112,9 @@ impl RowEncoder for Encoder {
             if index > 0 && !self.is_binary {
                 out.push(b'\t');
             }
-            let written = checked(*value, kind).and_then(|value| match self.is_binary {
+            let number = as_text(*value, kind);
+            let value = number.as_deref().map_or(value.untyped(), ValueRef::Text);
+            let written = checked(value, kind).and_then(|value| match self.is_binary {
                 true => write_binary(value, kind, self.is_utc, out),
                 false => write_text(value, kind, &mut self.scratch, out),
             });
@@ -145,6 +147,26 @@ impl RowEncoder for Encoder {
 
     fn column_type(&self, index: usize) -> Option<u32> {
         self.types.get(index).map(Type::oid)
+    }
+}
+
+/// Returns the text of a number for a column of texts. A float is spelled as in Python, whose exponents are PostgreSQL's.
+#[inline]
+fn as_text(value: ValueRef<'_>, kind: &Type) -> Option<String> {
+    let is_text = || matches!(*kind, Type::TEXT | Type::VARCHAR | Type::BPCHAR);
+    match value {
+        ValueRef::Int(number) if is_text() => Some(number.to_string()),
+        ValueRef::Float(number) if is_text() => {
+            let text = format!("{number:?}").to_lowercase();
+            let parts = text.split_once('e');
+            let parts =
+                parts.and_then(|(digits, power)| Some((digits, power.parse::<i32>().ok()?)));
+            Some(parts.map_or_else(
+                || text.clone(),
+                |(digits, power)| format!("{digits}e{power:+03}"),
+            ))
+        }
+        _ => None,
     }
 }
 

@@ -545,7 +545,10 @@ pub(crate) fn write_as_text(value: ValueRef<'_>, out: &mut Vec<u8>) {
             out.extend_from_slice(text.as_bytes());
         }
         ValueRef::Decimal(text) if numeric::plain(text, out).is_ok() => {}
-        ValueRef::Text(text) | ValueRef::Decimal(text) | ValueRef::Json(text) => {
+        ValueRef::Text(text)
+        | ValueRef::Decimal(text)
+        | ValueRef::Json(text)
+        | ValueRef::Typed(_, text) => {
             out.extend_from_slice(text.as_bytes());
         }
         ValueRef::Blob(bytes) => {
