@@ -191,6 +191,9 @@ def test_no_password_is_sent_that_psql_keeps(server: Server, tmp_path: Path, mon
             "dbname=postgres",
             "sslmode=disable",
         ]
+        if option == "hostaddr" and seed % 2:
+            # The passfile knows each address by another name.
+            settings.append(f"host={','.join(hosts[(hosts.index(one) + 1) % len(hosts)] for one in given)}")
         settings += [f"passfile={tmp_path}/passfile"] * rng.randint(0, 1)
         rng.shuffle(settings)
         in_service = rng.choice([0, 0, 2, 5])

@@ -57,7 +57,7 @@ def test_beside_psql(server: TlsServer, case: Case, monkeypatch: pytest.MonkeyPa
     name = options.pop("host", "db.example")
     ours = theirs = f"host={server.data}"
     if "host" not in SERVERS[case.server]:
-        ours, theirs = f"host={server.host} sslservername={name}", f"hostaddr={server.host} host={name}"
+        ours = theirs = f"hostaddr={server.host} host={name}"
     rest = "".join(f" {option}={value}" for option, value in options.items())
 
     command = [server.servers.programs() / "psql", "-XAtw", "-c", IS_ENCRYPTED, theirs + rest]

@@ -122,6 +122,17 @@ def test_the_first_write_of_a_deferred_transaction_waits_for_the_lock(dqlite: st
         assert holder.execute("SELECT n FROM t").fetchall() == [(1,)]
 
 
+@pytest.mark.parametrize("options", ["", "&exactly_once=on"])
+@pytest.mark.parametrize("level", ["", None])
+@pytest.mark.parametrize("rows", [1, 3000])
+def test_lastrowid_after_returning(dqlite: str, options: str, level: str | None, rows: int) -> None:
+    url = f"{dqlite}{'' if '?' in dqlite else '?refresh=on'}{options}"
+    with closing(ours.connect(url, isolation_level=level)) as connection:
+        cursor = connection.executescript("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (0)")
+        cursor.execute("INSERT INTO t SELECT value FROM json_each(?) RETURNING rowid", (str(list(range(rows))),))
+        assert cursor.lastrowid == 1 + rows == max(cursor.fetchall())[0]
+
+
 def test_a_write_after_a_failed_begin_is_not_committed_by_itself(dqlite: str) -> None:
     def interrupt(_: object) -> None:
         raise KeyboardInterrupt

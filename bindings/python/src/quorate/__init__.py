@@ -34,7 +34,7 @@ from quorate._adapters import (
     register_converter,
 )
 from quorate._callbacks import BalanceFunction, Candidate, DialFunction, Event, EventFunction, LogFunction
-from quorate._config import check_url, resolved, runs_here
+from quorate._config import located, resolved, runs_here
 from quorate._converters import Converters
 from quorate._directory import DirectoryPool
 from quorate._errors import (
@@ -52,7 +52,7 @@ from quorate._errors import (
     UncommittedWarning,
     Warning,
 )
-from quorate._keywords import ConnectArguments
+from quorate._keywords import ConnectKeywords
 from quorate._library import library as _shared
 from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._settings import IsolationLevel
@@ -95,9 +95,9 @@ else:
         """Return `Row`, which is sqlite3's own class. Few programs need that module."""
         if name != "Row":
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from sqlite3 import Row
+        from quorate._standard import sqlite3
 
-        return Row
+        return sqlite3.Row
 
 
 __all__ = [
@@ -217,7 +217,7 @@ def _identity(value: object) -> object:
 
 
 def connect(
-    url: str,
+    url: str | None = None,
     *,
     autocommit: bool = False,
     transaction_mode: str | None = None,
@@ -226,7 +226,7 @@ def connect(
     detect_types: int = 0,
     isolation_level: int | str | None = _UNSET,
     check_same_thread: Literal[False] = False,
-    **keywords: Unpack[ConnectArguments],
+    **keywords: Unpack[ConnectKeywords],
 ) -> Connection:
     """Open a connection: `dqlite://host:port,host:port/database?option=value` or `picodata://user:password@host/`.
 
@@ -234,7 +234,9 @@ def connect(
     `dqlite://./directory/database` is relative, and `:memory:` is a throwaway database of this connection.
 
     One address is enough, the others are learned. Options of the connection string may be passed as keyword
-    arguments. `timeout` is the number of seconds that each call may take (30 unless set), or a duration in the form
+    arguments; None leaves one unset. For PostgreSQL, keywords alone will do: `connect(host="db", user="app")`.
+
+    `timeout` is the number of seconds that each call may take (30 unless set), or a duration in the form
     of the option (`"5s"`). Connections with the same string and options share one pool. It closes after the last of
     them, and opens as many connections as are requested, unless `pool_max_conns` says otherwise.
 
@@ -243,8 +245,9 @@ def connect(
     `detect_types` is sqlite3's, for dqlite: values are returned as they are stored, or as their converters make them.
     `isolation_level` sets the attribute of that name.
     """
-    check_url(url)
-    url, options = resolved(url), dict[str, Any](keywords)
+    known = ConnectKeywords.__annotations__
+    options: dict[str, Any] = {name: value for name, value in keywords.items() if value is not None or name not in known}
+    url = resolved(located(url, options))
     if check_same_thread:
         raise NotSupportedError("threads may share a connection; the module quorate.sqlite3 has check_same_thread=True")
     if detect_types not in range((PARSE_DECLTYPES | PARSE_COLNAMES) + 1):

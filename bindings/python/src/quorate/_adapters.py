@@ -51,9 +51,9 @@ def register_converter(name: str, converter: Callable[[bytes], Any], /) -> None:
 def conformed(value: Any) -> Any:
     """Return what a value's own `__conform__` makes of it, or None."""
     found = _ask(value, "__conform__", PrepareProtocol)
-    if found is None and "sqlite3" in sys.modules:
+    if found is None and "_sqlite3" in sys.modules:
         # The class may be that of a library which knows only sqlite3.
-        found = _ask(value, "__conform__", sys.modules["sqlite3"].PrepareProtocol)
+        found = _ask(value, "__conform__", sys.modules["_sqlite3"].PrepareProtocol)
     return found
 
 

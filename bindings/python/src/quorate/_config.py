@@ -9,15 +9,18 @@ from contextlib import contextmanager
 from ctypes import byref, c_size_t, c_void_p
 from datetime import timedelta
 from typing import Any
+from urllib.parse import quote
 
 from quorate._callbacks import DialFunction, LogFunction, set_dial, set_log
 from quorate._credentials import set_password
-from quorate._errors import invoke
+from quorate._errors import ProgrammingError, invoke
 from quorate._library import library, text_at
 from quorate._owner import BufferHandle, ConfigHandle
 
 # Written for an infinite duration, in seconds: more than the longest one of the library.
 _FOREVER = 1e12
+# The words of libpq that say where to connect. They are no options, so only a connection string can have them.
+_LOCATION = ("host", "hostaddr", "port", "service", "servicefile")
 _WITHOUT_HOST = re.compile(r"\s*(?:dqlite://(?:(?P<absolute>/)|\.\.?/|:memory:)|:memory:)", re.IGNORECASE)
 
 
@@ -52,6 +55,24 @@ def resolved(url: str) -> str:
         invoke(library.quorate_config_url, config, byref(buffer))
     # The library leaves out options that may be secrets.
     return _text(buffer).partition("?")[0] + "".join(url.partition("?")[1:])
+
+
+def located(url: str | None, options: dict[str, Any]) -> str:
+    """Move libpq's keywords for the server from the options into the connection string, where they replace its own."""
+    given = {name: options.pop(name) for name in _LOCATION if name in options}
+    if url is None and not given and not options.keys() & {"dbname", "user"}:
+        raise TypeError("connect needs a connection string, or keywords of PostgreSQL such as host and user")
+    url = "postgres://" if url is None else url
+    check_url(url)
+    if given and (runs_here(url) or url.strip().lower().startswith("dqlite:")):
+        raise ProgrammingError(f"{next(iter(given))} is a keyword of PostgreSQL; put the nodes of dqlite into the string")
+    for name, value in given.items():
+        text = ",".join(map(str, value)) if isinstance(value, (list, tuple)) else str(value)
+        if re.match(r"\s*\w+://", url):
+            url += f"{'&' if '?' in url else '?'}{name}={quote(_encode(text), safe='')}"
+        else:
+            url += " {}='{}'".format(name, re.sub(r"['\\]", r"\\\g<0>", text))
+    return url
 
 
 def name_of(config: c_void_p) -> str:

@@ -81,7 +81,7 @@ class Converters:
 
 
 def _describe(operation: str, ask: Ask) -> list[str]:
-    import sqlite3
+    from quorate._standard import sqlite3
 
     query = _without_parameters(operation)
     # Each column is declared with its number in this list, which tells it from the type of an expression.

@@ -140,6 +140,7 @@ TYPE_DATE = 7
 TYPE_UUID = 8
 TYPE_DECIMAL = 9
 TYPE_JSON = 10
+TYPE_TYPED = 11
 
 
 class Bytes(ctypes.Structure):

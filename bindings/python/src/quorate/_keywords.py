@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
 from typing import TypedDict
 
 from quorate._callbacks import BalanceFunction, DialFunction, EventFunction, LogFunction
@@ -34,6 +36,16 @@ class PoolArguments(PoolOptions, _OfPool, total=False):
 
 class ConnectArguments(Options, _OfPool, total=False):
     """Those that `connect` passes to its Pool."""
+
+
+class ConnectKeywords(ConnectArguments, total=False):
+    """These, and those that `connect` puts into the connection string."""
+
+    host: str | os.PathLike[str] | Sequence[str] | None
+    hostaddr: str | Sequence[str] | None
+    port: int | str | Sequence[int] | None
+    service: str | None
+    servicefile: str | os.PathLike[str] | None
 
 
 class CheckoutArguments(TypedDict, total=False):

@@ -63,6 +63,7 @@ class Options(TypedDict, total=False):
     node_process: Value
     on_connect: Value
     options: Value
+    parameter_types: Value
     passfile: Value
     password: str | PasswordFunction
     placeholders: Value

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Mapping
 from ctypes import byref
 from typing import Any
 
@@ -21,6 +22,8 @@ class Source(Owner):
     _handle: PoolHandle | None
     _process: int
     _is_dqlite: bool
+    _runs_here: bool
+    """Whether the connection string names a directory, or a node of this process."""
     _url: str
     _name: str
     """The name of the database."""
@@ -30,6 +33,8 @@ class Source(Owner):
     """The seconds that a call may take; None is no limit."""
     _transaction_mode: str
     _rows_in_flight: int | None
+    _adapters: Mapping[type, Callable[[Any], Any]] | None = None
+    """What `parameter_types=value` converts, if it is set."""
     _ends_early: bool
     """Whether the pool and its connections have to be closed before the interpreter ends."""
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 # The largest value of the option `max_message`. A copy of a database is one message.
 _LARGEST_MESSAGE = 2**32 - 1
+_IN_MODULE = "open a directory with the module quorate.sqlite3"
 
 
 def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
@@ -33,10 +34,10 @@ def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
 class SqliteMethods(Session):
     """The methods of sqlite3's connections beyond PEP 249."""
 
-    create_function = _refused("create_function", "compute the value in Python and pass it as a parameter, or use a view")
-    create_aggregate = _refused("create_aggregate", "select the rows in the order of their groups, and use itertools.groupby")
-    create_window_function = _refused("create_window_function", "use a built-in window function, or compute it in Python")
-    create_collation = _refused("create_collation", "store a sort key in a column of its own, or use COLLATE NOCASE")
+    create_function = _refused("create_function", f"{_IN_MODULE}, or compute the value and pass it as a parameter")
+    create_aggregate = _refused("create_aggregate", f"{_IN_MODULE}, or group the rows in Python")
+    create_window_function = _refused("create_window_function", f"{_IN_MODULE}, or compute it in Python")
+    create_collation = _refused("create_collation", f"{_IN_MODULE}, or store a sort key in a column of its own")
     set_authorizer = _refused("set_authorizer", "run PRAGMA query_only = 1 to refuse writes")
     set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
     enable_load_extension = _refused("enable_load_extension", "build the extension into the SQLite of every node")
@@ -84,7 +85,7 @@ class SqliteMethods(Session):
         `target` is a connection of sqlite3, whose database is replaced; the other arguments are those of its `backup`.
         Or it is a connection to an empty database of dqlite, which gets all of the copy or nothing, in one step.
         """
-        import sqlite3
+        from quorate._standard import sqlite3
 
         self._check_dqlite("backup", name)
         if target is self:
@@ -136,7 +137,7 @@ class SqliteMethods(Session):
     @contextmanager
     def _copy(self) -> Iterator[Path]:
         """Provide the database as one temporary file."""
-        import sqlite3
+        from quorate._standard import sqlite3
 
         with tempfile.TemporaryDirectory(prefix="quorate-") as directory:
             path, name = Path(directory, "copy"), self.pool._name

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Any, Union
+from typing import Any, NamedTuple, Union
 
 from quorate import _declarations as c
 from quorate._adapters import PrepareProtocol, adapters, conformed
@@ -27,6 +27,8 @@ parameters."""
 _EPOCH = datetime.datetime(1970, 1, 1)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
+# PostgreSQL's numbers of types.
+_TIME, _TIMESTAMP, _INTERVAL, _TIMETZ, _NUMERIC = 1083, 1114, 1186, 1266, 1700
 
 
 class Json:
@@ -34,6 +36,13 @@ class Json:
 
     def __init__(self, value: Any) -> None:
         self.value = value
+
+
+class Typed(NamedTuple):
+    """The text of a value, and PostgreSQL's number of its type."""
+
+    number: int
+    text: str
 
 
 def _put_none(slot: c.Value, value: None) -> None:
@@ -57,8 +66,8 @@ def _put_any_int(slot: c.Value, value: int) -> None:
     if -(2**63) <= value < 2**63:
         _put_int(slot, value)
     else:
-        # PostgreSQL reads the text as a number of the type that it expects, and says if that is too small.
-        _put_str(slot, int.__repr__(value))
+        # PostgreSQL says if the type that it expects is too small.
+        _put_typed(slot, (_NUMERIC, int.__repr__(value)))
 
 
 def _put_float(slot: c.Value, value: float) -> None:
@@ -80,6 +89,11 @@ def _put_str(slot: c.Value, value: str) -> None:
         raise DataError(f"the text cannot be sent as UTF-8: {error}") from None
 
 
+def _put_typed(slot: c.Value, value: tuple[int, str]) -> None:
+    _put_str(slot, f"{value[0]} {value[1]}")
+    slot.kind = c.TYPE_TYPED
+
+
 def _put_blob(slot: c.Value, value: Any) -> None:
     _put_bytes(slot, c.TYPE_BLOB, bytes(value))
 
@@ -91,6 +105,13 @@ def _put_datetime(slot: c.Value, value: datetime.datetime) -> None:
     slot.seconds = since // _SECOND
     slot.nanoseconds = since.microseconds * 1000
     slot.utc_offset = offset // _SECOND
+
+
+def _put_any_datetime(slot: c.Value, value: datetime.datetime) -> None:
+    if value.utcoffset() is None:
+        _put_typed(slot, (_TIMESTAMP, datetime.datetime.isoformat(value)))
+    else:
+        _put_datetime(slot, value)
 
 
 def _put_stored_time(slot: c.Value, value: StoredTime) -> None:
@@ -111,6 +132,10 @@ def _put_time(slot: c.Value, value: datetime.time) -> None:
     _put_str(slot, value.isoformat())
 
 
+def _put_typed_time(slot: c.Value, value: datetime.time) -> None:
+    _put_typed(slot, (_TIME if value.utcoffset() is None else _TIMETZ, value.isoformat()))
+
+
 def _span_text(value: datetime.timedelta, sign: str = "") -> str:
     hours, rest = divmod(value.seconds, 3600)
     return f"{value.days} days {sign}{hours:02}:{rest // 60:02}:{rest % 60:02}.{value.microseconds:06}"
@@ -120,13 +145,13 @@ def _put_timedelta(slot: c.Value, value: datetime.timedelta) -> None:
     _put_str(slot, _span_text(value))
 
 
-def _interval_text(value: datetime.timedelta) -> str:
+def interval_text(value: datetime.timedelta) -> str:
     # With the IntervalStyle sql_standard, a leading minus holds for every field, unless another one has a sign.
     return _span_text(value, "+" if value.days < 0 else "")
 
 
 def _put_interval(slot: c.Value, value: datetime.timedelta) -> None:
-    _put_str(slot, _interval_text(value))
+    _put_typed(slot, (_INTERVAL, interval_text(value)))
 
 
 # No database holds a number with a larger exponent. It is not written out in digits, and the library refuses it.
@@ -157,7 +182,7 @@ def _unmarked(value: Any) -> Any:
 _ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_unmarked)
 
 
-def _json_text(value: Any) -> bytes:
+def json_text(value: Any) -> bytes:
     try:
         return _ENCODER.encode(value).encode()
     except (TypeError, ValueError, RecursionError) as error:
@@ -165,7 +190,7 @@ def _json_text(value: Any) -> bytes:
 
 
 def _put_json(slot: c.Value, value: Any) -> None:
-    _put_bytes(slot, c.TYPE_JSON, _json_text(value))
+    _put_bytes(slot, c.TYPE_JSON, json_text(value))
 
 
 def moment_text(value: datetime.datetime) -> str:
@@ -182,7 +207,7 @@ _ELEMENT_TEXTS: dict[type, Callable[[Any], str]] = {
     datetime.datetime: moment_text,
     datetime.date: datetime.date.isoformat,
     datetime.time: datetime.time.isoformat,
-    datetime.timedelta: _interval_text,
+    datetime.timedelta: interval_text,
     decimal.Decimal: _decimal_text,
     uuid.UUID: str,
     bytes: _bytes_text,
@@ -207,20 +232,20 @@ def _put_array(slot: c.Value, value: list[Any]) -> None:
     """Store a list as JSON, which the library converts if the parameter is an array."""
     try:
         try:
-            text = _json_text(value)
+            text = json_text(value)
         except DataError as error:
             if not isinstance(error.__cause__, TypeError):
                 raise
             value = _element(value)
-            text = _json_text(value)
+            text = json_text(value)
     except DataError as error:
         if "Out of range float" in str(error.__cause__):
             error.args = (f"{error}; in an array, write NaN as the text 'NaN', and NULL as None",)
         raise
     # In an array of JSON, a text is a document. The NUL tells the library so; see `split_texts` in its source.
     if any(issubclass(kind, Json) for kind in set(map(type, value))):
-        texts = [_json_text(one).decode() if isinstance(one, Json) else one for one in value]
-        text += b"\0" + _json_text(texts)
+        texts = [json_text(one).decode() if isinstance(one, Json) else one for one in value]
+        text += b"\0" + json_text(texts)
     elif b'"' in text:
         text += b"\0"
     _put_bytes(slot, c.TYPE_JSON, text)
@@ -232,7 +257,7 @@ def _put_marked_json(slot: c.Value, value: Json) -> None:
 
 def _put_json_as_text(slot: c.Value, value: Json) -> None:
     """Store a document as the text that dqlite gets for it. Unlike a list, that may stand in `IN (?)`."""
-    _put_bytes(slot, c.TYPE_TEXT, _json_text(value.value))
+    _put_bytes(slot, c.TYPE_TEXT, json_text(value.value))
 
 
 class _Converted:
@@ -282,7 +307,10 @@ _PUT: dict[type, _Put] = {
 _PUT_ELSEWHERE: dict[type, _Put] = {
     **_PUT,
     int: _put_any_int,
-    StoredTime: _put_datetime,
+    datetime.datetime: _put_any_datetime,
+    StoredTime: _put_any_datetime,
+    datetime.time: _put_typed_time,
+    Typed: _put_typed,
     datetime.timedelta: _put_interval,
     list: _put_array,
     Json: _put_marked_json,

@@ -19,6 +19,7 @@ from quorate._decode import UNFIT
 from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, after_run, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library, shown
+from quorate._own_types import text_of
 from quorate._server_types import text_reader
 from quorate._session import Session
 from quorate._values import adapted, encode, moment_text
@@ -56,6 +57,7 @@ class Copy:
         self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
         types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
         self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
+        self._has_own_texts = connection.pool._adapters is not None and not self._is_binary
         self._rows: list[Sequence[Any]] = []
         self._limit, self._count = 1, 0
         self._lines: Iterator[str] = iter(())
@@ -77,7 +79,9 @@ class Copy:
             row = tuple(row)
         if adapters:
             row = tuple(adapted(row, "", is_dqlite=False) or ())
-        if self._as_text and len(row) == self._columns:
+        if self._has_own_texts:
+            row = tuple(map(text_of, row))
+        elif self._as_text and len(row) == self._columns:
             values = list(row)
             for index, kind, text in self._as_text:
                 if type(values[index]) is kind:

@@ -67,7 +67,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self.connection = connection
         self._session = connection
         self.row_factory = row_factory or connection.row_factory
-        self.lastrowid: int | None = None
+        self._lastrowid: int | None = None
         self._closed = False
         self._operation = ""
         # The number for a statement without rows.
@@ -105,6 +105,19 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 if connection._open is not None and connection._open.reader is reader:
                     connection._keep_open_rows()
         return -1 if reader.total is None else reader.total
+
+    @property
+    def lastrowid(self) -> int | None:
+        """On dqlite, the id of the row that the connection had last inserted when the last statement without rows, or INSERT
+        with RETURNING, ended. The rows of that are first read into memory."""
+        reader = self._reader
+        if reader is None or not reader.columns or not self._session.pool._is_dqlite or self.rowcount < 0:
+            return self._lastrowid
+        return reader.last_insert_id or None
+
+    @lastrowid.setter
+    def lastrowid(self, value: int | None) -> None:
+        self._lastrowid = value
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -155,7 +168,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if connection._notify_handlers:
             connection._raise_missed()
-        if (adapters or connection._converters) and not self._is_plain:
+        if (adapters or connection._converters or connection.pool._adapters) and not self._is_plain:
             parameters = self._adapted(parameters, operation)
             self._make = None
         values, alone = self._slots.encode(parameters, operation, connection.pool._is_dqlite), False
@@ -198,7 +211,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self._session
-        return adapted(parameters, operation, connection.pool._is_dqlite, SQLITE_ADAPTERS if connection._converters else None)
+        defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
+        return adapted(parameters, operation, connection.pool._is_dqlite, defaults)
 
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self._session
@@ -222,7 +236,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         statement = read(operation, is_dqlite)
         counts = statement.writes or (affected > 0 and not is_dqlite)
         self._rowcount = affected if counts else -1
-        self.lastrowid = reader.last_insert_id or None
+        self._lastrowid = reader.last_insert_id or None
         connection._after(statement, affected)
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
@@ -241,7 +255,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
-        if (adapters or self._session._converters) and not self._is_plain:
+        if (adapters or self._session._converters or self._session.pool._adapters) and not self._is_plain:
             seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
         many = Many(self._session, operation)
         many.run(seq_of_parameters)
@@ -401,7 +415,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _forget(self) -> None:
         self._description, self._step = None, FIRST_ROWS
         self._make = tuple if self._row_factory is tuple_row else None
-        self._rowcount, self.lastrowid = -1, None
+        self._rowcount, self._lastrowid = -1, None
         if self._reader is not None:
             self._drop()
 
@@ -426,7 +440,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             self._closed = True
             reader = self._reader
             if reader is not None and reader.total is not None:
-                self._rowcount = self.rowcount
+                self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()
 

@@ -27,6 +27,7 @@ from quorate._hook import set_reporting
 from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending, run_in_thread
 from quorate._library import library, milliseconds, shown
 from quorate._options import PoolOptions
+from quorate._own_types import ADAPTERS
 from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
@@ -131,6 +132,8 @@ class Pool(Source, Closing):
                 self._timeout = seconds(config, "timeout") or None
                 self._name = name_of(config)
                 self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
+                if not self._is_dqlite and option_of(config, "parameter_types") == "value":
+                    self._adapters = ADAPTERS
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))
@@ -149,7 +152,7 @@ class Pool(Source, Closing):
             self.close(timeout=_USED_TIMEOUT if is_used else _END_TIMEOUT)
 
     def _encode(self, parameters: Parameters, sql: str) -> Any:
-        return encode(adapted(parameters, sql, self._is_dqlite), sql, self._is_dqlite)
+        return encode(adapted(parameters, sql, self._is_dqlite, self._adapters), sql, self._is_dqlite)
 
     def exec(self, sql: str, parameters: Parameters = (), *, timeout: float | None = None) -> Result:
         """Run a statement on a connection of the pool, and return its Result. Rows are discarded.
@@ -238,7 +241,7 @@ class Pool(Source, Closing):
                 if not isinstance(statement, (tuple, list)) or len(statement) != 2:
                     raise TypeError(f"a batch must contain pairs (statement, parameters), not {shown(statement)}")
                 sql, parameters = statement
-                batch.queue(sql, sql.encode(), adapted(parameters, sql, self._is_dqlite))
+                batch.queue(sql, sql.encode(), adapted(parameters, sql, self._is_dqlite, self._adapters))
             send = library.quorate_pool_send_batch
             invoke_interruptible(send, self._handle, batch.handle, milliseconds(timeout), cancel_handle(), byref(results))
         try:

@@ -70,7 +70,7 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor:
     kind whatever its signature."""
     if factory is None:
         return tuple
-    if isinstance(factory, type) and "sqlite3" in sys.modules and issubclass(factory, sys.modules["sqlite3"].Row):
+    if isinstance(factory, type) and "_sqlite3" in sys.modules and issubclass(factory, sys.modules["_sqlite3"].Row):
         return partial(factory, _sqlite_cursor(tuple(columns)))
     if getattr(factory, "__module__", None) == "psycopg.rows":
         if factory.__name__.rstrip("_") in ("class_row", "kwargs_row"):
@@ -103,5 +103,5 @@ def _is_of_sqlite3(factory: Any) -> bool:
 @lru_cache(maxsize=128)
 def _sqlite_cursor(columns: tuple[str, ...]) -> Any:
     """Return a cursor of sqlite3 with these columns, from which a `sqlite3.Row` takes their names."""
-    with closing(sys.modules["sqlite3"].connect(":memory:")) as connection:
+    with closing(sys.modules["_sqlite3"].connect(":memory:")) as connection:
         return connection.execute("SELECT " + ", ".join(f"NULL AS {quoted(name)}" for name in columns) + " WHERE 0")

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-import sqlite3
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Final, TypeVar, overload
+from typing import Any, TypeVar, overload
 from urllib.parse import unquote
 
 import quorate
@@ -17,17 +16,17 @@ from quorate._callbacks import guarded
 from quorate._config import sets_option
 from quorate._converters import Converters
 from quorate._library import shown
-from quorate._statements import read
+from quorate._standard import sqlite3
 from quorate._values import Parameters
+from quorate.sqlite3._callbacks import Kind
 from quorate.sqlite3._cursor import Cursor
-from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._place import Database, place_of
+from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
+from quorate.sqlite3._session import Session
 
 C = TypeVar("C", bound=Cursor)
 Made = TypeVar("Made", bound="Connection")
-
-LEGACY_TRANSACTION_CONTROL: Final = -1
-"""The value of `autocommit` that leaves transactions to `isolation_level`."""
 
 
 def _forwarded(name: str) -> Callable[..., Any]:
@@ -41,7 +40,7 @@ def _forwarded(name: str) -> Callable[..., Any]:
     return method
 
 
-class Connection:
+class Connection(Session):
     """A connection with the methods and the transactions of sqlite3; see `connect`."""
 
     Warning = errors.Warning
@@ -54,13 +53,6 @@ class Connection:
     InternalError = errors.InternalError
     ProgrammingError = errors.ProgrammingError
     NotSupportedError = errors.NotSupportedError
-
-    # It is in autocommit: this class begins the transactions.
-    _native: quorate.Connection | None = None
-    # Whether the open transaction is a deferred one in which nothing has run.
-    _is_empty = False
-    # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
-    _owes_begin = False
 
     def __init__(
         self,
@@ -78,7 +70,7 @@ class Connection:
         self._native = None
         self._level, self._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
         self._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
-        self._trace: Callable[[str], object] | None = None
+        self._trace, self._callbacks = None, None
         self._converters = Converters(detect_types)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)
@@ -98,21 +90,6 @@ class Connection:
         except BaseException:
             native.close()
             raise
-
-    def _open(self, in_any_thread: bool = False) -> quorate.Connection:
-        native = self._initialized(in_any_thread)
-        if native.closed:
-            raise ProgrammingError("Cannot operate on a closed database.")
-        return native
-
-    def _initialized(self, in_any_thread: bool = False) -> quorate.Connection:
-        if self._native is None:
-            raise ProgrammingError("Base Connection.__init__ not called.")
-        # Under gevent, the first number is that of a greenlet. The second changes with a fork, and takes a system call.
-        thread = None if in_any_thread else self._thread
-        if thread is not None and thread[0] != threading.get_ident() and thread[1] != threading.get_native_id():
-            raise ProgrammingError("the connection was opened in another thread; to share it, pass check_same_thread=False")
-        return self._native
 
     @property
     def isolation_level(self) -> str | None:
@@ -154,11 +131,13 @@ class Connection:
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction is open."""
+        self._check_not_called_back()
         return self._open(in_any_thread=True).in_transaction
 
     @property
     def total_changes(self) -> int:
         """How many rows the connection has inserted, changed or deleted. The count begins anew with a new leader."""
+        self._check_not_called_back()
         return max(0, _total_changes(self._open(in_any_thread=True)) - self._changes_before)
 
     @overload
@@ -203,109 +182,6 @@ class Connection:
             finally:
                 self._keep_open()
 
-    def _end(self, word: str) -> None:
-        native, self._owes_begin = self._open(), False
-        if native.in_transaction:
-            self._tell(word)
-            with translated:
-                native.commit() if word == "COMMIT" else native.rollback()
-
-    def _keep_open(self) -> None:
-        native = self._open()
-        if self._autocommit is False and not native.in_transaction:
-            self._tell("BEGIN")
-            with translated:
-                self._begin_deferred()
-
-    def _begin_deferred(self) -> None:
-        self._owes_begin = True
-        self._open().begin("deferred")
-        self._owes_begin, self._is_empty = False, True
-
-    def _run(self, execute: Callable[[str, Any], object], sql: str, parameters: object, can_repeat: bool = True) -> None:
-        with translated:
-            has_begun = self._begin_for(sql)
-            try:
-                self._send(execute, sql, parameters, can_repeat)
-            except errors.IntegrityError:
-                self._follow_rollback()
-                raise
-            except (ProgrammingError, errors.DataError) as error:
-                # In sqlite3, a statement that cannot run takes no lock.
-                if has_begun and error.outcome != errors.Outcome.UNKNOWN:
-                    with suppress(errors.Error):
-                        self._open().rollback()
-                raise
-
-    def _send(self, execute: Callable[[str, Any], object], sql: str, parameters: object, can_repeat: bool = True) -> None:
-        """Run a statement. In SQLite, the first one of a deferred transaction waits for the lock; in dqlite it does not."""
-        native = self._open()
-        if self._owes_begin:
-            self._begin_deferred()
-        was_empty = self._is_empty and native.in_transaction
-        begins = read(sql, True).command == "BEGIN" and not native.in_transaction
-        self._is_empty = begins and not re.search("immediate|exclusive", sql, re.IGNORECASE)
-        self._tell(sql)
-        if was_empty:
-            try:
-                if can_repeat:
-                    execute(sql, parameters)
-                    return
-            except errors.OperationalError as error:
-                if error.kind != "busy":
-                    raise
-            self._wait_for_lock()
-        execute(sql, parameters)
-
-    def _wait_for_lock(self) -> None:
-        """Replace an empty transaction by one that has the lock."""
-        native = self._open()
-        native.rollback()
-        try:
-            native.begin("immediate")
-        except BaseException:
-            self._begin_deferred()
-            raise
-
-    def _follow_rollback(self) -> None:
-        """End the transaction if a conflict has rolled it back, as `INSERT OR ROLLBACK` asks. The driver would refuse
-        further statements until then."""
-        native = self._open()
-        try:
-            if native.in_transaction:
-                native._plain_list("SELECT 1", ())
-        except errors.Error as error:
-            # After any other loss, `commit` has to fail.
-            if error.kind == "database" and error.code is None and "nothing of it was applied" in str(error):
-                native.rollback()
-                self._keep_open()
-
-    def _begin_for(self, sql: str) -> bool:
-        """Begin the transaction that a statement needs. Return whether it needed one."""
-        native, level = self._open(), self._level
-        is_legacy = self._autocommit == LEGACY_TRANSACTION_CONTROL
-        if not is_legacy or level is None or not read(sql, True).writes or native.in_transaction:
-            return False
-        self._tell(f"BEGIN {level}")
-        self._is_empty = False
-        # The write takes the lock at once in any mode. In this one, it waits for its turn.
-        native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
-        return True
-
-    def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
-        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
-            self._end("COMMIT")
-        with translated:
-            try:
-                cursor._run_script(script, lambda sql: self._send(cursor.execute, sql, ()))
-            except errors.IntegrityError:
-                self._follow_rollback()
-                raise
-
-    def _tell(self, sql: str) -> None:
-        if self._trace is not None:
-            self._trace(sql)
-
     def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
         """Call a function with each statement before it is sent. Its parameters are not filled in."""
         self._open()
@@ -317,7 +193,6 @@ class Connection:
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
         """Return the statements that create the database, or its objects whose names are LIKE `filter`."""
-        self._is_empty = False
         return self._open().iterdump(filter=filter)
 
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
@@ -325,12 +200,30 @@ class Connection:
         with translated:
             self._open().backup(target._open() if isinstance(target, Connection) else target, **options)
 
+    def create_function(self, name: str, narg: int, func: Callable[..., Any] | None, *, deterministic: bool = False) -> None:
+        """Define an SQL function of `narg` arguments, or of any number with -1, for this connection.
+
+        The node calls it back while a statement runs, on a thread of the driver. It may use other connections, but not this
+        one. NotSupportedError unless the database is a directory without a cluster, or `:memory:`.
+        """
+        self._define(Kind.SCALAR, name, narg, func, deterministic)
+
+    def create_aggregate(self, name: str, n_arg: int, aggregate_class: Callable[[], Any] | None) -> None:
+        """Define an aggregate by a class with the methods `step` and `finalize`; see `create_function`."""
+        self._define(Kind.AGGREGATE, name, n_arg, aggregate_class)
+
+    def create_window_function(self, name: str, num_params: int, aggregate_class: Callable[[], Any] | None, /) -> None:
+        """Define a window function by a class that also has `value` and `inverse`; see `create_function`."""
+        self._define(Kind.WINDOW, name, num_params, aggregate_class)
+
+    def create_collation(self, name: str, callback: Callable[[str, str], int] | None, /) -> None:
+        """Define a collation by a function that compares two texts; see `create_function`. None removes it."""
+        if callback is not None and not callable(callback):
+            raise TypeError(f"a collation must be a function, not {shown(callback)}")
+        self._define(Kind.COLLATION, name, 2, callback)
+
     serialize = _forwarded("serialize")
     deserialize = _forwarded("deserialize")
-    create_function = _forwarded("create_function")
-    create_aggregate = _forwarded("create_aggregate")
-    create_window_function = _forwarded("create_window_function")
-    create_collation = _forwarded("create_collation")
     set_authorizer = _forwarded("set_authorizer")
     set_progress_handler = _forwarded("set_progress_handler")
     enable_load_extension = _forwarded("enable_load_extension")
@@ -417,7 +310,7 @@ def connect(database: Database, *arguments: Any, **options: Any) -> Connection:
     """Open a connection, with the arguments of sqlite3. `timeout` is how long a write waits for the lock.
 
     `database` is a connection string of dqlite, which may have options; `:memory:`, for a throwaway database; or a path,
-    at which a directory is created in place of sqlite3's file.
+    at which a directory is created in place of sqlite3's file. An empty file becomes a link to a directory beside it.
     """
     factory: Callable[..., Connection] = arguments[4] if len(arguments) > 4 else options.get("factory", Connection)
     # As in sqlite3, the factory gets the arguments that were given, and no others.

@@ -13,8 +13,10 @@ from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._exceptions import ProgrammingError, translated
 from quorate.sqlite3._many import Many
+from quorate.sqlite3._session import Session
 
 if TYPE_CHECKING:
+    # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
     from quorate.sqlite3._connection import Connection
 
 
@@ -25,7 +27,7 @@ class Cursor:
     _native: quorate.Cursor | None = None
 
     def __init__(self, connection: Connection, /) -> None:
-        if not isinstance(getattr(connection, "_native", None), quorate.Connection):
+        if not isinstance(connection, Session) or connection._native is None:
             raise TypeError(f"a cursor needs a connection of quorate.sqlite3, not {shown(connection)}")
         self._connection = connection
         self._native = quorate.Cursor(connection._open())
@@ -86,7 +88,7 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(Many(native).run, sql, iter(seq_of_parameters), can_repeat=False)
+        self._connection._run(Many(native).run, sql, iter(seq_of_parameters))
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:

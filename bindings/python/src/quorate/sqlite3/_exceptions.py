@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import sqlite3
 from types import TracebackType
 
 import quorate._errors as errors
+from quorate._standard import sqlite3
 
 
 # What is raised is also of the class of Python's own sqlite3, which libraries such as pandas catch.
@@ -59,6 +59,7 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
         kind = _BY_CODE.get(error.code & 0xFF, kind) if error.kind == "database" else kind
         # Programs compare SQLite's message, and show it to their users.
         text = re.sub(rf"{re.escape(error.node)}: [a-z ]+: ", "", text, count=1) if error.node else text
+        text = text.partition("; roll the transaction back")[0]
     made = kind(text)
     vars(made).update(vars(error))
     return made
@@ -72,6 +73,8 @@ class _Translation:
         if kind not in _CLASSES or not isinstance(error, errors.Error):
             return
         cause = error.__cause__ or (error.__context__ if error.__suppress_context__ else None)
+        if kind is errors.DataError and isinstance(cause, OverflowError) and "64 bits" in str(cause):
+            raise OverflowError("Python int too large to convert to SQLite INTEGER") from None
         if kind is errors.DataError and isinstance(cause, (OverflowError, UnicodeEncodeError)):
             raise cause from None
         raise _as_in_sqlite3(error).with_traceback(trace) from error.__cause__

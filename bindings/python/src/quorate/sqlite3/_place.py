@@ -7,6 +7,7 @@ import re
 from typing import NamedTuple, Union
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
+import quorate.sqlite3._empty_file as _empty_file
 from quorate.sqlite3._exceptions import NotSupportedError, OperationalError
 
 Database = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
@@ -44,13 +45,19 @@ def _of_uri(text: str) -> Place:
         raise NotSupportedError("a URI may have no host, and only the parameters `cache` and `mode` (ro, rw, rwc, memory)")
     if mode == "memory" or path in ("", ":memory:"):
         return Place(f"dqlite://:memory:/shared-{os.fsencode(path).hex()}" if is_shared and path else ":memory:")
-    return Place(_of_path(path, may_create=mode == "rwc"), mode == "ro")
+    return Place(_of_path(path, may_create=mode == "rwc", may_write=mode != "ro"), mode == "ro")
 
 
-def _of_path(path: str, may_create: bool) -> str:
+def _of_path(path: str, may_create: bool, may_write: bool = True) -> str:
     """Return the connection string of the database `main` in the directory `path`."""
     path = os.path.join(os.getcwd(), path) if not os.path.isabs(path) else path
-    reason = _obstacle(path, may_create)
+    _empty_file.remove_abandoned()
+    try:
+        is_new = may_write and _empty_file.convert(path)
+    except OSError as failure:
+        reason: str | None = f"{path} is an empty file, and cannot be replaced by a link to a directory: {failure.strerror}"
+    else:
+        reason = _obstacle(path, may_create or is_new)
     if reason is None:
         return f"dqlite://{quote(os.fsencode(path))}/main"
     error = OperationalError(f"unable to open database file: {reason}")
@@ -63,6 +70,8 @@ def _obstacle(path: str, may_create: bool) -> str | None:
     try:
         names = [name for name in os.listdir(path) if name != "lost+found"]
     except FileNotFoundError:
+        if os.path.islink(path) and _empty_file.is_ours(path):
+            return f"{path} is a link to the directory {os.readlink(path)}, which is not there: move the two together"
         needed = os.path.dirname(path) if may_create else path
         return None if os.path.isdir(needed) else f"there is no directory {needed}"
     except OSError as error:
@@ -71,7 +80,7 @@ def _obstacle(path: str, may_create: bool) -> str | None:
         if os.path.getsize(path):
             cure = "to copy an SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`"
         else:
-            cure = "in place of a temporary file, use tempfile.TemporaryDirectory or `:memory:`"
+            cure = "an empty file is replaced only for writing, and only if it is the user's own and has no other name"
         return f"{path} is a file, and dqlite keeps a database in a directory. Name a path that does not exist yet; {cure}"
     if any(map(_OF_A_NODE.search, names)) or (may_create and not names):
         return None

@@ -93,6 +93,12 @@ static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **
 	sqlite3_result_text(context, sqlite3_user_data(context), -1, SQLITE_TRANSIENT);
 }
 
+static void free_client(void *client)
+{
+	quorate_callbacks_end(client);
+	free(client);
+}
+
 /* Opens the database of a client. Without memory for the additions, the connection is an ordinary one of dqlite. */
 int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 {
@@ -104,7 +110,9 @@ int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 	struct client *client = calloc(1, sizeof *client);
 	if (client != NULL) {
 		client->patches = patches;
-		sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free);
+		if (sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) == SQLITE_OK) {
+			quorate_callbacks_begin(client, leader->conn);
+		}
 	}
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,

@@ -91,6 +91,22 @@ struct patches {
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 };
 
+/* How a node calls the functions of a client's program. */
+struct callbacks {
+	int socket;
+	bool has_socket;
+	/* Whether a collation has failed in a write of the open transaction. */
+	bool refuses_commit;
+	/* The runs of aggregates so far. */
+	uint64_t runs;
+	/* What is defined at the end of the statement, if it has a name. */
+	struct definition {
+		char *name;
+		int kind, arguments, flags;
+		uintptr_t number;
+	} next;
+};
+
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
 struct client {
 	struct patches *patches;
@@ -106,6 +122,7 @@ struct client {
 	uv_work_cb run;
 	uv_after_work_cb after;
 	struct client *next;
+	struct callbacks callbacks;
 };
 
 /* node.c. Whether any node has been attached. */
@@ -118,6 +135,8 @@ struct client *quorate_client_of(struct gateway *gateway);
 /* statements.c */
 extern _Thread_local struct client *quorate_running;
 void quorate_run_statement(struct client *client);
+/* For a statement that waits. Gives its place among the threads to others once it is slow. */
+bool quorate_must_stop(struct client *client);
 /* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
 int quorate_handle_request(const struct request_call *call, uint64_t waited);
 
@@ -133,6 +152,11 @@ bool quorate_copies_handle(const struct request_call *call);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);
+
+/* callbacks.c */
+void quorate_callbacks_begin(struct client *client, sqlite3 *db);
+void quorate_callbacks_define(struct client *client, sqlite3 *db);
+void quorate_callbacks_end(struct client *client);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);

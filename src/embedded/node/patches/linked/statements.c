@@ -56,18 +56,20 @@ static bool must_stop(struct client *client, uint64_t time)
 	       __atomic_load_n(&gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL;
 }
 
-static int on_progress(void *argument)
+bool quorate_must_stop(struct client *client)
 {
-	struct client *client = argument;
-	/* SQLite also calls this after a statement has committed, and would report it as interrupted. */
-	if (!sqlite3_stmt_busy(client->statement)) {
-		return 0;
-	}
 	uint64_t time = now();
 	if (!client->is_slow && time >= client->slow_from) {
 		quorate_threads_note_slow(client);
 	}
 	return must_stop(client, time);
+}
+
+static int on_progress(void *argument)
+{
+	struct client *client = argument;
+	/* SQLite also calls this after a statement has committed, and would report it as interrupted. */
+	return sqlite3_stmt_busy(client->statement) && quorate_must_stop(client);
 }
 
 void quorate_run_statement(struct client *client)
@@ -79,6 +81,9 @@ void quorate_run_statement(struct client *client)
 	__real_sqlite3_progress_handler(db, must_stop(client, time) ? 1 : INSTRUCTIONS, on_progress, client);
 	quorate_running = client;
 	client->run(client->work);
+	if (client->callbacks.next.name != NULL) {
+		quorate_callbacks_define(client, db);
+	}
 	quorate_running = NULL;
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }

@@ -1,0 +1,149 @@
+"""What a connection of sqlite3 shares with its cursors: the driver's connection, and sqlite3's rules for transactions."""
+
+from __future__ import annotations
+
+import operator
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+import quorate
+import quorate._errors as errors
+from quorate._library import shown
+from quorate._statements import read
+from quorate.sqlite3._callbacks import Callbacks, Definition, Kind, acts_for, serving
+from quorate.sqlite3._exceptions import ProgrammingError, translated
+
+LEGACY_TRANSACTION_CONTROL: Final = -1
+"""The value of `autocommit` that leaves transactions to `isolation_level`."""
+
+Execute = Callable[[str, Any], object]
+
+
+class Session:
+    """The base of Connection, which sets the attributes."""
+
+    # It is in autocommit: this class begins the transactions.
+    _native: quorate.Connection | None = None
+    # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
+    _owes_begin = False
+    _level: str | None
+    _autocommit: bool | int
+    _thread: tuple[int, int] | None
+    _trace: Callable[[str], object] | None
+    _callbacks: Callbacks | None = None
+
+    def _open(self, in_any_thread: bool = False) -> quorate.Connection:
+        native = self._initialized(in_any_thread)
+        if native.closed:
+            raise ProgrammingError("Cannot operate on a closed database.")
+        return native
+
+    def _initialized(self, in_any_thread: bool = False) -> quorate.Connection:
+        if self._native is None:
+            raise ProgrammingError("Base Connection.__init__ not called.")
+        # Under gevent, the first number is that of a greenlet. The second changes with a fork, and takes a system call.
+        thread = None if in_any_thread else self._thread
+        if self._callbacks is not None and not in_any_thread:
+            self._check_not_called_back()
+        # A function acts for the thread whose statement waits for it.
+        if thread and thread[0] != threading.get_ident() and thread[1] != threading.get_native_id() and not acts_for(thread[0]):
+            raise ProgrammingError("the connection was opened in another thread; to share it, pass check_same_thread=False")
+        return self._native
+
+    def _check_not_called_back(self) -> None:
+        if self._callbacks in serving():
+            raise ProgrammingError("a function cannot use the connection whose statement calls it; use another one")
+
+    def _end(self, word: str) -> None:
+        native, self._owes_begin = self._open(), False
+        if native.in_transaction:
+            self._tell(word)
+            with translated:
+                native.commit() if word == "COMMIT" else native.rollback()
+
+    def _keep_open(self) -> None:
+        native = self._open()
+        if self._autocommit is False and not native.in_transaction:
+            self._tell("BEGIN")
+            with translated:
+                self._begin_deferred()
+
+    def _begin_deferred(self) -> None:
+        self._owes_begin = True
+        self._open().begin("deferred")
+        self._owes_begin = False
+
+    def _run(self, execute: Execute, sql: str, parameters: object) -> None:
+        with translated:
+            has_begun = self._begin_for(sql)
+            try:
+                self._send(execute, sql, parameters)
+            except errors.IntegrityError:
+                self._follow_rollback()
+                raise
+            except (ProgrammingError, errors.DataError) as error:
+                # In sqlite3, a statement that cannot run takes no lock.
+                if has_begun and error.outcome != errors.Outcome.UNKNOWN:
+                    with suppress(errors.Error):
+                        self._open().rollback()
+                raise
+
+    def _send(self, execute: Execute, sql: str, parameters: object) -> None:
+        if self._owes_begin:
+            self._begin_deferred()
+        self._tell(sql)
+        if self._callbacks is None:
+            execute(sql, parameters)
+        else:
+            self._callbacks.run(self._open(), sql, lambda: execute(sql, parameters))
+
+    def _follow_rollback(self) -> None:
+        """End the transaction if a conflict has rolled it back, as `INSERT OR ROLLBACK` asks. The driver would refuse
+        further statements until then."""
+        native = self._open()
+        try:
+            if native.in_transaction:
+                native._plain_list("SELECT 1", ())
+        except errors.Error as error:
+            # After any other loss, `commit` has to fail.
+            if error.kind == "database" and error.code is None and "nothing of it was applied" in str(error):
+                native.rollback()
+                self._keep_open()
+
+    def _begin_for(self, sql: str) -> bool:
+        """Begin the transaction that a statement needs. Return whether it needed one."""
+        native, level = self._open(), self._level
+        is_legacy = self._autocommit == LEGACY_TRANSACTION_CONTROL
+        if not is_legacy or level is None or not read(sql, True).writes or native.in_transaction:
+            return False
+        self._tell(f"BEGIN {level}")
+        # The write takes the lock at once in any mode.
+        native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
+        return True
+
+    def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
+        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            self._end("COMMIT")
+        with translated:
+            try:
+                cursor._run_script(script, lambda sql: self._send(cursor.execute, sql, ()))
+            except errors.IntegrityError:
+                self._follow_rollback()
+                raise
+
+    def _define(self, kind: Kind, name: str, arguments: int, function: Any, is_deterministic: bool = False) -> None:
+        native = self._open()
+        if not isinstance(name, str):
+            raise TypeError(f"the name must be a str, not {shown(name)}")
+        if "\0" in name:
+            raise ValueError("the name contains a NUL")
+        callbacks = self._callbacks or Callbacks()
+        with translated:
+            callbacks.define(native, Definition(kind, name, operator.index(arguments), bool(is_deterministic), function))
+        self._callbacks = callbacks
+
+    def _tell(self, sql: str) -> None:
+        if self._trace is not None:
+            self._trace(sql)
