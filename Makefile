@@ -64,6 +64,7 @@ help:
 	@echo "make packages      wheels and Go packages for Linux, with each libc, and for macOS, which need no Rust"
 	@echo "make go-test       the Go packages, with the race detector, against real servers"
 	@echo "make libraries     programs over GORM, SQLAlchemy, Celery and others, on each database"
+	@echo "make suites        the own tests of Django, peewee, sqlite-utils and others, beside sqlite3; parameters beside psycopg"
 	@echo "make install-deps  what the targets above need"
 
 demo:

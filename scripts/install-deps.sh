@@ -401,6 +401,7 @@ libraries)
     need_go
     need_venv
     ;;
+suites) need_venv ;;
 test | all)
     need_engine
     need_shells
@@ -416,7 +417,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|faults|simulation|equivalence|engines|docs|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|equivalence|engines|docs|all" >&2
     exit 2
     ;;
 esac
@@ -435,6 +436,7 @@ after_packages() {
         make_go
         make_python_environment libraries-venv libraries/requirements.txt
         ;;
+    suites) make_python_environment suites-venv suites/requirements.txt ;;
     test | all)
         make_go
         make_python_environment python-venv requirements.txt

@@ -110,3 +110,22 @@ libraries-quick-python:
 	$(DEBUG_BUILD)
 	cd bindings/python/libraries && ../../../$(PYTHON) -m pytest -q test_alembic.py test_documented.py test_frames.py \
 		test_sqlalchemy.py
+
+# Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
+.PHONY: suites suites-sqlite3 suite-psycopg
+
+suites: suites-sqlite3 suite-psycopg
+	$(MAKE) --no-print-directory suite-django
+
+# PROGRAMS chooses among them.
+suites-sqlite3:
+	@scripts/install-deps.sh suites
+	$(DEBUG_BUILD)
+	QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so target/suites-venv/bin/python bindings/python/suites/run.py $(PROGRAMS)
+
+# python-test has the first seed.
+suite-psycopg: export QUORATE_PSYCOPG_SEEDS ?= 10
+suite-psycopg:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_beside_psycopg.py

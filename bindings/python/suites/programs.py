@@ -1,0 +1,45 @@
+"""The programs whose tests run.py runs, and the known causes of their failures."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Program(NamedTuple):
+    name: str
+    package: str
+    version: str
+    tests: tuple[str, ...]
+    """The arguments of pytest."""
+    folder: str = "."
+    begins_with_file: bool = False
+    """Whether each database begins as an empty file, because the tests delete it with `os.unlink`."""
+    is_from_debian: bool = False
+    edit: tuple[str, str, str] | None = None
+    """A file of the program, a text in it, and what replaces that."""
+
+    def __str__(self) -> str:
+        return f"{self.package}=={self.version}"
+
+
+PROGRAMS = [
+    Program("Flask's tutorial", "flask", "3.1.3", ("tests",), folder="examples/tutorial"),
+    Program("dataset", "dataset", "2.0.0", ("test",)),
+    # Without the tests that need the settings and the manual, which its package lacks.
+    Program("diskcache", "diskcache", "5.6.4", ("tests", "--ignore-glob=*djangocache.py", "--ignore-glob=*doctest.py")),
+    # The tests of its storage in SQLite.
+    Program("huey", "huey", "3.5.5", ("huey/tests/test_storage.py", "-k", "TestSqlite"), begins_with_file=True),
+    # Its packages on PyPI have no tests.
+    Program("peewee", "peewee", "3.17.7", ("tests/__init__.py",), begins_with_file=True, is_from_debian=True),
+    Program("sqlite-utils", "sqlite-utils", "4.4", ("tests",), edit=("sqlite_utils/cli.py", "dir_okay=False", "dir_okay=True")),
+]
+
+# By the name of a test and the text of its failure. The first match counts.
+CAUSES = {
+    "it wants a file": r"is a directory|Is a directory|IsADirectoryError",
+    "`set_authorizer`": r"set_authorizer is not supported",
+    "ATTACH of a file": r"::test_attach\n(?s:.*)not authorized",
+    "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",
+    "`PRAGMA synchronous` and `mmap_size` are the node's": r"test_core::test_pragmas",
+    "a NUL in a text": r"has a NUL",
+}
