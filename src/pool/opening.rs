@@ -137,6 +137,8 @@ impl Waiter {
     }
 
     /// Waits for a connection until the call ends, and for the server itself no longer than `time_limit`.
+    // `ffi-tests/valgrind.supp` names this function.
+    #[inline(never)]
     fn wait(&self, time_limit: Option<Duration>, call: &Call<'_>) -> Result<Result<Lease>> {
         loop {
             let begun = {
