@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import ctypes
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
-import pytest
 from quorate import _declarations
 
 from clusters import ROOT
@@ -38,7 +36,6 @@ STRUCTURES = {
 }
 
 
-@pytest.mark.skipif(shutil.which("cc") is None, reason="needs a C compiler")
 def test_structures_have_the_layout_of_the_compiler(tmp_path: Path) -> None:
     source = ["#include <stdio.h>", "#include <stddef.h>", '#include "quorate.h"', "int main(void) {"]
     expected = []

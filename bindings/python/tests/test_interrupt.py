@@ -254,7 +254,6 @@ def test_rows_are_cancelled_after_an_error_in_one_of_them(picodata: str) -> None
 
 
 def test_reading_a_table_of_arrow_is_cancelled(dqlite: str) -> None:
-    pytest.importorskip("pyarrow")
     with quorate.connect(dqlite, timeout=10) as connection:
         cursor = connection.execute(ENDLESS)
         threading.Timer(0.3, connection.cancel).start()

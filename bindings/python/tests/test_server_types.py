@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import importlib
 import uuid
 from decimal import Decimal
 from typing import Any
@@ -127,7 +128,7 @@ def test_arrays_of_values_without_a_json_type(picodata: str, kind: str, sent: li
 
 
 def test_missing_values_of_pandas_are_null_in_arrays(picodata: str) -> None:
-    pandas = pytest.importorskip("pandas")
+    pandas = importlib.import_module("pandas")
     moments = pandas.Series(pandas.to_datetime(["2024-01-02", None]))
     arrays = [
         ("int", pandas.array([1, None], "Int64").tolist(), [1, None]),

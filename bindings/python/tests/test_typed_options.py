@@ -53,7 +53,6 @@ quorate.Node(1, "", "", diskmode=True)  # wrong
 
 
 def test_mypy_refuses_a_misspelt_option(tmp_path: Path) -> None:
-    pytest.importorskip("mypy")
     (tmp_path / "program.py").write_text(PROGRAM)
     # In this directory, mypy has the package's settings, and its cache.
     command = [sys.executable, "-m", "mypy", tmp_path / "program.py"]

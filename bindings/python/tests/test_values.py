@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import datetime
 import enum
+import importlib
 import math
 from decimal import Decimal
 from typing import Any
@@ -174,7 +175,7 @@ def test_none_means_no_parameters(url: str, table: str) -> None:
 
 
 def test_values_of_numpy_and_pandas_are_accepted(url: str, table: str) -> None:
-    numpy, pandas = pytest.importorskip("numpy"), pytest.importorskip("pandas")
+    numpy, pandas = importlib.import_module("numpy"), importlib.import_module("pandas")
     moment = datetime.datetime(2024, 2, 29, 12, 30, 1, 250000)
     pairs: list[tuple[Any, str, Any]] = [
         (numpy.int64(-5), "INTEGER", -5),
@@ -207,7 +208,7 @@ def test_values_of_numpy_and_pandas_are_accepted(url: str, table: str) -> None:
 
 
 def test_times_and_spans_of_numpy_keep_their_unit(url: str) -> None:
-    numpy = pytest.importorskip("numpy")
+    numpy = importlib.import_module("numpy")
     second = datetime.timedelta(seconds=1)
     on_dqlite = url.startswith("dqlite")
     query = "SELECT ?" if on_dqlite else "SELECT CAST(? AS interval)"
