@@ -5100,6 +5100,8 @@ quorate_status quorate_app_config_new(const char *directory,
  * - `standbys` (default 3): how many stand-bys the cluster should have; the same for all its apps
  * - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a copy of the
  *   data; otherwise it stays a spare until a third one joins, as in go-dqlite
+ * - `socket_file` (default true): whether the socket for other processes of the machine is a file of the directory;
+ *   otherwise the directory has only regular files, as in go-dqlite, and these processes need the same network namespace
  * - `roles_interval` (default 30s): how often the leader checks whether roles have to change
  * - `weight` (default 0): among several candidates for a role, the one with the lowest weight gets it
  * - `failure_domain` (default 0): the number of the node's failure domain; voters are spread over the failure

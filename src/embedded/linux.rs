@@ -21,7 +21,7 @@ pub(crate) fn require() -> Result<()> {
 #[cfg(target_os = "linux")]
 mod calls {
     use std::io;
-    use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+    use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
     use std::os::unix::net::UnixStream;
 
     use rustix::event::PollFlags;
@@ -54,8 +54,24 @@ mod calls {
         UnixStream::connect_addr(&std::os::unix::net::SocketAddr::from_abstract_name(name)?)
     }
 
+    /// Listens on the abstract socket `name`.
+    pub(crate) fn listen_abstract(name: &str) -> io::Result<OwnedFd> {
+        use std::os::linux::net::SocketAddrExt;
+        let address = std::os::unix::net::SocketAddr::from_abstract_name(name)?;
+        Ok(std::os::unix::net::UnixListener::bind_addr(&address)?.into())
+    }
+
     /// Returns the process that listened at the other end of a socket, unless it is in another container.
     pub(crate) fn peer_process(socket: &UnixStream) -> Option<Pid> {
+        Pid::from_raw(peer(socket.as_fd())?.pid)
+    }
+
+    /// Returns the user of the process at the other end of a Unix socket.
+    pub(crate) fn peer_user(socket: impl AsFd) -> Option<u32> {
+        peer(socket.as_fd()).map(|peer| peer.uid)
+    }
+
+    fn peer(socket: BorrowedFd<'_>) -> Option<libc::ucred> {
         let mut peer = libc::ucred {
             pid: 0,
             uid: 0,
@@ -73,7 +89,7 @@ mod calls {
                 &raw mut size,
             )
         };
-        Pid::from_raw(peer.pid).filter(|_| answer == 0)
+        (answer == 0).then_some(peer)
     }
 
     pub(crate) fn file_in_memory(name: &str) -> Result<OwnedFd, Errno> {
@@ -126,6 +142,14 @@ mod calls {
 
     pub(crate) fn connect_abstract(_: &str) -> io::Result<UnixStream> {
         Err(Errno::AFNOSUPPORT.into())
+    }
+
+    pub(crate) fn listen_abstract(_: &str) -> io::Result<OwnedFd> {
+        Err(Errno::AFNOSUPPORT.into())
+    }
+
+    pub(crate) fn peer_user(_: impl std::os::fd::AsFd) -> Option<u32> {
+        None
     }
 
     pub(crate) fn peer_process(_: &UnixStream) -> Option<Pid> {

@@ -67,7 +67,8 @@ impl Apps {
         }
     }
 
-    fn launch(&mut self, index: usize) {
+    /// Starts a node that is not running, and does not wait for it.
+    pub fn launch(&mut self, index: usize) {
         let (output, log) = (self.path(index, "out"), self.path(index, "log"));
         let mut command = Command::new(super::program_path());
         command
@@ -105,6 +106,17 @@ impl Apps {
         let pid = Pid::from_raw(child.id().cast_signed()).unwrap();
         kill_process(pid, signal).unwrap();
         wait_for("an app ends", DEADLINE, || child.try_wait().unwrap())
+    }
+
+    pub fn pid(&self, index: usize) -> u32 {
+        self.nodes[index].as_ref().unwrap().id()
+    }
+
+    /// Reports whether a node has ended by itself. It may then be started again.
+    pub fn has_ended(&mut self, index: usize) -> bool {
+        let node = &mut self.nodes[index];
+        node.take_if(|child| child.try_wait().unwrap().is_some());
+        node.is_none()
     }
 
     pub fn address(&self, index: usize) -> String {

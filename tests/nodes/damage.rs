@@ -194,6 +194,52 @@ fn a_torn_write_is_told_from_damage_to_an_open_segment() {
 }
 
 #[test]
+fn a_missing_file_is_noticed_before_and_behind_the_open_segment() {
+    let directory = TempDir::new();
+    let app =
+        App::builder(directory.path()).address(&format!("@quorate-{:016x}", fastrand::u64(..)));
+    let app = app.start().unwrap();
+    let pool = app.open("main").unwrap();
+    let exec = |sql: &str| pool.within(DEADLINE).exec(sql, ()).unwrap();
+    exec("CREATE TABLE t AS SELECT 1 AS n");
+    // The second one does not fit into the first segment.
+    exec("CREATE TABLE big AS SELECT zeroblob(5000000)");
+    exec("CREATE TABLE bigger AS SELECT zeroblob(5000000)");
+    exec("INSERT INTO t VALUES (2)");
+    let killed = wait_for("the first segment is closed", DEADLINE, || {
+        let is_closed = !directory.path().join("open-1").exists();
+        is_closed.then(|| read(directory.path()))
+    });
+    let closed = killed.keys().rfind(|name| name.starts_with('0')).unwrap();
+    for (name, rows_left) in [(&**closed, 0), ("open-2", 1)] {
+        let mut files = killed.clone();
+        files.remove(name).unwrap();
+        assert_eq!(open_or_salvage(&files, name, name), Some(rows_left));
+    }
+}
+
+#[test]
+fn new_entries_do_not_follow_segments_that_end_before_the_snapshot() {
+    let (_, mut files) = directory_with_rows(12);
+    let numbers = |name: &str| -> Vec<u64> { name.split('-').flat_map(str::parse).collect() };
+    let snapshots = files.keys().filter(|name| name.starts_with("snapshot-"));
+    let snapshot = snapshots.map(|name| numbers(name)[1]).max().unwrap();
+    files.retain(|name, _| !name.starts_with('0') || numbers(name)[1] < snapshot);
+    files.retain(|name, _| !["quorate-progress", "quorate-log-end"].contains(&&**name));
+    let segment = |name: &String| name.starts_with('0');
+    if !files.keys().any(segment) {
+        // The first segment of any log will do.
+        let (_, other) = directory_with_rows(1024);
+        files.extend(other.into_iter().find(|(name, _)| segment(name)));
+    }
+    let directory = write(&files);
+    let app = App::builder(directory.path()).start().unwrap();
+    let pool = app.open("main").unwrap();
+    pool.within(DEADLINE).exec("DELETE FROM t", ()).unwrap();
+    assert_eq!(rows(write(&read(directory.path())).path()).unwrap(), 0);
+}
+
+#[test]
 fn a_node_with_other_voters_gets_what_it_has_lost_from_them() {
     let mut apps = Apps::new(&["--roles-interval", "200"]);
     for _ in 0..3 {

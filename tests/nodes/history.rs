@@ -1,10 +1,12 @@
 //! A first node that comes back with an empty disk: it joins or refuses, and two logs never mix.
 
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 
 use crate::common::apps::Apps;
 use crate::common::cluster::DEADLINE;
-use crate::common::wait_for;
+use crate::common::{program_path, wait_for};
 use quorate::Pool;
 use quorate::dqlite::app::App;
 use quorate::dqlite::node::{BOOTSTRAP_ID_HASHED, inspect, recover};
@@ -69,6 +71,20 @@ fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
     let refusal = first().start().unwrap_err();
     assert!(refusal.message().contains("--join"), "{refusal}");
     assert_eq!(word(&url(&apps, 1)), "old");
+
+    // Its term is the greater one, so `recover` has to warn of it.
+    let advice = |directory: &Path| {
+        let shown = Command::new(program_path())
+            .arg("recover")
+            .arg(directory)
+            .output();
+        String::from_utf8(shown.unwrap().stdout).unwrap()
+    };
+    assert!(advice(&directory).contains("belongs to an older one"));
+    assert!(!advice(&apps.data(1)).contains("has founded"));
+    let history = |directory: &Path| inspect(directory).unwrap().history.unwrap();
+    assert_ne!(history(&directory), history(&apps.data(1)));
+    assert_eq!(history(&apps.data(2)), history(&apps.data(1)));
 
     // What it has acknowledged can still be read.
     let aside = apps.directory.path().join("aside");

@@ -16,6 +16,8 @@ mod node;
 mod other_systems;
 #[cfg(target_os = "linux")]
 mod patches;
+#[cfg(target_os = "linux")]
+mod repairs;
 mod stores;
 mod tls;
 mod tls_record;

@@ -79,7 +79,7 @@ fn the_patches_can_be_turned_off() {
 }
 
 /// Sets the offset in a file from which the writes of a process fail, and returns the former limit.
-fn limit_files(process: u32, current: Option<u64>) -> Option<u64> {
+pub(crate) fn limit_files(process: u32, current: Option<u64>) -> Option<u64> {
     let maximum = rustix::process::getrlimit(Resource::Fsize).maximum;
     let process = Pid::from_raw(process.cast_signed());
     let former = prlimit(process, Resource::Fsize, Rlimit { current, maximum });

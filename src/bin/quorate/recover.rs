@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
 use quorate::dqlite::node::{self, Inspection};
+use quorate::dqlite::store::NodeRole;
 use quorate::{Error, ErrorKind};
 
 use crate::common::{Stop, say};
@@ -17,10 +18,15 @@ addresses have all changed, and for a node that should have no port any more.
 
   1. Stop all nodes.
   2. Run quorate recover DIR on each. Without --yes, it changes nothing.
-  3. Choose the directory with the greatest term, and then the greatest index.
-     Run quorate recover DIR --yes there, with --address if that has changed.
-  4. Start that node without --join.
-  5. Start the others in empty directories, with --join.
+  3. If their histories differ, keep to one. One that was founded later is a new
+     cluster of a node that has lost its disk, and has none of the older data.
+     One that a recovery has begun continues an older one.
+  4. In that history, choose the directory with the greatest term, and then the
+     greatest index. Run quorate recover DIR --yes there, with --address if that
+     has changed.
+  5. Start that node without --join.
+  6. Start the others in empty directories, with --join. Keep their old ones
+     until you have seen the data.
 
 The files are first copied to a new folder in DIR.";
 
@@ -63,6 +69,9 @@ pub(crate) fn recover(options: &Recover) -> Result<(), Stop> {
             "{path} has no log, or does not record its node: choose that of a voter or a stand-by"
         )));
     };
+    for caution in cautions(&found) {
+        say(&format!("\n{caution}"))?;
+    }
     let address = options.address.as_deref().unwrap_or(&own.address);
     let address =
         Some(address).filter(|address| !options.no_port && !address.starts_with("@quorate-"));
@@ -100,14 +109,45 @@ pub(crate) fn recover(options: &Recover) -> Result<(), Stop> {
     })
 }
 
+/// Returns the reasons to choose another directory, which the last entry does not show.
+fn cautions(found: &Inspection) -> Vec<String> {
+    let mut cautions = Vec::new();
+    if let Some(address) = &found.older_cluster {
+        cautions.push(format!(
+            "This node has founded a new cluster, and the node at {} belongs to an older one. Whatever the terms are, the \
+             data of that cluster is not here: to keep it, choose one of its directories.",
+            escape(address)
+        ));
+    } else if found.is_founder {
+        cautions.push(
+            "This node has founded its cluster in an empty directory, and has had no other member. If it has replaced a \
+             lost disk, the older data is not here, whatever the terms are: choose the directory of another node."
+                .into(),
+        );
+    } else if found.members.len() > 1 {
+        cautions.push(
+            "Compare the last entry only with directories of the same history. One that was founded later has none of \
+             the older data."
+                .into(),
+        );
+    }
+    if found.is_catching_up {
+        cautions.push(
+            "This node may have lost entries, and has not caught up. Choose it only if no other has a greater last entry."
+                .into(),
+        );
+    }
+    cautions
+}
+
 const SALVAGE_HELP: &str = "\
 Makes a data directory with damaged or missing files fit to start. It keeps the
 newest snapshot that is whole, and the log that follows it up to the first gap,
 so each database is as it was at one moment. Without --yes, it shows what would
 be lost, and changes nothing.
 
-The files are first copied to a new folder in DIR. If the node's cluster still
-has a majority, start the node in an empty directory with --join instead.";
+The files are first copied to a new folder in DIR. A node that has other voters
+needs no salvage: it does that at its start, and gets the rest from them.";
 
 /// Save what is left in a damaged data directory
 #[derive(Args)]
@@ -134,9 +174,16 @@ pub(crate) fn salvage(options: &Salvage) -> Result<(), Stop> {
             "\nThe log is kept up to entry {last}. At least {lost} later entries are lost; most are one transaction each."
         ),
     })?;
-    if found.members.len() > 1 {
+    let own = found.node.as_ref().map(|own| own.id);
+    let mut others = found.members.iter().filter(|member| Some(member.id) != own);
+    if others.any(|member| member.role == NodeRole::Voter) {
         say(
-            "The cluster has other members. If they have a majority, start this node in an empty directory with --join instead.",
+            "The cluster has other voters. This node gets the lost entries from them, and does not vote until then.",
+        )?;
+    } else if found.lost_entries > 0 {
+        // The entries that name a stand-by may be among the lost ones.
+        say(
+            "If the node has a stand-by, run quorate recover there instead: it may have these entries.",
         )?;
     }
     if !options.yes {
@@ -167,6 +214,10 @@ fn show(found: &Inspection) -> Result<(), Stop> {
             escape(&own.address)
         ))?;
     }
+    say(&match found.history {
+        Some(history) => format!("history     {history}"),
+        None => "history     not recorded: begun by an earlier release or by go-dqlite".to_owned(),
+    })?;
     let last = found.last_entry;
     say(&format!(
         "last entry  term {}, index {}",

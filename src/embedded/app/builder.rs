@@ -205,6 +205,7 @@ impl AppBuilder {
             "voters" => self.voters = written.number()?,
             "standbys" => self.standbys = written.number()?,
             "early_standby" => self.early_standby = written.boolean()?,
+            "socket_file" => self.node.has_socket_file = written.boolean()?,
             "roles_interval" => self.roles_interval = written.duration()?,
             "weight" => self.weight = Some(written.number()?),
             "moved" => {
@@ -305,6 +306,7 @@ impl AppBuilder {
         let tls = self.node.tls_config().clone();
         let mut node = self.node.of(identity.id, &identity.address);
         node.is_shared = true;
+        node.logger = self.client.logger.clone();
         let node = node.moved(identity.has_moved).start_in(directory)?;
 
         let mut client = self.client;
@@ -313,6 +315,14 @@ impl AppBuilder {
                 LogLevel::Warn => client.logger.warn(format_args!("{message}")),
                 _ => client.logger.info(format_args!("{message}")),
             }
+        }
+        if identity.stays_alone {
+            client.logger.warn(format_args!(
+                "the node in {} does not join {}: it has a cluster of its own, as after a recovery. If those nodes have \
+                 another one, keep one of the two, and start the nodes of the other in empty directories",
+                path.display(),
+                self.cluster.join(",")
+            ));
         }
         client.set_tls(tls);
         client.set_store(YamlNodeStore::open(store_path(&path))?);

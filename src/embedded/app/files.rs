@@ -44,6 +44,8 @@ pub(super) struct Identity {
     pub(super) has_moved: bool,
     /// Whether the node still has to be added to its cluster.
     pub(super) joins: bool,
+    /// Whether it is the only member of its cluster, although it was given others to join.
+    pub(super) stays_alone: bool,
 }
 
 /// Returns the path of the file with the addresses of the cluster.
@@ -211,6 +213,7 @@ fn set_up(path: &Path, wanted: &Wanted<'_>) -> Result<Identity> {
         address,
         has_moved: false,
         joins,
+        stays_alone: false,
     })
 }
 
@@ -287,6 +290,7 @@ fn identify_known(
         address,
         has_moved,
         joins,
+        stays_alone: is_alone && !others.is_empty(),
     })
 }
 

@@ -353,6 +353,8 @@ impl Run {
                 self.take_copy(&cluster, &nodes);
                 return Ok(());
             }
+            // The leader of a cluster that has shrunk to two nodes makes the other one a spare.
+            Stage::Keep if self.task.early_standby => self.take_copy(&cluster, &nodes),
             Stage::Keep => {}
         }
         let leader = cluster.leader()?;

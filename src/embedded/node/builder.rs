@@ -1,4 +1,4 @@
-//! The options of an embedded node, and its start.
+//! The options of an embedded node.
 
 use std::ffi::{c_int, c_uint};
 use std::os::fd::OwnedFd;
@@ -7,25 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use crate::embedded::node::Node;
 use crate::embedded::node::address::{Address, check_text};
 use crate::embedded::node::bounded::start_within;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::election::{self, Follower};
 use crate::embedded::node::library::{Library, Optional, Setter};
-use crate::embedded::node::log_size::{self, DEFAULT_SNAPSHOT_PARAMS};
-use crate::embedded::node::raw::{RawNode, text};
-use crate::embedded::node::running::Running;
-use crate::embedded::node::startup::Startup;
-use crate::embedded::node::transport::Transport;
-use crate::embedded::node::{Node, files, identity, tls_record};
+use crate::embedded::node::log_size::DEFAULT_SNAPSHOT_PARAMS;
+use crate::embedded::node::raw::RawNode;
 use crate::error::{Error, ErrorKind, Result};
+use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::tls::{TlsConfig, TlsMode};
-use crate::node_store::NodeInfo;
-use crate::thread::with_signals_blocked;
 
 /// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,30 +32,34 @@ const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 #[must_use = "a node runs only once it is started"]
 pub struct NodeBuilder {
-    id: u64,
-    address: String,
+    pub(super) id: u64,
+    pub(super) address: String,
     directory: PathBuf,
-    moved: bool,
-    stop_timeout: Duration,
-    bind_address: Option<String>,
-    tls: TlsConfig,
-    dial: Option<Arc<DialFn>>,
+    pub(super) moved: bool,
+    pub(super) stop_timeout: Duration,
+    pub(super) bind_address: Option<String>,
+    pub(super) tls: TlsConfig,
+    pub(super) dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
     pub(crate) is_shared: bool,
+    /// Whether that socket is a file of the directory. Otherwise a regular file has its name.
+    pub(crate) has_socket_file: bool,
+    /// Where the node's warnings go while it runs.
+    pub(crate) logger: Logger,
     /// Whether values are sent as they are stored where other dqlite nodes change them, such as NULL in a BOOLEAN.
     pub(crate) has_exact_values: bool,
     library: Option<PathBuf>,
     failure_domain: Option<u64>,
-    network_latency: Option<Duration>,
-    fast_election: Option<bool>,
-    snapshot_params: Option<(u32, u32)>,
-    dynamic_trailing: bool,
+    pub(super) network_latency: Option<Duration>,
+    pub(super) fast_election: Option<bool>,
+    pub(super) snapshot_params: Option<(u32, u32)>,
+    pub(super) dynamic_trailing: bool,
     block_size: Option<usize>,
     role_management: bool,
-    disk_mode: bool,
+    pub(super) disk_mode: bool,
     target_voters: Option<u32>,
     target_standbys: Option<u32>,
-    auto_recovery: Option<bool>,
+    pub(super) auto_recovery: Option<bool>,
     snapshot_compression: Option<bool>,
     pool_threads: Option<u32>,
     busy_timeout: Option<Duration>,
@@ -78,6 +77,8 @@ impl NodeBuilder {
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
+            has_socket_file: true,
+            logger: Logger::default(),
             has_exact_values: false,
             library: None,
             failure_domain: None,
@@ -306,7 +307,7 @@ impl NodeBuilder {
     }
 
     /// Checks the options, and returns libdqlite.
-    fn check(&self) -> Result<&'static Library> {
+    pub(super) fn check(&self) -> Result<&'static Library> {
         self.check_identity()?;
         self.check_ranges()?;
         let library = Library::open(self.library.as_deref())?;
@@ -343,128 +344,6 @@ impl NodeBuilder {
         match self.dial {
             Some(_) => check_text(address),
             None => Address::parse(address).map(drop),
-        }
-    }
-
-    /// Starts the node in a directory that the caller has prepared.
-    pub(crate) fn start_in(self, directory: Directory) -> Result<Node> {
-        // Every function is looked up before there is a node, which is therefore never left half configured.
-        let library = self.check()?;
-        if self.disk_mode && library.functions.enable_disk_mode.function.is_none() {
-            log::warn!(
-                target: "quorate",
-                "this libdqlite has no disk_mode: the node at {} keeps its databases in memory",
-                self.address
-            );
-        } else if self.disk_mode {
-            files::check_disk_mode(directory.path())?;
-        }
-        identity::check(&directory, self.id, &self.address, self.moved)?;
-        let own = NodeInfo::voter(self.id, &self.address);
-        let mut startup = Startup::begin(directory.path(), &own, self.auto_recovery)?;
-        let outer =
-            Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
-
-        let is_new = !files::has_log(directory.path())?;
-        let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
-
-        let _one_at_a_time = library.setup.lock();
-        outer.check_free()?;
-        let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
-        tls_record::keep(
-            directory.path(),
-            &self.tls,
-            &transport.inner(),
-            self.dial.is_some() && matches!(Address::parse(&self.address), Ok(Address::Tcp { .. })),
-        )?;
-        if self.is_shared {
-            transport.share(&directory);
-        }
-        if transport.outer().is_none() {
-            startup.note_open_port(&transport.inner());
-        }
-        if self.dial.is_none() {
-            startup.note_address(&self.address);
-        }
-        startup.note_version(library.version(), &self.address);
-        startup.found(&own)?;
-        // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
-        // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
-        // otherwise end a host that keeps the default disposition.
-        let (raw, bound, bind_address) = with_signals_blocked(|| {
-            let mut raw = RawNode::create(
-                library,
-                self.id,
-                &text(&self.address)?,
-                &directory.c_path(library)?,
-                Some(startup.dial(transport.dial())),
-                self.stop_timeout,
-            )?;
-            self.configure(library, Some(&mut raw))?;
-            let (bound, bind_address) = raw.bind(transport.inner())?;
-            raw.patch(self.has_exact_values, self.disk_mode)?;
-            startup.watch_log(raw.patches().failed_writes());
-            let params = match follows_data {
-                true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
-                false => None,
-            };
-            if is_new {
-                election::mark(directory.path())?;
-            }
-            raw.start()?;
-            startup.keep_log();
-            if let Some(params) = params {
-                raw.keep(log_size::follow(directory.path().to_owned(), params)?);
-            }
-            self.watch_leader(&mut raw, &directory, &bind_address)?;
-            Ok::<_, Error>((raw, bound, bind_address))
-        })
-        .map_err(|error| error.with_node(&self.address))?;
-        let outer = transport.outer();
-        let running = Arc::new(Running::new(raw, transport.start(bound)?));
-        let node = Node {
-            messages: startup.finish(&bind_address, &running),
-            running,
-            id: self.id,
-            address: self.address,
-            bind_address: outer.unwrap_or_else(|| bind_address.clone()),
-            local_address: bind_address,
-            directory,
-        };
-        // This comes last, because a directory in which no node has run yet has no owner.
-        identity::note(&node.directory, node.id, &node.address)?;
-        Ok(node)
-    }
-
-    /// Starts the thread for [`fast_election`](NodeBuilder::fast_election), if the node is to have it.
-    fn watch_leader(
-        &self,
-        raw: &mut RawNode,
-        directory: &Directory,
-        local_address: &str,
-    ) -> Result<()> {
-        let is_default = || {
-            // No other machine reaches an abstract socket.
-            let is_tcp = matches!(Address::parse(&self.address), Ok(Address::Tcp { .. }));
-            let is_in_network = self.dial.is_none() && is_tcp;
-            is_in_network && self.network_latency.is_none() && election::is_marked(directory.path())
-        };
-        match raw.patches().clock() {
-            Some(clock) if self.fast_election.unwrap_or_else(is_default) => {
-                let node = Follower {
-                    address: self.address.clone(),
-                    local_address: local_address.to_owned(),
-                    clock,
-                    latency: self.network_latency,
-                };
-                raw.keep(election::watch(node, &self.tls)?);
-                Ok(())
-            }
-            None if self.fast_election == Some(true) => Err(Error::new(
-                ErrorKind::Unsupported,
-                "fast_election needs a patch that this libdqlite does not have: set network_latency instead",
-            )),
-            _ => Ok(()),
         }
     }
 
@@ -517,7 +396,11 @@ impl NodeBuilder {
     }
 
     /// Sets the options of `node`. Without a node, only checks that libdqlite has a function for each of them.
-    fn configure(&self, library: &'static Library, node: Option<&mut RawNode>) -> Result<()> {
+    pub(super) fn configure(
+        &self,
+        library: &'static Library,
+        node: Option<&mut RawNode>,
+    ) -> Result<()> {
         let functions = &library.functions;
         let mut options = Options { library, node };
         let dynamic = match self.dynamic_trailing {

@@ -7,9 +7,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::dqlite::copies::image::Image;
-use crate::embedded::node::directory::{dial_shared, holder};
+use crate::embedded::node::directory::holder;
 use crate::embedded::node::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::marks::{Mark, Marks};
+use crate::embedded::node::socket::dial_shared;
 use crate::embedded::node::storage::listing::METADATA;
 use crate::embedded::node::storage::replay::replay;
 #[cfg(any(test, fuzzing))]

@@ -1,28 +1,26 @@
-//! The data directory of a node: it is created, checked, and locked against a second node. It also has a socket,
-//! through which other processes of the machine reach the node.
+//! The data directory of a node: it is created, checked, and locked against a second node.
 //!
 //! A lock of flock(2) belongs to the open file, which a forked child has as well. The lock of a process that was killed
-//! therefore remains while one of its children lives, and would keep even the children from its data. The same is true
-//! of the socket. So both are checked for a process that no longer exists.
+//! therefore remains while one of its children lives, and would keep even the children from its data. So it is
+//! checked for a process that no longer exists.
 #![allow(unsafe_code)]
 
 use std::ffi::CString;
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown};
-use std::os::unix::net::UnixStream;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{Access, FlockOperation, flock};
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketType};
-use rustix::process::{Pid, test_kill_process};
+use rustix::process::Pid;
 
 use crate::embedded::linux;
 use crate::embedded::node::library::Library;
 use crate::embedded::node::marks::{Mark, Marks};
+use crate::embedded::node::socket::{is_dead, remove_socket};
 use crate::embedded::node::{files, owner};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::deadline::Deadline;
@@ -33,9 +31,6 @@ const PATH_LIMIT: usize = 880;
 
 /// How long a host that has no users may take to end.
 const HOST_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The socket in a data directory through which other processes of the machine reach the node.
-pub(crate) const SOCKET: &str = "quorate.sock";
 
 /// A data directory that only this node uses. Dropping it releases the directory, if this process has locked it.
 #[derive(Debug)]
@@ -146,7 +141,7 @@ impl Directory {
         let directory =
             Directory::lock_from_host(&path)?.ok_or_else(|| Directory::in_use(&path))?;
         // A process that was killed leaves its socket behind, which most programs cannot copy.
-        remove_socket(&directory);
+        remove_socket(&path);
         Ok(directory)
     }
 
@@ -322,63 +317,4 @@ fn has_lock_of_dead_process(number: i32) -> bool {
         words.nth(3)?.parse().ok()
     });
     holders.filter_map(Pid::from_raw).any(is_dead)
-}
-
-fn is_dead(process: Pid) -> bool {
-    if test_kill_process(process) == Err(rustix::io::Errno::SRCH) {
-        return true;
-    }
-    // A process that has exited is listed until its parent has waited for it. Its first thread may have exited alone.
-    let path = format!("/proc/{}/status", process.as_raw_nonzero());
-    let status = fs::read_to_string(path).unwrap_or_default();
-    let has = |expected: &str| status.lines().any(|line| line == expected);
-    has("State:\tZ (zombie)") && has("Threads:\t1")
-}
-
-/// Reports whether the process that listened at the other end of a Unix socket no longer exists, so that none
-/// accepts.
-fn is_listener_dead(socket: &UnixStream) -> bool {
-    linux::peer_process(socket).is_some_and(is_dead)
-}
-
-/// Returns the path of the socket in an open directory. It is short enough for any socket, however long the path of
-/// the directory is.
-fn socket_in(directory: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
-}
-
-/// Listens on the socket.
-pub(crate) fn listen_in(path: &Path) -> io::Result<OwnedFd> {
-    let directory = File::open(path)?;
-    let listener = rustix::net::socket_with(
-        AddressFamily::UNIX,
-        SocketType::STREAM,
-        linux::CLOSE_ON_EXEC,
-        None,
-    )?;
-    rustix::net::bind(&listener, &SocketAddrUnix::new(socket_in(&directory))?)?;
-    // Other users may have access to the directory. Nobody can connect before the socket listens.
-    fs::set_permissions(path.join(SOCKET), fs::Permissions::from_mode(0o600))?;
-    rustix::net::listen(&listener, libc::SOMAXCONN)?;
-    Ok(listener)
-}
-
-/// Removes the socket, which is of no use while no node runs in the directory.
-pub(super) fn remove_socket(directory: &Directory) {
-    let path = directory.path().join(SOCKET);
-    if files::is_socket(&path) {
-        // If it stays, the next node that shares the directory reports that it cannot listen.
-        let _ = fs::remove_file(path);
-    }
-}
-
-/// Connects to the node that another process runs in the directory.
-pub(crate) fn dial_shared(path: &Path) -> io::Result<OwnedFd> {
-    let directory = File::open(path)?;
-    let socket = UnixStream::connect(socket_in(&directory))?;
-    // A child of a process that was killed still has its socket, and clients would connect to it and wait forever.
-    if is_listener_dead(&socket) {
-        return Err(io::ErrorKind::ConnectionRefused.into());
-    }
-    Ok(socket.into())
 }

@@ -1,28 +1,27 @@
-//! What keeps the logs of two clusters apart.
+//! The founding of a cluster, and what keeps it apart from an older one.
 //!
-//! A first node that has lost its disk cannot tell that from its very first start, and founds a second cluster. raft has
-//! no name for a cluster: it takes two entries with the same index and term for the same one, and follows any leader
-//! with a term that is not below its own. Three rules keep the two clusters from mixing:
+//! A first node that has lost its disk cannot tell that from its very first start, and founds a second cluster. That has
+//! [terms] of its own, by which the [guard](super::guard) drops the messages of the other. Two more rules need no patch:
 //!
-//! 1. A cluster that is founded or recovered has the time as its term. That is above the term of any older cluster, so
-//!    its node rejects their entries.
-//! 2. A node that is the only voter connects to no node outside its cluster. Nodes answer over connections that they
-//!    make themselves, so the older cluster never learns that term.
-//! 3. A node that has founded a cluster, and is called by an outsider before it has had any other member, stops, and
+//! 1. A node that is the only voter connects to no node outside its cluster. Nodes answer over connections that they
+//!    make themselves, so the older cluster never learns the new term.
+//! 2. A node that has founded a cluster, and is called by an outsider before it has had any other member, stops, and
 //!    does not start again. The outsider's cluster has a node at this address, and clients would write to both.
 
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::SystemTime;
 
 use crate::dqlite::channel::Channel;
 use crate::dqlite::wire::VERSION;
 use crate::embedded::node::address::dial_local;
 use crate::embedded::node::storage::listing::{Closed, METADATA, read};
+use crate::embedded::node::storage::progress::PROGRESS;
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
+use crate::embedded::node::storage::terms::{self, Beginning};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -38,20 +37,15 @@ pub(super) const FOUNDED: &str = "quorate-founded";
 /// The longest list of members that is read, in bytes.
 const MAX_LIST: u32 = 1 << 20;
 
-/// Returns a term that is above `term`, and above that of any cluster that was founded or recovered earlier.
-///
-/// It counts milliseconds, because each election adds one to a term, and a cluster can hold several in a second.
-pub(super) fn new_term(term: u64) -> u64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    (now.as_millis() as u64).max(term.saturating_add(1))
+/// Returns the address of an outsider that has called the node of this directory.
+pub(super) fn outsider(directory: &Path) -> Result<Option<String>> {
+    let address = read(directory, FOUNDED)?;
+    Ok((!address.is_empty()).then(|| String::from_utf8_lossy(&address).into_owned()))
 }
 
 /// Fails if an outsider has called the node of this directory.
 pub(super) fn check(directory: &Path) -> Result<()> {
-    match &*String::from_utf8_lossy(&read(directory, FOUNDED)?) {
-        "" => Ok(()),
-        outsider => Err(conflict(directory, outsider)),
-    }
+    outsider(directory)?.map_or(Ok(()), |outsider| Err(conflict(directory, &outsider)))
 }
 
 fn conflict(directory: &Path, outsider: &str) -> Error {
@@ -61,7 +55,7 @@ fn conflict(directory: &Path, outsider: &str) -> Error {
         format!(
             "the node in {directory} has founded a new cluster, but the node at {outsider} (noted in {FOUNDED}) counts it \
              as a member of an older one, as after the loss of a disk. To join that one, move the directory away, and \
-             start the node with --join {outsider} (join={outsider} in a connection string). To keep the new cluster \
+             start the node with --join {outsider} (join={outsider} in a connection string; instead of the id 1, with a new one). To keep the new cluster \
              instead, or to read what was written to it, run `quorate recover {directory}`"
         ),
     )
@@ -75,7 +69,7 @@ pub(super) fn found(directory: &Path, survey: &Survey, own: &NodeInfo) -> Result
         return Ok(false);
     }
     repair::write(directory, FOUNDED, b"")?;
-    repair::set_term(directory, new_term(0))?;
+    repair::set_term(directory, terms::begin(Beginning::Founding, 0))?;
     repair::set_members(directory, 1, 1, std::slice::from_ref(own))?;
     Ok(true)
 }
@@ -83,7 +77,7 @@ pub(super) fn found(directory: &Path, survey: &Survey, own: &NodeInfo) -> Result
 /// Takes back what [`found`] has written, for a node that has never run.
 pub(super) fn undo_founding(directory: &Path) -> Result<()> {
     let segment = Closed { first: 1, last: 1 }.name();
-    let files = [&*segment, METADATA[0], METADATA[1], FOUNDED];
+    let files = [&*segment, METADATA[0], METADATA[1], PROGRESS, FOUNDED];
     files
         .iter()
         .try_for_each(|name| repair::remove(directory, name))
@@ -103,6 +97,7 @@ pub(super) struct Gate {
     members: Mutex<Vec<NodeInfo>>,
     /// The local address of the node, and the node, once it runs.
     node: OnceLock<(String, Weak<dyn Stoppable>)>,
+    is_stopping: AtomicBool,
 }
 
 impl Gate {
@@ -112,6 +107,7 @@ impl Gate {
             id,
             members: Mutex::new(members),
             node: OnceLock::new(),
+            is_stopping: AtomicBool::new(false),
         })
     }
 
@@ -138,13 +134,13 @@ impl Gate {
             !voters(members).eq([self.id]) || members.iter().any(|node| node.address == address)
         };
         if !allows(&self.members.lock()) {
-            let Some((local_address, node)) = self.node.get() else {
+            let Some((local_address, _)) = self.node.get() else {
                 return Err(Error::new(ErrorKind::Node, "the node is still starting"));
             };
             let socket = Socket::new(dial_local(local_address)?)?;
             let members = Channel::new(socket, VERSION, MAX_LIST).nodes(&Call::until(deadline))?;
             if !allows(&members) {
-                self.turn_away(address, node)?;
+                self.turn_away(address)?;
                 let message = "it is not a member of the cluster";
                 return Err(Error::new(ErrorKind::Node, message));
             }
@@ -154,33 +150,24 @@ impl Gate {
     }
 
     /// Stops a node that has had no other member, because the outsider at `address` cannot be a former one.
-    fn turn_away(&self, address: &str, node: &Weak<dyn Stoppable>) -> Result<()> {
-        let Some(node) = node.upgrade() else {
+    pub(super) fn turn_away(&self, address: &str) -> Result<()> {
+        let Some((_, node)) = self.node.get() else {
             return Ok(());
         };
-        if !self.directory.join(FOUNDED).exists() {
+        if !self.directory.join(FOUNDED).exists() || self.is_stopping.swap(true, Ordering::AcqRel) {
             return Ok(());
         }
         let noted = repair::write(&self.directory, FOUNDED, address.as_bytes());
         let reason = conflict(&self.directory, address);
         // The stop waits for the thread that runs this function.
-        let stop = move || node.stop_for(reason);
-        start_thread("quorate-stop", "that stops the node", stop)?;
+        let node = Weak::clone(node);
+        let stop = move || {
+            if let Some(node) = node.upgrade() {
+                node.stop_for(reason);
+            }
+        };
+        start_thread("quorate-stop", "that stops the node", stop)
+            .inspect_err(|_| self.is_stopping.store(false, Ordering::Release))?;
         noted
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn no_cluster_holds_elections_faster_than_new_terms_grow() {
-        let (founded, elections) = (new_term(0), 10);
-        std::thread::sleep(elections * Duration::from_millis(2));
-        assert!(new_term(0) > founded + u64::from(elections));
-        assert_eq!(new_term(1 << 60), (1 << 60) + 1);
     }
 }

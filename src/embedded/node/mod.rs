@@ -46,6 +46,7 @@
 //!   It also registers fork handlers, which hold SQLite's locks during a fork, so that the child finds them free.
 //! - A data directory belongs to one node. It records the node's id and address, and a start with others is refused.
 //! - Each start checks the whole log. A node that has the only copy of a damaged one does not start; see [`salvage()`].
+//!   One that has lost entries does not vote until it has caught up, and nodes of different [`History`] ignore each other.
 //! - libdqlite checks its own invariants with assertions, and a failed one ends the process. Releases after 1.11 may
 //!   fail one when a node that has run is destroyed (1.18.6, after a cancelled query). With them, a stopped node's
 //!   object is therefore leaked: the copy of its databases in memory and a few descriptors remain until the process
@@ -56,6 +57,7 @@
 //!   take down a node that never ran. Whatever is known to fail is refused before it gets there.
 
 mod address;
+mod behind;
 mod bounded;
 mod builder;
 // For the program `quorate` alone.
@@ -67,6 +69,7 @@ mod election;
 mod exit;
 mod files;
 mod functions;
+mod guard;
 mod history;
 mod identity;
 mod image;
@@ -84,7 +87,9 @@ mod relay;
 mod running;
 mod salvage;
 mod search;
+mod socket;
 mod sqlite;
+mod start;
 mod startup;
 mod storage;
 pub(crate) mod tls_record;
@@ -102,14 +107,13 @@ pub use crate::embedded::node::identity::{BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, che
 pub use crate::embedded::node::recovery::{last_entry, reconfigure, recover};
 pub use crate::embedded::node::salvage::{Inspection, LastEntry, inspect, salvage};
 pub use crate::embedded::node::storage::survey::Damage;
+pub use crate::embedded::node::storage::terms::History;
 
 pub(crate) use crate::embedded::node::address::{
     Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
 };
 pub(crate) use crate::embedded::node::bounded::start_within;
-pub(crate) use crate::embedded::node::directory::{
-    Directory, SOCKET, dial_shared, listen_in, release_inherited_locks,
-};
+pub(crate) use crate::embedded::node::directory::{Directory, release_inherited_locks};
 pub(crate) use crate::embedded::node::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
@@ -122,12 +126,13 @@ pub(crate) use crate::embedded::node::patches::PATCHES_VARIABLE;
 pub(crate) use crate::embedded::node::recovery::reconfigure_in;
 pub(crate) use crate::embedded::node::relay::Carrier;
 pub(crate) use crate::embedded::node::salvage::check_records;
+pub(crate) use crate::embedded::node::socket::{SOCKET, dial_shared, listen_in};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
 
-use crate::embedded::node::directory::remove_socket;
 use crate::embedded::node::library::Library;
 use crate::embedded::node::running::Running;
+use crate::embedded::node::socket::remove_socket;
 use crate::embedded::node::storage::listing::record_end;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -192,7 +197,7 @@ impl Node {
 
     /// Returns the reason if the node has stopped by itself. It does so if it has founded a cluster in an empty
     /// directory, and an older cluster turns out to have a member at its address. With libdqlite 1.11, it also does if it
-    /// leads other nodes and cannot write to its log.
+    /// has peers and cannot write to its log.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
     }
@@ -227,7 +232,7 @@ impl Node {
     }
 
     fn halt(&mut self) -> Result<()> {
-        match self.running.stop(|| remove_socket(&self.directory)) {
+        match self.running.stop(|| remove_socket(self.directory.path())) {
             None => Ok(()),
             Some(Ok(())) => {
                 record_end(self.directory.path());

@@ -28,6 +28,7 @@ use crate::embedded::node::address::Bindable;
 use crate::embedded::node::library::{
     Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
 };
+use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::{NodePatches, SnapshotParams};
 use crate::embedded::node::periodic::Periodic;
 use crate::embedded::node::{exit, sqlite, transport};
@@ -58,6 +59,8 @@ pub(super) struct RawNode {
     address: Option<Bindable>,
     /// The node's own function for connecting to other nodes, if it has one. libdqlite has a pointer to it.
     dial: Option<Box<Arc<DialFn>>>,
+    /// What sees the messages of raft, if anything does. libdqlite may have a pointer to it.
+    filter: Option<Box<Arc<dyn Filter>>>,
     stop_timeout: Duration,
     /// The process that created the node. A forked child has a copy of the object but not its thread.
     process: u32,
@@ -128,6 +131,7 @@ impl RawNode {
             state: State::Created,
             address: None,
             dial: dial.map(Box::new),
+            filter: None,
             stop_timeout,
             process: process::id(),
             file_system,
@@ -325,6 +329,13 @@ impl RawNode {
         unsafe { self.patches.attach(self.handle, exact, is_on_disk) }
     }
 
+    /// Sets the filter of a node that is patched and not started.
+    pub(super) fn set_filter(&mut self, filter: Arc<dyn Filter>) {
+        let filter = self.filter.insert(Box::new(filter));
+        // SAFETY: the box is dropped after the node's thread has ended, or never.
+        unsafe { self.patches.set_filter(filter) };
+    }
+
     /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).
     pub(super) fn patches(&self) -> &NodePatches {
         &self.patches
@@ -355,8 +366,8 @@ impl Drop for RawNode {
     fn drop(&mut self) {
         let halted = self.halt();
         if self.state == State::Abandoned {
-            // libdqlite's threads may still call it.
-            std::mem::forget(self.dial.take());
+            // libdqlite's threads may still call them.
+            std::mem::forget((self.dial.take(), self.filter.take()));
         }
         if self.is_ours() && matches!(self.state, State::Created | State::Stopped) {
             self.threads.clear();

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::embedded::node::address::{Address, private_address};
+use crate::embedded::node::behind::BEHIND;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::identity::{self, BOOTSTRAP_ID};
 use crate::embedded::node::library::Library;
@@ -12,6 +13,7 @@ use crate::embedded::node::raw::RawNode;
 use crate::embedded::node::salvage::{self, Inspection, LastEntry};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::Survey;
+use crate::embedded::node::storage::terms::{self, Beginning};
 use crate::embedded::node::{files, history};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
@@ -19,9 +21,9 @@ use crate::node_store::NodeInfo;
 /// Makes the node of a data directory the only member of its cluster, at `address`, or without a port if that is
 /// `None`. This is for a cluster that has lost the majority of its voters, or whose addresses have all changed.
 ///
-/// Stop all nodes first, and choose the directory with the greatest last entry ([`inspect`](salvage::inspect)): changes
-/// that only others have are lost. The other nodes then join from empty directories, and must not start with their
-/// old ones.
+/// Stop all nodes first, and choose the directory with the greatest last entry among those of the right history
+/// ([`inspect`](salvage::inspect)): changes that only others have are lost. The node begins a new history. The other nodes
+/// then join from empty directories, and must not start with their old ones.
 ///
 /// The files are first copied to a new folder in the directory, whose path is returned.
 ///
@@ -36,7 +38,7 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
     let directory = existing(directory.as_ref())?;
     let path = directory.path();
     let survey = Survey::of(path)?;
-    let found = Inspection::new(path, &survey);
+    let found = Inspection::new(path, &survey)?;
     if !found.damage.is_empty() {
         return Err(salvage::refusal(path, &found.damage));
     }
@@ -50,8 +52,7 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
     let members = [NodeInfo::voter(own.id, address)];
     directory.as_owner(|| {
         let copy = salvage::keep_copy(path)?;
-        let term = history::new_term(survey.metadata.term);
-        repair::set_term(path, term)?;
+        let term = terms::begin(Beginning::Recovery, survey.known_term);
         append_members(&directory, &survey, &members, term)?;
         identity::renew(&directory, &members)?;
         repair::remove(path, identity::JOIN)?;
@@ -70,6 +71,8 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
 /// 3. call this once, on that directory, with the nodes that the cluster will have;
 /// 4. copy the directory to each of the other nodes in place of their own; an app keeps its own `info.yaml`;
 /// 5. start the nodes.
+///
+/// If a member is left out, the others begin a new history, so that it cannot disturb them when it comes back.
 ///
 /// # Errors
 ///
@@ -97,7 +100,17 @@ pub(crate) fn reconfigure_in(directory: &Directory, nodes: &[NodeInfo]) -> Resul
         ));
     }
     let survey = undamaged(directory.path())?;
-    append_members(directory, &survey, nodes, survey.last_entry().0.max(1))
+    let (term, _) = survey.last_entry();
+    let is_left_out = |member: &NodeInfo| nodes.iter().all(|node| node.id != member.id);
+    // Some programs call this on each node, and may call it again on one: all must arrive at the same history.
+    let has_begun_one = term == survey.known_term
+        && terms::is_first(term)
+        && (survey.chain.last()).is_some_and(|piece| piece.only_sets_members());
+    let term = match survey.members.iter().any(is_left_out) && !has_begun_one {
+        true => terms::next(survey.known_term),
+        false => term.max(1),
+    };
+    append_members(directory, &survey, nodes, term)
 }
 
 /// Appends an entry with the term `term` that sets the members.
@@ -107,10 +120,16 @@ fn append_members(
     nodes: &[NodeInfo],
     term: u64,
 ) -> Result<()> {
+    repair::forget_end(directory.path())?;
     trim(directory.path(), survey)?;
+    if survey.metadata.term < term.max(survey.known_term) {
+        repair::set_term(directory.path(), term.max(survey.known_term))?;
+    }
     idle_node(directory)?.recover(nodes)?;
     // libdqlite gives the entry the term 1, with which the log would count as older than any other.
-    repair::set_members(directory.path(), survey.last_entry().1 + 1, term, nodes)
+    repair::set_members(directory.path(), survey.last_entry().1 + 1, term, nodes)?;
+    // This log is now the whole truth.
+    repair::remove(directory.path(), BEHIND)
 }
 
 /// Examines a log, and fails if it is damaged.

@@ -16,6 +16,7 @@ use rustix::net::{AddressFamily, SocketType, socketpair};
 
 use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
+use crate::embedded::node::socket::is_of_own_user;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -43,6 +44,8 @@ pub(super) struct Entrance {
     pub(super) listener: OwnedFd,
     /// `None` for other processes of the machine.
     pub(super) acceptor: Option<TlsAcceptor>,
+    /// Whether processes of other users are turned away, as the mode of a file would do.
+    pub(super) checks_user: bool,
 }
 
 /// The state that the relay's thread shares with the threads that give it connections.
@@ -258,6 +261,7 @@ fn wait(shared: &Shared, entrances: &[Entrance], accepts: bool, links: &[Link]) 
 /// Accepts one client. Returns `None` if it has already gone.
 fn accept(entrance: &Entrance, node: &Bindable) -> Result<Option<Link>> {
     let client = match linux::accept(&entrance.listener) {
+        Ok(client) if entrance.checks_user && !is_of_own_user(&client) => return Ok(None),
         Ok(client) => client,
         Err(Errno::AGAIN | Errno::INTR | Errno::CONNABORTED) => return Ok(None),
         Err(errno) => return Err(no_socket(errno.into())),

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::embedded::node::behind::{BEHIND, Behind};
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::storage::repair;
-use crate::embedded::node::storage::survey::{Damage, Survey};
+use crate::embedded::node::storage::survey::{Damage, Survey, voters};
+use crate::embedded::node::storage::terms::{self, Beginning, History};
 use crate::embedded::node::{election, history, identity};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
@@ -12,7 +14,7 @@ use crate::node_store::NodeInfo;
 /// The most damaged files that an error names.
 const NAMED: usize = 5;
 
-/// The last entry of a log. Of two logs, the one with the greater last entry is the newer.
+/// The last entry of a log. Of two logs of one [`History`], the one with the greater last entry is the newer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LastEntry {
     /// The term in which the entry was made. Each election begins a new term.
@@ -37,21 +39,33 @@ pub struct Inspection {
     pub damage: Vec<Damage>,
     /// Whether the node still has to be added to its cluster.
     pub is_joining: bool,
+    /// The history that the node belongs to, unless an earlier release or another program has begun it.
+    pub history: Option<History>,
+    /// Whether the node has founded its cluster in an empty directory, and has had no other member.
+    pub is_founder: bool,
+    /// The address of a node that counts this founder as a member of an older cluster.
+    pub older_cluster: Option<String>,
+    /// Whether the node may have lost entries, and does not vote until it has caught up. So is a spare without a log.
+    pub is_catching_up: bool,
 }
 
 impl Inspection {
-    pub(super) fn new(directory: &Path, survey: &Survey) -> Inspection {
+    pub(super) fn new(directory: &Path, survey: &Survey) -> Result<Inspection> {
         let (term, index) = survey.last_entry();
         let members = survey.newest_members.clone();
         let records = identity::damaged_records(directory, &members);
-        Inspection {
+        Ok(Inspection {
             node: identity::find_owner(directory, &members, &records),
             members,
             last_entry: LastEntry { term, index },
             lost_entries: survey.known_end.saturating_sub(index),
             damage: [survey.damage.clone(), records].concat(),
             is_joining: directory.join(identity::JOIN).exists(),
-        }
+            history: History::of(survey.known_term),
+            is_founder: directory.join(history::FOUNDED).exists(),
+            older_cluster: history::outsider(directory)?,
+            is_catching_up: directory.join(BEHIND).exists(),
+        })
     }
 }
 
@@ -65,14 +79,14 @@ impl Inspection {
 pub fn inspect(directory: impl AsRef<Path>) -> Result<Inspection> {
     let directory = directory.as_ref();
     identity::check_directory(directory)?;
-    Ok(Inspection::new(directory, &Survey::of(directory)?))
+    Inspection::new(directory, &Survey::of(directory)?)
 }
 
 /// Makes a damaged data directory fit to start. It keeps the newest snapshot that is whole, and the entries that follow
 /// it up to the first gap, so each database is as it was at one moment. [`inspect`] tells beforehand what is lost.
 ///
 /// The original files are first copied to a new folder in the directory. Returns its path, or `None` if nothing is
-/// damaged. A node whose cluster still has a majority should rather join again, from an empty directory.
+/// damaged. A node that has other voters then does not vote until it has caught up.
 ///
 /// # Errors
 ///
@@ -109,10 +123,20 @@ pub(super) fn apply(directory: &Path, survey: &Survey, records: &[Damage]) -> Re
     if survey.damage.is_empty() {
         return Ok(copy);
     }
+    // A node that is not recorded may be any of the voters.
+    let id = (owner.as_ref().map(|owner| owner.id)).or_else(|| voters(&members).next());
+    let had_other_voters = survey.had_other_voters(id.unwrap_or(0));
+    if had_other_voters {
+        Behind::after_damage(survey).record(directory)?;
+    }
     repair::cut_to_chain(directory, survey, &members)?;
     // A node that was alone and has nothing left would wait for a leader for ever.
-    if survey.last_entry().1 == 0 && owner.is_some_and(|owner| members == [owner]) {
-        repair::set_term(directory, history::new_term(survey.metadata.term))?;
+    let was_alone = !had_other_voters && owner.is_some_and(|owner| members == [owner]);
+    if survey.last_entry().1 == 0 && was_alone {
+        repair::set_term(
+            directory,
+            terms::begin(Beginning::Founding, survey.known_term),
+        )?;
         repair::set_members(directory, 1, 1, &members)?;
     }
     Ok(copy)
@@ -124,7 +148,12 @@ pub(super) fn keep_copy(directory: &Path) -> Result<PathBuf> {
         directory,
         &[
             &identity::RECORDS[..],
-            &[history::FOUNDED, election::MARK.0, super::tls_record::NAME],
+            &[
+                history::FOUNDED,
+                BEHIND,
+                election::MARK.0,
+                super::tls_record::NAME,
+            ],
         ]
         .concat(),
     )

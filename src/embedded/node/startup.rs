@@ -4,17 +4,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use crate::embedded::node::address::{Address, Bindable};
+use crate::embedded::node::behind::{BEHIND, Behind, UNKNOWN};
+use crate::embedded::node::guard::{Abstention, Guard};
 use crate::embedded::node::history::{self, Gate, Stoppable};
 use crate::embedded::node::patches::FailedWrites;
+use crate::embedded::node::raw::RawNode;
 use crate::embedded::node::running::Running;
 use crate::embedded::node::storage::listing::{END, record_end};
+use crate::embedded::node::storage::progress::{PROGRESS, Progress, Recorder};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
 use crate::embedded::node::version::{self, Version};
 use crate::embedded::node::{identity, salvage, transport};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
-use crate::logging::LogLevel;
+use crate::logging::{LogLevel, Logger};
 use crate::net::dial::DialFn;
 use crate::node_store::NodeInfo;
 
@@ -43,17 +47,37 @@ impl Startup {
         let mut survey = Survey::of(directory)?;
         let mut warnings = Vec::new();
         if !survey.damage.is_empty() {
-            if !auto_recovery.unwrap_or_else(|| can_catch_up(&survey, own.id)) {
+            if !auto_recovery.unwrap_or_else(|| survey.had_other_voters(own.id)) {
                 return Err(salvage::refusal(directory, &survey.damage));
             }
             let copy = salvage::apply(directory, &survey, &[])?;
+            let mut left = Survey::of(directory)?;
+            // It would lead by itself, with the data of a time before there were other voters.
+            if survey.had_other_voters(own.id) && is_lone_voter(&left, own.id) {
+                repair::remove_log(directory, &left.listing)?;
+                left = Survey::of(directory)?;
+            }
             warnings.push(format!(
                 "{}; the node starts with the log up to entry {}, and the original files are in {}",
                 salvage::describe(directory, &survey.damage),
-                survey.last_entry().1,
+                left.last_entry().1,
                 copy.display()
             ));
+            survey = left;
+        }
+        if survey.is_replaced {
+            repair::forget_end(directory)?;
+            repair::remove(directory, BEHIND)?;
+            repair::set_term(directory, survey.known_term.saturating_add(1))?;
             survey = Survey::of(directory)?;
+        }
+        if is_lone_voter(&survey, own.id) {
+            prepare_to_lead(directory, &mut survey)?;
+        } else if let Some(behind) = Behind::suspected(&survey) {
+            behind.record(directory)?;
+        }
+        if (survey.record).is_some_and(|record| record.progress.stored > survey.last_entry().1) {
+            repair::remove(directory, PROGRESS)?;
         }
         warnings.extend(repair::trim(directory, &survey)?);
         if voters(&survey.members).count() > 1 {
@@ -80,6 +104,60 @@ impl Startup {
         if self.has_founded {
             self.gate = Gate::new(&self.directory, own.id, vec![own.clone()]);
         }
+        Ok(())
+    }
+
+    /// Gives the node `own` its [`Guard`], just before it starts. Fails if it needs one, and libdqlite allows none, unless
+    /// `auto_recovery` asks for a start at any price.
+    pub(super) fn guard(
+        &mut self,
+        node: &mut RawNode,
+        own: &NodeInfo,
+        auto_recovery: Option<bool>,
+        logger: Logger,
+    ) -> Result<()> {
+        let (directory, survey) = (&self.directory, &self.survey);
+        if !node.patches().can_filter() {
+            let has_lost = Behind::read(directory)?.is_some_and(|behind| behind.is_certain);
+            if has_lost && auto_recovery != Some(true) {
+                let why = "without the patch `messages`, this libdqlite would let it vote before it has them again";
+                return Err(has_lost_entries(directory, why));
+            }
+            repair::remove(directory, BEHIND)?;
+            return repair::remove(directory, PROGRESS);
+        }
+        let (_, end) = survey.last_entry();
+        // A new node cannot tell whether it has had another disk.
+        let begins_log = identity::is_first(own.id) && survey.metadata.term == 0;
+        if end == 0 && !begins_log && !self.has_founded {
+            Behind::possibly(UNKNOWN).record(directory)?;
+        }
+        let behind = Behind::read(directory)?;
+        if let Some(behind) = &behind
+            && (end > 0 || behind.is_certain)
+        {
+            let message = format!(
+                "the node in {} may lack entries that it has acknowledged, after damage or because the directory is a copy: \
+                 until it has caught up, it elects only a leader that is known to have them, for which all voters may be needed",
+                directory.display()
+            );
+            self.messages.push((LogLevel::Warn, message));
+        }
+        let before = survey.record.map(|record| record.progress);
+        let before = before.filter(|before| before.committed <= end);
+        let progress = Progress {
+            term: survey.metadata.term,
+            stored: end,
+            stored_at_start: end,
+            other_voters: voters(&survey.members).filter(|id| *id != own.id).count() as u64,
+            ..before.unwrap_or_default()
+        };
+        let recorder = Recorder::open(directory, survey.record, progress);
+        let gate = Arc::clone(&self.gate);
+        let abstention = behind.map(|behind| Abstention::new(behind, survey.last_entry()));
+        node.set_filter(Arc::new(Guard::new(
+            directory, gate, logger, recorder, abstention,
+        )));
         Ok(())
     }
 
@@ -183,8 +261,8 @@ impl Drop for Startup {
 /// Stops a node from its own thread, for which the stop waits.
 fn stop_after_failed_write(node: Arc<Running>, directory: &Path) {
     let message = format!(
-        "the node has stopped, because it could not write to its log in {} while it was the leader, after which dqlite 1.11 \
-         would lose acknowledged writes: make room on that disk, and start the node again",
+        "the node has stopped, because it could not write to its log in {}, after which dqlite 1.11 would lose \
+         acknowledged writes: make room on that disk, and start the node again",
         directory.display()
     );
     let stop = move || node.stop_for(Error::new(ErrorKind::Node, message));
@@ -194,11 +272,39 @@ fn stop_after_failed_write(node: Arc<Running>, directory: &Path) {
     }
 }
 
-/// Reports whether node `id` gets from a leader what the damage has cost it. It must not lose its vote in this term, or
-/// go back to a time when there were other voters: with these, it might be elected.
-fn can_catch_up(survey: &Survey, id: u64) -> bool {
-    let (left, newest) = (&survey.members, &survey.newest_members);
-    let has_other_voter = voters(newest).any(|voter| voter != id);
-    let may_be_elected = voters(left).any(|voter| voter == id) && !voters(left).eq(voters(newest));
-    has_other_voter && !may_be_elected && !survey.has_lost_term
+fn is_lone_voter(survey: &Survey, id: u64) -> bool {
+    voters(&survey.members).eq([id])
+}
+
+/// Prepares the directory of the only voter, which leads without an election.
+fn prepare_to_lead(directory: &Path, survey: &mut Survey) -> Result<()> {
+    /// More starts than a node has had since a copy of its directory was made.
+    const STARTS_SINCE_COPY: u64 = 10_000;
+    if Behind::read(directory)?.is_some_and(|behind| behind.is_certain) {
+        let why = "with what is left, it would take itself for the only voter";
+        return Err(has_lost_entries(directory, why));
+    }
+    repair::remove(directory, BEHIND)?;
+    if survey.members.len() == 1 {
+        return Ok(());
+    }
+    // A stand-by may have an entry that this node has sent and not stored. In the same term, it would take the next entry
+    // with that index for the same one.
+    let step = match survey.is_copy() {
+        true => STARTS_SINCE_COPY + fastrand::u64(..STARTS_SINCE_COPY),
+        false => 1,
+    };
+    let term = survey.known_term.saturating_add(step);
+    repair::raise_term(directory, survey.metadata, term)?;
+    survey.metadata.term = term;
+    Ok(())
+}
+
+fn has_lost_entries(directory: &Path, why: &str) -> Error {
+    let message = format!(
+        "the node in {0} has lost entries of its log, and {why}. If the other nodes have a majority, start it in an empty \
+         directory, with --join; otherwise see `quorate recover {0}`",
+        directory.display()
+    );
+    Error::new(ErrorKind::Node, message)
 }

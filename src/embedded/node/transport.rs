@@ -13,8 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::embedded::node::address::{Address, Bindable};
-use crate::embedded::node::directory::{Directory, listen_in, remove_socket};
+use crate::embedded::node::directory::Directory;
 use crate::embedded::node::relay::{Entrance, Relay, Shared};
+use crate::embedded::node::socket::{listen_in, listen_outside, remove_socket};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Dialer};
@@ -45,7 +46,7 @@ impl Transport {
             has_tls: false,
         };
         // This process has locked the directory, so the socket was left behind by a process that was killed.
-        remove_socket(directory);
+        remove_socket(directory.path());
         if tls.mode() == TlsMode::Disable {
             return Ok(transport);
         }
@@ -78,6 +79,7 @@ impl Transport {
         transport.entrances.push(Entrance {
             listener: listener.into(),
             acceptor: Some(acceptor),
+            checks_user: false,
         });
         transport.has_tls = true;
         Ok(transport)
@@ -85,11 +87,16 @@ impl Transport {
 
     /// Lets other processes of the machine connect. If the file system has no sockets, these processes get an error
     /// when they try.
-    pub(super) fn share(&mut self, directory: &Directory) {
+    pub(super) fn share(&mut self, directory: &Directory, has_socket_file: bool) {
         if directory.is_hosted {
             return;
         }
-        let listening = listen_in(directory.path()).and_then(|listener| {
+        let listen = if has_socket_file {
+            listen_in
+        } else {
+            listen_outside
+        };
+        let listening = listen(directory.path()).and_then(|listener| {
             if self.relay.is_none() {
                 self.relay = Some(Shared::new().map_err(io::Error::other)?);
             }
@@ -99,6 +106,7 @@ impl Transport {
             Ok(listener) => self.entrances.push(Entrance {
                 listener,
                 acceptor: None,
+                checks_user: !has_socket_file,
             }),
             Err(error) => log::warn!(
                 target: "quorate",

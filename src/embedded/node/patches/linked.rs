@@ -3,14 +3,18 @@
 
 use std::ffi::{CString, c_char, c_uint, c_void};
 use std::ptr::NonNull;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
 use crate::embedded::node::version::Version;
 use crate::error::{Error, ErrorKind, Result};
 
 /// The functions of `linked/node.c`.
 pub(crate) struct Functions {
     attach: unsafe extern "C" fn(*mut c_void, *const c_char, bool) -> *mut c_void,
+    /// The engine of an earlier release does not have it.
+    set_filter: Option<unsafe extern "C" fn(*mut c_void, &'static Calls, *const Arc<dyn Filter>)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -27,6 +31,10 @@ impl Functions {
         unsafe {
             Some(Functions {
                 attach: *library.get(b"quorate_engine_attach\0").ok()?,
+                set_filter: library
+                    .get(b"quorate_engine_set_filter\0")
+                    .ok()
+                    .map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -66,6 +74,20 @@ pub(crate) struct Node {
 unsafe impl Send for Node {}
 
 impl Node {
+    /// # Safety
+    ///
+    /// The node must not be started, and `filter` must stay in its place while the node's thread runs.
+    pub(super) unsafe fn set_filter(self, filter: &Arc<dyn Filter>) {
+        if let Some(set) = self.functions.set_filter {
+            // SAFETY: guaranteed by the caller.
+            unsafe { set(self.patches.as_ptr(), &CALLS, filter) };
+        }
+    }
+
+    pub(super) fn can_filter(self) -> bool {
+        self.functions.set_filter.is_some()
+    }
+
     pub(super) fn set_snapshot_params(self, threshold: u32, trailing: u32) {
         // SAFETY: the patches are not detached, and any thread may call this.
         unsafe { (self.functions.set_snapshot_params)(self.patches.as_ptr(), threshold, trailing) }

@@ -6,6 +6,7 @@
 #![allow(unsafe_code)]
 
 mod linked;
+pub(super) mod messages;
 pub(super) mod system;
 
 use std::env;
@@ -19,6 +20,7 @@ use std::time::Duration;
 pub(super) use crate::embedded::node::patches::system::failed_writes::FailedWrites;
 
 use crate::config::parse_switch;
+use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::{clock, memory};
 use crate::embedded::node::version::Version;
 use crate::error::{Error, ErrorKind, Result};
@@ -115,6 +117,29 @@ impl NodePatches {
         if let NodePatches::Linked(node) = std::mem::take(self) {
             // SAFETY: guaranteed by the caller.
             unsafe { node.detach() };
+        }
+    }
+
+    /// Reports whether [`set_filter`](Self::set_filter) has an effect.
+    pub(super) fn can_filter(&self) -> bool {
+        match self {
+            NodePatches::Linked(node) => node.can_filter(),
+            NodePatches::System(node) => node.can_filter(),
+            NodePatches::None | NodePatches::Unattached(_) => false,
+        }
+    }
+
+    /// # Safety
+    ///
+    /// The node must be attached and not started, and `filter` must stay in its place while the node's thread runs.
+    pub(super) unsafe fn set_filter(&mut self, filter: &Arc<dyn Filter>) {
+        // SAFETY: guaranteed by the caller.
+        unsafe {
+            match self {
+                NodePatches::Linked(node) => node.set_filter(filter),
+                NodePatches::System(node) => node.set_filter(filter),
+                NodePatches::None | NodePatches::Unattached(_) => {}
+            }
         }
     }
 

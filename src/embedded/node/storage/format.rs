@@ -35,6 +35,10 @@ static CHECKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&Algorithm {
     residue: 0,
 });
 
+pub(crate) fn checksum(bytes: &[u8]) -> u32 {
+    CHECKSUM.checksum(bytes)
+}
+
 /// Batches that follow each other in a segment, all with right checksums.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Run {
@@ -75,13 +79,12 @@ pub(crate) fn used(segment: &[u8]) -> usize {
     last.map_or(0, |last| last + 1)
 }
 
-/// Adds the batch that follows `run` to it, if that is whole.
-fn extend(run: &mut Run, segment: &[u8]) -> Option<()> {
-    let mut rest = segment.get(run.bytes.end..)?;
-    let (of_heads, of_data) = (take_u32(&mut rest)?, take_u32(&mut rest)?);
-    let header = rest;
-    let count = usize::try_from(take_u64(&mut rest)?).ok()?;
-    let (heads, _) = take(&mut rest, count.checked_mul(HEAD)?)?.as_chunks::<HEAD>();
+/// Takes the header of a batch, if that is whole. Returns the heads of the entries, and the checksum of their data.
+fn take_header<'a>(rest: &mut &'a [u8]) -> Option<(&'a [[u8; HEAD]], u32)> {
+    let (of_heads, of_data) = (take_u32(rest)?, take_u32(rest)?);
+    let header = *rest;
+    let count = usize::try_from(take_u64(rest)?).ok()?;
+    let (heads, _) = take(rest, count.checked_mul(HEAD)?)?.as_chunks::<HEAD>();
     // The types come first, because this is tried at every place of a damaged part.
     if count == 0
         || !heads.iter().all(|head| (1..=CHANGE).contains(&head[8]))
@@ -89,6 +92,26 @@ fn extend(run: &mut Run, segment: &[u8]) -> Option<()> {
     {
         return None;
     }
+    Some((heads, of_data))
+}
+
+/// Returns the last term and the number of entries of a damaged batch at `start`, if its header is whole and nothing was
+/// written behind it.
+pub(crate) fn last_batch(segment: &[u8], start: usize) -> Option<(u64, u64)> {
+    let mut rest = segment.get(start..)?;
+    let (heads, _) = take_header(&mut rest)?;
+    for head in heads {
+        let size = take_u32(&mut &head[12..])? as usize;
+        take(&mut rest, size.checked_next_multiple_of(8)?)?;
+    }
+    let term = take_u64(&mut &heads.last()?[..])?;
+    (used(rest) == 0).then_some((term, heads.len() as u64))
+}
+
+/// Adds the batch that follows `run` to it, if that is whole.
+fn extend(run: &mut Run, segment: &[u8]) -> Option<()> {
+    let mut rest = segment.get(run.bytes.end..)?;
+    let (heads, of_data) = take_header(&mut rest)?;
     let (mut digest, mut term, mut members) = (CHECKSUM.digest(), 0, None);
     for head in heads {
         let size = take_u32(&mut &head[12..])? as usize;
@@ -103,7 +126,7 @@ fn extend(run: &mut Run, segment: &[u8]) -> Option<()> {
         return None;
     }
     run.bytes.end = segment.len() - rest.len();
-    run.entries += count as u64;
+    run.entries += heads.len() as u64;
     run.term = term;
     run.members = members.or(run.members.take());
     Some(())
@@ -251,6 +274,7 @@ pub(crate) fn read_as_any_file(file: &[u8]) {
         assert!(end <= run.bytes.start && run.bytes.end <= file.len());
         end = run.bytes.end;
     }
+    last_batch(file, end);
     let _ = (snapshot_members(file), Metadata::decode(file));
     assert!(is_whole_snapshot(file).is_ok());
 }

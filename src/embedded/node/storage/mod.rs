@@ -7,12 +7,16 @@
 //! | --- | --- |
 //! | `format` | the layout of the files, without I/O |
 //! | `listing` | the files of a directory, by their names |
+//! | `terms` | the terms that tell clusters apart |
+//! | `progress` | the record of how far the node has got |
 //! | `survey` | what is damaged, and what is whole |
 //! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
 
 pub(crate) mod format;
 pub(super) mod listing;
+pub(super) mod progress;
 pub(super) mod repair;
 pub(crate) mod replay;
 pub(super) mod survey;
+pub(super) mod terms;

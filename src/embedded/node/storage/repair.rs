@@ -2,19 +2,20 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::embedded::node::files::{is_written_by_node, names};
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata};
-use crate::embedded::node::storage::listing::{Closed, END, METADATA, read};
+use crate::embedded::node::storage::listing::{Closed, END, Listing, METADATA, read};
+use crate::embedded::node::storage::progress::PROGRESS;
 use crate::embedded::node::storage::survey::Survey;
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
 use crate::node_store::yaml::replace_file;
 
-/// Removes the ends of open segments that libdqlite must not see. Returns a message for each torn write, whose bytes are
+/// Removes the segments, and the ends of open ones, that libdqlite must not see. Returns a message for each torn write, whose bytes are
 /// kept: damage to the last write before a crash looks the same.
 pub(crate) fn trim(directory: &Path, survey: &Survey) -> Result<Vec<String>> {
     let mut messages = Vec::new();
@@ -42,6 +43,11 @@ pub(crate) fn trim(directory: &Path, survey: &Survey) -> Result<Vec<String>> {
                 .and_then(|()| file.sync_all())
         })
         .map_err(unwritable(&path))?;
+    }
+    if survey.has_outdated_segments {
+        for closed in &survey.listing.closed {
+            remove(directory, &closed.name())?;
+        }
     }
     Ok(messages)
 }
@@ -107,10 +113,22 @@ pub(crate) fn cut_to_chain(directory: &Path, survey: &Survey, members: &[NodeInf
         set_members(directory, 1, 1, members)?;
     }
     if survey.has_lost_term {
-        let term = survey.metadata.term.max(survey.last_entry().0);
-        set_term(directory, term.saturating_add(1))?;
+        set_term(directory, survey.known_term.saturating_add(1))?;
     }
-    remove(directory, END)
+    forget_end(directory)
+}
+
+/// Removes the records of how far the log has reached.
+pub(crate) fn forget_end(directory: &Path) -> Result<()> {
+    remove(directory, END)?;
+    remove(directory, PROGRESS)
+}
+
+/// Removes all segments and snapshots, the newest first. The term stays.
+pub(crate) fn remove_log(directory: &Path, listing: &Listing) -> Result<()> {
+    let snapshots = listing.snapshots.iter().rev().flat_map(|one| one.names());
+    let mut files = listing.segments().rev().chain(snapshots);
+    files.try_for_each(|name| remove(directory, &name))
 }
 
 /// Writes a segment whose only entry sets the members.
@@ -131,6 +149,20 @@ pub(crate) fn set_term(directory: &Path, term: u64) -> Result<()> {
         write(directory, name, &Metadata { version, term }.encode())?;
     }
     Ok(())
+}
+
+/// Sets a later term as libdqlite does, in the file that does not have `now`. That works on a full disk too.
+pub(crate) fn raise_term(directory: &Path, now: Metadata, term: u64) -> Result<()> {
+    let version = now.version.saturating_add(1);
+    let path = directory.join(METADATA[usize::from(version.is_multiple_of(2))]);
+    let overwrite = |file: File| {
+        file.write_all_at(&Metadata { version, term }.encode(), 0)?;
+        file.sync_all()
+    };
+    match File::options().write(true).open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => set_term(directory, term),
+        opened => opened.and_then(overwrite).map_err(unwritable(&path)),
+    }
 }
 
 /// Replaces a file, atomically and durably.

@@ -1,7 +1,8 @@
 //! The examination of a log: which files are damaged, and which entries can be applied nevertheless.
 //!
 //! What a crash or a loss of power leaves is no damage. That is a last write that is torn: it lies in an open segment
-//! of full size, and nothing whole follows it. Any other fault may hide an acknowledged change.
+//! of full size, and nothing whole follows it. Any other fault may hide an acknowledged change. So does a log that ends
+//! before the entry in the node's [record](super::progress).
 
 use std::fmt;
 use std::path::Path;
@@ -11,6 +12,8 @@ use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
 };
+use crate::embedded::node::storage::progress::{PROGRESS, Record};
+use crate::embedded::node::storage::terms::are_foreign;
 use crate::error::Result;
 use crate::node_store::{NodeInfo, NodeRole};
 
@@ -59,6 +62,8 @@ pub(crate) struct Tail {
     pub(crate) start: usize,
     /// What has arrived of a torn write. It is empty if the tail has only zeros.
     pub(crate) torn: Vec<u8>,
+    /// The last term and the number of its entries, if they can be read.
+    pub(crate) batch: Option<(u64, u64)>,
 }
 
 /// The state of a log.
@@ -71,6 +76,8 @@ pub(crate) struct Survey {
     pub(crate) snapshot: Option<Snapshot>,
     /// The entries that continue the snapshot without a gap.
     pub(crate) chain: Vec<Piece>,
+    /// Whether all segments end before the snapshot, so that the next open one would not follow them.
+    pub(crate) has_outdated_segments: bool,
     /// Whether the chain lacks only the first entry of the log, which has nothing but the first members.
     pub(crate) lacks_first: bool,
     /// The members at the end of the chain.
@@ -83,36 +90,62 @@ pub(crate) struct Survey {
     pub(crate) metadata: Metadata,
     /// Whether that term is wrong, and the vote with it.
     pub(crate) has_lost_term: bool,
+    /// The greatest term that the node is known to have had.
+    pub(crate) known_term: u64,
+    /// Whether the log is that of another node, whose members were set by force, and has come without a term.
+    pub(crate) is_replaced: bool,
+    /// The record of the node, if it has a log of its own.
+    pub(crate) record: Option<Record>,
 }
 
 impl Survey {
     /// Reads the whole log, one file at a time. Changes nothing.
     pub(crate) fn of(directory: &Path) -> Result<Survey> {
+        // In this order, the log of a node that runs is not behind its record.
+        let record = Record::read(directory);
+        let listing = Listing::of(directory)?;
         let mut survey = Survey {
-            listing: Listing::of(directory)?,
+            record: record.filter(|_| !listing.is_empty()),
+            listing,
             ..Survey::default()
         };
+        let terms = [read(directory, METADATA[0])?, read(directory, METADATA[1])?];
+        let decoded = terms.iter().filter_map(|file| Metadata::decode(file));
+        survey.metadata = decoded.max().unwrap_or_default();
         let incomplete = survey.read_snapshots(directory)?;
         survey.newest_members = survey.members.clone();
         let mut pieces = survey.read_closed(directory)?;
         let closed_end = survey.closed_end();
         let open = survey.read_open(directory, closed_end)?;
+        survey.is_replaced = survey.metadata.term < survey.known_term
+            && open.is_empty()
+            && pieces.last().is_some_and(Piece::only_sets_members);
+        if survey.is_replaced {
+            let record = survey.record.take();
+            survey.known_term = (survey.known_term).max(record.map_or(0, |one| one.progress.term));
+        }
         // Where there are other voters, a leader may have taken entries back.
         let recorded = match voters(&survey.newest_members).count() {
-            0 | 1 => listing::recorded_end(directory),
+            0 | 1 if !survey.is_replaced => listing::recorded_end(directory),
             _ => 0,
         };
-        let has_all_closed = recorded <= closed_end.max(survey.snapshot_index());
+        survey.has_outdated_segments = open.is_empty() && closed_end < survey.snapshot_index();
+        let stored = survey.check_stored();
+        // Entries that no other fault explains are missing before the open segments, or behind them.
+        let is_short = stored > survey.known_end && survey.damage.is_empty();
+        let has_all_closed = recorded <= closed_end.max(survey.snapshot_index())
+            && (!is_short || survey.has_closed_none(closed_end));
         if has_all_closed {
             pieces.extend(open);
         }
         survey.link(pieces);
-        survey.known_end = survey.known_end.max(recorded);
+        survey.known_end = survey.known_end.max(recorded).max(stored);
         let (_, end) = survey.last_entry();
         if survey.damage.is_empty() && (end < survey.known_end || survey.lacks_first) {
-            survey.report_gap(incomplete, has_all_closed);
+            let witness = if stored > recorded { PROGRESS } else { END };
+            survey.report_gap(incomplete, has_all_closed, witness);
         }
-        survey.read_metadata(directory)?;
+        survey.check_metadata(&terms);
         // Such a file keeps a node from starting even if nothing depends on it.
         for name in unrecognised(directory)? {
             if survey.damage.iter().all(|damage| damage.file != name) {
@@ -132,6 +165,48 @@ impl Survey {
             (None, Some(snapshot)) => (snapshot.term, snapshot.index),
             (None, None) => (0, 0),
         }
+    }
+
+    /// Reports whether the directory is a copy of the one in which the node last ran.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.record.is_some_and(|record| record.is_copy)
+    }
+
+    /// Reports whether node `id` had other voters when it last ran, as far as that is known.
+    pub(crate) fn had_other_voters(&self, id: u64) -> bool {
+        let is_recorded = |record: Record| record.progress.other_voters > 0;
+        // The record may be older than the log, unless that is damaged.
+        voters(&self.newest_members).any(|voter| voter != id)
+            || self.last_entry().1 < self.known_end && self.record.is_some_and(is_recorded)
+    }
+
+    /// Returns the last entry that the node has recorded. A last write that it has recorded is not torn, but damaged.
+    fn check_stored(&mut self) -> u64 {
+        let stored = self.record.map_or(0, |record| record.progress.stored);
+        let Some(tail) = self.tails.iter().find(|tail| !tail.torn.is_empty()) else {
+            return stored;
+        };
+        let entries = tail.batch.map_or(1, |(_, entries)| entries);
+        if !(1..=entries).contains(&stored.saturating_sub(self.known_end)) {
+            return stored;
+        }
+        // No other node has it, and a salvage would only do what the start does.
+        if self.newest_members.len() <= 1 {
+            return 0;
+        }
+        let fault = format!("has a wrong checksum at byte {}", tail.start);
+        self.damage.push(Damage::new(&tail.file, fault));
+        stored
+    }
+
+    /// Reports whether the open segments are known to follow the entry `closed_end`.
+    fn has_closed_none(&self, closed_end: u64) -> bool {
+        let began_there = |record: Record| record.progress.stored_at_start <= closed_end;
+        self.listing
+            .open
+            .first()
+            .is_some_and(|name| name == "open-1")
+            && self.record.is_some_and(began_there)
     }
 
     fn snapshot_index(&self) -> u64 {
@@ -168,6 +243,7 @@ impl Survey {
                 }
                 Some(members) => {
                     (self.snapshot, self.members) = (Some(*snapshot), members);
+                    self.known_term = snapshot.term;
                     break;
                 }
             }
@@ -244,6 +320,7 @@ impl Survey {
                         file: file.clone(),
                         start: whole_end,
                         torn: segment.get(whole_end..used).unwrap_or_default().to_vec(),
+                        batch: format::last_batch(&segment, whole_end.max(FORMAT.len())),
                     });
                 }
                 continue;
@@ -257,6 +334,9 @@ impl Survey {
 
     fn runs_of(&mut self, segment: &[u8]) -> Vec<Run> {
         let runs = format::runs(segment);
+        self.known_term = runs
+            .iter()
+            .fold(self.known_term, |term, run| term.max(run.term));
         if let Some(members) = runs.iter().rev().find_map(|run| run.members.clone()) {
             self.newest_members = members;
         }
@@ -286,7 +366,7 @@ impl Survey {
     }
 
     /// Reports the entries that are missing between files that are whole.
-    fn report_gap(&mut self, incomplete: Vec<Damage>, has_all_closed: bool) {
+    fn report_gap(&mut self, incomplete: Vec<Damage>, has_all_closed: bool, witness: &str) {
         let first = match self.lacks_first {
             true => 1,
             false => self.last_entry().1 + 1,
@@ -301,35 +381,53 @@ impl Survey {
                 ),
                 _ => {
                     let last = self.known_end;
-                    let fault = format!("is missing: the log has reached entry {last}, says {END}");
+                    let fault =
+                        format!("is missing: the log has reached entry {last}, says {witness}");
                     Damage::new(Closed { first, last }.name(), fault)
                 }
             });
     }
 
-    fn read_metadata(&mut self, directory: &Path) -> Result<()> {
-        let files = [read(directory, METADATA[0])?, read(directory, METADATA[1])?];
+    fn check_metadata(&mut self, files: &[Vec<u8>; 2]) {
         let decoded = [&files[0], &files[1]].map(|file| Metadata::decode(file));
-        self.metadata = decoded.into_iter().flatten().max().unwrap_or_default();
         let versions = decoded.map(|one| one.map(|one| one.version));
-        let is_wrong = self.metadata.term < self.last_entry().0
+        let (term, recorded) = (self.metadata.term, self.record.map(|one| one.progress));
+        let is_below = term < self.last_entry().0.max(recorded.map_or(0, |one| one.term));
+        // The files have no checksum, and the others would take the node for one of another cluster.
+        let is_far = self.newest_members.len() > 1
+            && are_foreign(term, self.known_term)
+            && recorded.is_some_and(|one| one.stored > 0 && are_foreign(term, one.term));
+        // libdqlite writes the files in turns, so the one that is gone may have had a vote.
+        let lacks_one = voters(&self.newest_members).count() > 1
+            && self.metadata.version > 1
+            && versions.contains(&None);
+        let is_wrong = !self.is_replaced && (is_below || is_far || lacks_one)
             || versions[0].is_some() && versions[0] == versions[1];
+        self.known_term = (self.known_term)
+            .max(recorded.map_or(0, |one| one.term))
+            .max(if is_far { 0 } else { term });
         for (index, name) in METADATA.into_iter().enumerate() {
             // A crash may leave a short file, and libdqlite then takes the other one.
             let fault = match decoded[index] {
                 None if files[index].len() >= Metadata::SIZE => "is no record of a term",
                 None if is_wrong => "is missing or cut short",
-                Some(_) if is_wrong => "does not have the term of the log",
+                Some(_) if is_wrong && (is_below || !lacks_one) => {
+                    "does not have the term of the log"
+                }
                 _ => continue,
             };
             self.damage.push(Damage::new(name, fault));
             self.has_lost_term = true;
         }
-        Ok(())
     }
 }
 
 impl Piece {
+    /// Reports whether it is a segment of the kind that setting the members by force appends.
+    pub(crate) fn only_sets_members(&self) -> bool {
+        self.run.entries == 1 && self.run.members.is_some() && self.file == self.entries.name()
+    }
+
     fn new(file: &str, first: u64, run: Run) -> Piece {
         let last = first + run.entries - 1;
         Piece {

@@ -128,6 +128,7 @@ func WithBusyTimeout(timeout time.Duration) Option { return func(o *options) { o
 func (o *options) forCore() []core.Option {
 	all := []core.Option{
 		core.WithOption("early_standby", "false"),
+		core.WithOption("socket_file", "false"),
 		core.WithAddress(o.address),
 		core.WithLogFunc(adapt.CoreLog(o.log)),
 	}

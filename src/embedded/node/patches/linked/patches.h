@@ -26,6 +26,16 @@
 
 struct client;
 
+/* The filter of messages.c, and the functions of raft that were replaced for it. */
+struct filter {
+	const struct filter_calls *calls;
+	const void *context;
+	__typeof__(((struct raft_io *)0)->start) start;
+	__typeof__(((struct raft_io *)0)->send) send;
+	__typeof__(((struct raft_fsm *)0)->apply) apply;
+	raft_io_recv_cb receive;
+};
+
 /* Clients in the order of their arrival. */
 struct clients {
 	struct client *first, *last;
@@ -81,6 +91,7 @@ struct patches {
 	/* The functions of raft_io that were replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;
 	__typeof__(((struct raft_io *)0)->async_work) async_work;
+	struct filter filter;
 	/* The client whose statement raft is passing to libuv at this moment. */
 	struct client *submitting;
 	struct threads threads;

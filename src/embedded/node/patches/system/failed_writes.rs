@@ -1,46 +1,30 @@
-//! Keeps a leader of 1.11 from going on after a failed write to its log.
+//! Keeps a node of 1.11 from going on after a failed write to its log.
 //!
 //! Raft before 0.16 sends an entry to the followers while it writes it. If the write fails, it gives the same index and term
-//! to the next entry (`appendLeaderCb` in its `replication.c`), which the followers confirm without storing it. So the log
-//! takes no entry after such a failure, and the node is told to stop. A node that has never called another one goes on.
+//! to the next entry (`appendLeaderCb` in its `replication.c`), which the followers confirm without storing it. A follower
+//! keeps an entry in memory that it could not write, and writes the next one in its place. So the log takes no entry after
+//! such a failure, and the node is told to stop. A node that has never called another one goes on.
 #![allow(unsafe_code)]
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::ffi::{c_char, c_int, c_uint, c_void};
+use std::ffi::{c_char, c_int, c_uint};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::embedded::node::patches::system::imports::{Object, imported};
+use crate::embedded::node::patches::system::messages::has_known_layout;
+use crate::embedded::node::patches::system::raft::{Append, Appended, Io, Pointer};
 use crate::lock::Mutex;
 use crate::process::PerProcess;
 
 // From `raft.h`.
-const LEADER: c_int = 3;
 const CANCELED: c_int = 13;
 const IO_ERROR: c_int = 18;
 
-type Pointer = *mut c_void;
-type Appended = unsafe extern "C" fn(Pointer, c_int);
-type Append = unsafe extern "C" fn(*mut Io, Pointer, Pointer, c_uint, Appended) -> c_int;
-
-/// The beginning of `struct raft_io`, which a program may implement, and so is part of raft's public interface.
-#[repr(C)]
-struct Io {
-    version: c_int,
-    /// The `struct raft`, once that is initialised.
-    data: Pointer,
-    implementation: Pointer,
-    message: [c_char; 256],
-    /// From `init` to `send`.
-    other_functions: [Pointer; 9],
-    append: Append,
-}
-
 struct Functions {
     init: unsafe extern "C" fn(Pointer, *mut Io, Pointer, u64, *const c_char) -> c_int,
-    state: unsafe extern "C" fn(Pointer) -> c_int,
 }
 
 static RAFT: OnceLock<Functions> = OnceLock::new();
@@ -51,15 +35,15 @@ static APPEND: OnceLock<Append> = OnceLock::new();
 struct Logs {
     /// By the address of their `raft_io`.
     nodes: HashMap<usize, Arc<FailedWrites>>,
-    /// The writes of leaders that are in progress, by the address of their request.
+    /// The writes that are in progress, by the address of their request.
     writes: HashMap<usize, (Appended, Arc<FailedWrites>)>,
 }
 
 static LOGS: PerProcess<Mutex<Logs>> = PerProcess::new();
 
 thread_local! {
-    /// The address of the `raft_io` that this thread has initialised last.
-    static CREATED: Cell<Option<usize>> = const { Cell::new(None) };
+    /// The address of the `raft_io` that this thread has initialised last, and whether its raft has the known layout.
+    static CREATED: Cell<Option<(usize, bool)>> = const { Cell::new(None) };
 }
 
 /// What is known of the writes of one node.
@@ -92,9 +76,15 @@ impl FailedWrites {
 }
 
 /// The writes of a node are watched while this lives.
-pub(super) struct Watch(usize, Arc<FailedWrites>);
+pub(super) struct Watch(usize, Arc<FailedWrites>, bool);
 
 impl Watch {
+    /// Returns the node's `raft_io`, if its raft has the known layout.
+    pub(super) fn known_io(&self) -> Option<*mut Io> {
+        self.2
+            .then(|| std::ptr::with_exposed_provenance_mut(self.0))
+    }
+
     pub(super) fn state(&self) -> Arc<FailedWrites> {
         Arc::clone(&self.1)
     }
@@ -116,7 +106,6 @@ pub(super) fn install(library: &'static libloading::Library, object: &Object) ->
     unsafe {
         let functions = Functions {
             init: imported(library, c"raft_init")?,
-            state: imported(library, c"raft_state")?,
         };
         RAFT.get_or_init(|| functions);
         object.replace(c"raft_init", init as *const ())
@@ -127,10 +116,10 @@ pub(super) fn install(library: &'static libloading::Library, object: &Object) ->
 pub(super) fn watch<T>(create: impl FnOnce() -> T) -> (T, Option<Watch>) {
     CREATED.set(None);
     let created = create();
-    let watch = CREATED.take().map(|io| {
+    let watch = CREATED.take().map(|(io, is_known)| {
         let state = Arc::<FailedWrites>::default();
         LOGS.get().lock().nodes.insert(io, Arc::clone(&state));
-        Watch(io, state)
+        Watch(io, state, is_known)
     });
     (created, watch)
 }
@@ -146,10 +135,10 @@ unsafe extern "C" fn init(
     // SAFETY: these are the arguments of the original. `io` is initialised, and no other thread knows it yet.
     unsafe {
         let code = (RAFT.get()).map_or(IO_ERROR, |one| (one.init)(raft, io, machine, id, address));
-        if code == 0 && (*io).data == raft {
+        if code == 0 && (*io).raft == raft.cast() {
             APPEND.get_or_init(|| (*io).append);
             (*io).append = append;
-            CREATED.set(Some(io.addr()));
+            CREATED.set(Some((io.expose_provenance(), has_known_layout((*io).raft))));
         }
         code
     }
@@ -163,13 +152,13 @@ unsafe extern "C" fn append(
     count: c_uint,
     done: Appended,
 ) -> c_int {
-    let (Some(raft), Some(original)) = (RAFT.get(), APPEND.get()) else {
+    let Some(original) = APPEND.get() else {
         return IO_ERROR;
     };
-    // SAFETY: these are the arguments of the original, and `init` has checked what `data` is.
+    // SAFETY: these are the arguments of the original.
     unsafe {
         let node = LOGS.get().lock().nodes.get(&io.addr()).cloned();
-        let Some(node) = node.filter(|_| (raft.state)((*io).data) == LEADER) else {
+        let Some(node) = node else {
             return original(io, request, entries, count, done);
         };
         if node.has_failed.load(Ordering::SeqCst) {

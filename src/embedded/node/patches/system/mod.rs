@@ -10,6 +10,8 @@ mod finalize;
 #[cfg_attr(not(target_os = "linux"), path = "no_imports.rs")]
 pub(crate) mod imports;
 pub(super) mod memory;
+mod messages;
+mod raft;
 mod statements;
 
 use std::ffi::c_void;
@@ -19,6 +21,7 @@ use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::Arc;
 
+use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::columns::Exact;
 use crate::embedded::node::patches::system::failed_writes::FailedWrites;
 use crate::embedded::node::patches::system::imports::Object;
@@ -61,6 +64,11 @@ const FAILED_WRITES: Patch = Patch {
     versions: &[(1, 11, 0)..=(1, 11, 1)],
     fault: "a cluster loses acknowledged writes after the disk of its leader was full",
 };
+const MESSAGES: Patch = Patch {
+    name: "messages",
+    versions: &[(1, 11, 0)..=(1, 11, 1)],
+    fault: "a node votes although it has lost entries, and follows the leader of another cluster",
+};
 const SNAPSHOTS: Patch = Patch {
     name: "snapshots",
     versions: &[(1, 17, 0)..=(1, 17, 2), (1, 18, 0)..=(1, 18, 1)],
@@ -77,6 +85,7 @@ impl Patch {
 pub(crate) struct Installed {
     version: Version,
     has_clock: bool,
+    has_messages: bool,
 }
 
 impl Installed {
@@ -116,7 +125,12 @@ impl Installed {
         });
         apply(&FAILED_WRITES, &|| failed_writes::install(library, &object));
         let has_clock = apply(&CLOCK, &|| clock::install(library, &object));
-        Installed { version, has_clock }
+        let has_messages = apply(&MESSAGES, &|| messages::install(library));
+        Installed {
+            version,
+            has_clock,
+            has_messages,
+        }
     }
 
     /// Runs `create`, which creates a node.
@@ -128,6 +142,7 @@ impl Installed {
             memory,
             failed_writes,
             _exact: None,
+            _filtered: None,
         };
         (created, node)
     }
@@ -140,6 +155,7 @@ pub(crate) struct Node {
     memory: Option<Range<usize>>,
     failed_writes: Option<failed_writes::Watch>,
     _exact: Option<Exact>,
+    _filtered: Option<messages::Filtered>,
 }
 
 impl Node {
@@ -163,6 +179,24 @@ impl Node {
         {
             log::warn!(target: "quorate", "with this libdqlite, {}", SNAPSHOTS.fault);
         }
+    }
+
+    pub(super) fn can_filter(&self) -> bool {
+        self.known_io().is_some()
+    }
+
+    fn known_io(&self) -> Option<*mut raft::Io> {
+        let io = self.failed_writes.as_ref()?.known_io();
+        io.filter(|_| self.installed.has_messages)
+    }
+
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn set_filter(&mut self, filter: &Arc<dyn Filter>) {
+        // SAFETY: the layout is checked, and the caller guarantees the rest.
+        let attach = |io| unsafe { messages::attach(io, filter) };
+        self._filtered = self.known_io().map(attach);
     }
 
     /// Returns the memory by which [`clock`] knows the node.
@@ -193,12 +227,13 @@ impl Node {
 mod tests {
     use super::*;
 
-    const ALL: [Patch; 6] = [
+    const ALL: [Patch; 7] = [
         COLUMNS,
         LOG_SIZE,
         CLOCK,
         STATEMENTS,
         FAILED_WRITES,
+        MESSAGES,
         SNAPSHOTS,
     ];
 
