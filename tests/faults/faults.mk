@@ -23,12 +23,16 @@ faults-operator: faults-judge
 
 # For make test: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables
+# Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
+QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit \
+	$(if $(if $(QUORATE_LIBDQLITE),,$(wildcard target/engine)),,--readers linearizable)
 faults-quick: faults-judge
 	python3 -m unittest discover --start-directory tests/faults
 	python3 -m unittest discover --start-directory tests/faults/operations
 	@if unshare --net --mount ip link add one type veth peer name other 2>/dev/null; then \
 		$(MAKE) --no-print-directory faults-clients && \
-		printf '%s\n' $(QUICK_FAULTS) | LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10; \
+		printf '%s\n' $(QUICK_FAULTS) | LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10 && \
+		python3 tests/faults/operations/campaign.py $(QUICK_OPERATOR); \
 	else \
 		echo "NOT RUN: the fault campaign, which needs root for a network of its own" >&2; \
 	fi

@@ -105,7 +105,8 @@ def flip_bit(directory: Path, pieces: list[Piece], chance: random.Random) -> tup
     """Flip one bit. Return what was done, and the pieces that are still whole."""
     file = any_file(directory, pieces, chance)
     places = [piece.place for piece in pieces if piece.file == file.name] or [range(file.stat().st_size)]
-    place = places[int(chance.random() * len(places))]
+    # The last entry gets a sixth of the chances, because damage there looks like a write that a crash has torn.
+    place = places[min(int(chance.random() * 1.2 * len(places)), len(places) - 1)]
     offset, bit = place[int(chance.random() * len(place))], chance.randrange(8)
     with file.open("r+b") as content:
         content.seek(offset)

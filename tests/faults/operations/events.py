@@ -7,6 +7,7 @@ import shutil
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import disks
 from ledger import destroyed
@@ -71,9 +72,8 @@ class Event:
         gone = destroyed(*([piece for pieces in disk.values() for piece in pieces] for disk in (before, after)))
         self.operator.ledger.excuse(time.monotonic_ns(), gone, "no disk")
 
-    def damage_one(self, damage: Damage) -> None:
+    def damage_one(self, victim: Machine, damage: Damage) -> None:
         """Damage one directory: while the others go on, or while all are down, of which one may be behind."""
-        victim = self.victim()
         if self.maybe(0.4):
             for _ in range(FILL_SEGMENT):
                 self.cluster.sql(LARGE_WRITE)
@@ -99,19 +99,20 @@ class Event:
 
     def flipped_bit(self) -> None:
         chance = random.Random(self.chance.random())
-        self.damage_one(lambda machine, pieces: disks.flip_bit(machine.directory, pieces, chance))
+        self.damage_one(self.victim(), lambda machine, pieces: disks.flip_bit(machine.directory, pieces, chance))
 
     def deleted_file(self) -> None:
         chance = random.Random(self.chance.random())
-        self.damage_one(lambda machine, pieces: disks.delete_file(machine.directory, pieces, chance))
+        self.damage_one(self.victim(), lambda machine, pieces: disks.delete_file(machine.directory, pieces, chance))
 
     def empty_disk(self) -> None:
-        self.damage_one(wipe)
+        self.damage_one(self.victim(), wipe)
 
     def old_image(self) -> None:
-        """Take an image of a stopped node, or of all, and put it back later. README.md says why a single voter's is put
-        back only while the others have a majority with every write."""
+        """Take an image of a stopped node, or of all, and put it back later. A node can tell a copy from its own
+        files, but not an image: README.md says why that is put back only while the others have every write."""
         victim = self.victim()
+        put_back = self.chance.choice([put_copy_back, put_image_back])
         of_all = self.voters == [victim] or self.maybe(0.2)
         machines = self.nodes if of_all else [victim]
         for machine in machines:
@@ -122,11 +123,13 @@ class Event:
         self.operator.wait_for_writes(self.chance.randrange(10, 100))
         if of_all:
             self.stop_all()
-            self.damage_stopped(machines, put_image_back)
+            self.damage_stopped(machines, put_back)
             self.start_in_turn(self.shuffled(self.nodes))
+        elif put_back is put_copy_back:
+            self.damage_one(victim, put_back)
         else:
             self.leave_behind(victim)
-            self.cluster.note(f"{victim}: {put_image_back(victim, [])[0]}")
+            self.cluster.note(f"{victim}: {put_back(victim, [])[0]}")
 
     def full_disk(self) -> None:
         victim = self.victim()
@@ -223,9 +226,22 @@ def wipe(machine: Machine, _: list[disks.Piece]) -> tuple[str, list[disks.Piece]
     return "empties the disk", []
 
 
-def put_image_back(machine: Machine, _: list[disks.Piece]) -> tuple[str, list[disks.Piece]]:
+def put_copy_back(machine: Machine, _: list[disks.Piece]) -> tuple[str, list[disks.Piece]]:
+    """Restore a directory as from an archive: all its files are new ones."""
     machine.empty()
     shutil.move(machine.disk / "image", machine.directory)
+    return "puts the copy back", disks.survey(machine.directory)
+
+
+def put_image_back(machine: Machine, _: list[disks.Piece]) -> tuple[str, list[disks.Piece]]:
+    """Restore a directory as from an image of its disk: the files keep their inodes, and have their old contents."""
+    image = machine.disk / "image"
+    for file in machine.directory.iterdir():
+        if file.is_file() and not (image / file.name).exists():
+            file.unlink()
+    for file in filter(Path.is_file, image.iterdir()):
+        shutil.copy2(file, machine.directory)
+    shutil.rmtree(image)
     return "puts the image back", disks.survey(machine.directory)
 
 

@@ -46,8 +46,8 @@ class Machine:
         self.directory = self.disk / "data"
         self.log = folder / f"node{index + 1}.log"
         self.log.touch()
-        # When the last start was, and where its output begins.
-        self.started, self.log_start = 0.0, 0
+        # Where the output of the last start begins.
+        self.log_start = 0
         self.process: subprocess.Popen[bytes] | None = None
         self.disk.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK}", "tmpfs", self.disk)
@@ -137,7 +137,7 @@ class Cluster:
         command += ["--join", ",".join(other.address for other in join)] if join else []
         with machine.log.open("a") as log:
             print(f"--- started at {time.monotonic() - self.began:.1f}", file=log, flush=True)
-            machine.started, machine.log_start = time.monotonic(), log.tell()
+            machine.log_start = log.tell()
             machine.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self, machine: Machine, gently: bool = False) -> None:

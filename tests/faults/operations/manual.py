@@ -17,6 +17,8 @@ from probe import Copy
 
 # What a node says if it needs more than another start.
 ASKS_FOR_HELP = re.compile(r"quorate salvage|quorate recover|empty directory|move the directory away")
+# What a running node says if it has acknowledged writes that its leader lacks.
+ASKS_FOR_RECOVERY = re.compile(r"To keep these writes, stop all nodes and run `quorate recover")
 # How often a node that ends without such advice is simply started again.
 RESTARTS = 3
 # The pause between two looks at the cluster, and how long copies may differ without changing, in seconds.
@@ -49,6 +51,10 @@ class Operator:
             for machine in self.cluster.members:
                 if machine.process is not None and not machine.runs():
                     self.attend(machine)
+                elif machine.runs() and ASKS_FOR_RECOVERY.search(machine.output()):
+                    self.cluster.note(f"{machine} says: {machine.last_words()}")
+                    self.actions["node refuses its leader"] += 1
+                    self.recover([machine])
 
     def wait_for_writes(self, count: int) -> None:
         now = time.monotonic_ns()
@@ -143,12 +149,6 @@ class Operator:
         voters = [member for member in cluster.members if roles.get(member.address) == "voter"]
         if leader is None or roles.keys() != {member.address for member in cluster.members}:
             return False
-        for member in cluster.members:
-            if len(roles) == 2 and roles[member.address] == "spare" and time.monotonic() - member.started > STEADY:
-                # The section "Shrink": the second of two nodes gets a copy after a restart.
-                self.actions["restart of a spare"] += 1
-                cluster.stop(member, gently=True)
-                cluster.start(member)
         if len(voters) != cluster.voters or "spare" in roles.values():
             return False
         self.leader, self.voters = leader, voters
@@ -217,8 +217,8 @@ class Operator:
 
 
 def rank(preview: str) -> tuple[int, ...]:
-    """Return the place of a directory by the rule of `quorate recover --help`."""
+    """Return the place of a directory by the rule of `quorate recover --help`, and by what the command says of it."""
     last = re.search(r"last entry +term (\d+), index (\d+)", preview)
     if last is None:
         raise Stuck(f"quorate recover shows no last entry: {preview}")
-    return int(last[1]), int(last[2])
+    return "This node has founded" not in preview, int(last[1]), int(last[2])
