@@ -15,8 +15,6 @@ class Program(NamedTuple):
     begins_with_file: bool = False
     """Whether each database begins as an empty file, because the tests delete it with `os.unlink`."""
     is_from_debian: bool = False
-    edit: tuple[str, str, str] | None = None
-    """A file of the program, a text in it, and what replaces that."""
 
     def __str__(self) -> str:
         return f"{self.package}=={self.version}"
@@ -31,12 +29,13 @@ PROGRAMS = [
     Program("huey", "huey", "3.5.5", ("huey/tests/test_storage.py", "-k", "TestSqlite"), begins_with_file=True),
     # Its packages on PyPI have no tests.
     Program("peewee", "peewee", "3.17.7", ("tests/__init__.py",), begins_with_file=True, is_from_debian=True),
-    Program("sqlite-utils", "sqlite-utils", "4.4", ("tests",), edit=("sqlite_utils/cli.py", "dir_okay=False", "dir_okay=True")),
+    Program("sqlite-utils", "sqlite-utils", "4.4", ("tests",)),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
-    "it wants a file": r"is a directory|Is a directory|IsADirectoryError",
+    # The commands of sqlite-utils refuse a directory as a wrong argument, with the status 2.
+    "it wants a file": r"[Ii]s a directory|IsADirectoryError|assert 2 == [01]\b|SystemExit\(2\)",
     "`set_authorizer`": r"set_authorizer is not supported",
     "ATTACH of a file": r"::test_attach\n(?s:.*)not authorized",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",

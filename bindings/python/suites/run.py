@@ -65,9 +65,6 @@ def run_tests(program: Program, source: Path, report: Path, is_ours: bool) -> No
     environment["CI"] = "1"
     if program.begins_with_file:
         environment["SUITE_BEGINS_WITH_FILE"] = "1"
-    if is_ours and program.edit:
-        file, old, new = program.edit
-        (source / file).write_text((source / file).read_text().replace(old, new))
     # Flask and sqlite-utils ask for their own version.
     for metadata in source.glob("PKG-INFO"):
         (installed := source / f"{program.package.replace('-', '_')}-{program.version}.dist-info").mkdir()
@@ -89,7 +86,6 @@ def compare(program: Program) -> bool:
         causes[cause or "unknown"] += 1
         unknown += [f"{name}: {fault.splitlines()[0][:200]}"] * (cause is None)
     change = "the swap" + ", and an empty file first" * program.begins_with_file
-    change += ", and `{2}` for `{1}` in {0}".format(*program.edit) if program.edit else ""
     rest = "; ".join(f"{cause} ({count})" for cause, count in causes.most_common())
     passed = len(wanted) - sum(causes.values())
     row = f"| {program.name} {program.version} | {passed:,} of {len(wanted):,} | {change} | {rest} |"
