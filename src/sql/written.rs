@@ -266,9 +266,13 @@ impl<'a> Scan<'a> {
         (parameter.filter(|_| length == 1), None)
     }
 
-    /// Returns the index of a parameter, or `None` if it has a number that SQLite does not allow.
+    /// Returns the index of a parameter. One whose number SQLite does not allow ends the scan: the statement will not run, and
+    /// the error of each further one would read the text again.
     fn index(&mut self, token: Token) -> Option<usize> {
-        let number = self.numbering.native(token, self.sql).ok()?;
+        let Ok(number) = self.numbering.native(token, self.sql) else {
+            self.tokens = Tokens::new("", Dialect::Sqlite);
+            return None;
+        };
         Some(number as usize - 1)
     }
 }
@@ -290,6 +294,12 @@ fn name(token: Token, sql: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_that_is_not_allowed_ends_the_scan() {
+        let found = written("INSERT INTO t VALUES (?0, ?)");
+        assert!(found.is_none_or(|written| written.columns.is_empty()));
+    }
 
     fn columns(sql: &str) -> Option<(String, Vec<(usize, String)>)> {
         let written = written(sql)?;
