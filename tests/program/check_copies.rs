@@ -150,6 +150,22 @@ fn recover_on_two_nodes_is_found_from_either() {
 }
 
 #[test]
+fn a_node_that_returns_after_a_recover_is_told_by_its_history() {
+    let mut cluster = Cluster::start(2);
+    if !cluster.has_own_engine() {
+        return println!("NOT RUN: only the engine tells its term");
+    }
+    (0..2).for_each(|index| cluster.kill(index));
+    let recovered = end(quorate()
+        .args(["recover", "--yes"])
+        .arg(cluster.data_directory(0)));
+    assert!(recovered.status.success(), "{recovered:?}");
+    (0..2).for_each(|index| cluster.restart(index));
+    let found = check(&url(&cluster, "app"), &[]);
+    assert_found(&found, &[("two-clusters", cluster.address(1))]);
+}
+
+#[test]
 fn the_figures_have_role_size_and_certificates_and_the_text_fits_a_terminal() {
     let directory = TempDir::new();
     let certificates = Certificates::new(directory.path());

@@ -16,6 +16,7 @@ use crate::embedded::node::storage::replay::replay;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::replay::replay_as_any_file;
 use crate::embedded::node::storage::survey::Survey;
+use crate::embedded::node::storage::terms;
 use crate::embedded::node::{identity, salvage};
 use crate::error::{Error, ErrorKind, Result};
 
@@ -44,6 +45,11 @@ pub fn activity(directory: &Path) -> Result<Activity> {
         // It is starting.
         _ => Activity::Shared,
     })
+}
+
+/// Reports whether two nodes with these terms belong to different [histories](super::History).
+pub fn are_of_two_histories((one, other): (u64, u64)) -> bool {
+    one != 0 && other != 0 && terms::are_foreign(one, other)
 }
 
 /// What was copied.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::Result;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::{Comparison, Copies};
+use quorate::dqlite::node::copy::are_of_two_histories;
 
 use super::nodes::SETTLE;
 use crate::check::{Options, Report, metrics};
@@ -82,11 +83,22 @@ fn databases(copies: &Copies, name: &str, report: &mut Report) -> Result<(Vec<St
     Ok((names, is_complete))
 }
 
-/// Returns false if the node's log is known to have stopped.
+/// Returns false if the node's log is known to have stopped, or to be that of another cluster.
 fn keeps_up(copies: &Copies, node: &str, settle: Duration, report: &mut Report) -> Result<bool> {
     let Some(lag) = copies.lag(node, settle)? else {
         return Ok(true);
     };
+    if are_of_two_histories(lag.terms) {
+        // The advice for a node that is no member, or is cut off, would be wrong.
+        report.forget(|subject| subject == node);
+        report.problem(
+            "two-clusters",
+            node,
+            "its log has another history than the leader's: one of them was recovered or founded anew, and they ignore each other",
+            "stop it, save what it has with quorate backup DIR, and let it join from an empty directory",
+        );
+        return Ok(false);
+    }
     report.measure(metrics::LAG_ENTRIES, &[("node", node)], lag.entries as f64);
     if lag.is_stuck {
         let text = format!(
