@@ -138,6 +138,7 @@ setters! {
     wait_for_cluster: bool,
     startup_parameters: &str,
     crash_guard: bool,
+    parameter_types: &str,
     balance: &str,
     role: &str,
     tier: &str,
