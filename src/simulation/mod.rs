@@ -33,7 +33,7 @@ mod world;
 use crate::simulation::run::{Database, Plan};
 
 /// The number of runs, unless `make simulation` asks for more. They take a quarter of a minute without optimisation.
-const RUNS: u64 = 2500;
+const RUNS: u64 = 600;
 
 const DATABASES: [Database; 2] = [Database::Dqlite, Database::Postgres];
 

@@ -142,7 +142,8 @@ fn a_transaction_that_may_be_applied_in_part_is_unknown() {
             tx.exec("INSERT INTO t VALUES (1); COMMIT; BEGIN", ())
                 .map(drop)
         }),
-        ("batch", &["BEGIN"], |tx| {
+        // A transaction without the lock would ask for that before it sends the batch.
+        ("batch", &["BEGIN IMMEDIATE"], |tx| {
             tx.send_batch(&batch(&[INSERT, "COMMIT"]))?.close()
         }),
         // The statement after the rollback is applied immediately.

@@ -7,8 +7,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crc::{CRC_64_XZ, Crc, Table};
 
@@ -16,6 +15,7 @@ use crate::dqlite::copies::engine::{self, WRITTEN};
 use crate::dqlite::copies::link::Link;
 use crate::dqlite::copies::pages::page_count_in;
 use crate::error::{Error, ErrorKind, Result};
+use crate::system;
 
 /// The pause between two looks at a node's log, and between two dumps.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
@@ -66,7 +66,7 @@ enum Arrival {
 
 /// Waits until the node has applied the entry `index`.
 fn wait_for(node: &mut Link, index: u64, settle: Duration) -> Result<Arrival> {
-    let start = Instant::now();
+    let start = system::now();
     let (mut stored, mut since) = (None, start);
     while let Some(state) = engine::state(node)? {
         if state.applied >= index {
@@ -74,15 +74,15 @@ fn wait_for(node: &mut Link, index: u64, settle: Duration) -> Result<Arrival> {
         }
         // A node that has the entry learns with the leader's next heartbeat that it may apply it.
         if stored.replace(state.stored) != Some(state.stored) || state.stored >= index {
-            since = Instant::now();
+            since = system::now();
         }
-        if since.elapsed() > settle {
+        if system::elapsed(since) > settle {
             return Ok(Arrival::Stuck);
         }
-        if start.elapsed() > settle.saturating_mul(EXTENSIONS) {
+        if system::elapsed(start) > settle.saturating_mul(EXTENSIONS) {
             break;
         }
-        sleep(PAUSES.0);
+        system::sleep(PAUSES.0);
     }
     Ok(Arrival::Late)
 }
@@ -159,13 +159,13 @@ fn by_dumps(
     let mut suspects = Digests::of(node, name, size)?;
     suspects.pages = suspects.pages.max(latest.pages);
     let (mut left, _) = suspects.clear(&latest, |own, other| own == other)?;
-    let start = Instant::now();
+    let start = system::now();
     let (mut since, mut rounds, mut written) = (start, 1, 0);
     while left > 0 {
-        if rounds >= ROUNDS && since.elapsed() > settle {
+        if rounds >= ROUNDS && system::elapsed(since) > settle {
             return Ok(Comparison::Differs { pages: left });
         }
-        sleep(PAUSES.1);
+        system::sleep(PAUSES.1);
         let before = left;
         // Either the node lags, or it was read later and is ahead.
         let own = Digests::of(node, name, size)?;
@@ -179,8 +179,8 @@ fn by_dumps(
         rounds += 1;
         if (1..before).contains(&left) {
             // The node advances, and may still reach the other pages.
-            since = Instant::now();
-            if rounds >= ROUNDS && start.elapsed() > settle.saturating_mul(EXTENSIONS) {
+            since = system::now();
+            if rounds >= ROUNDS && system::elapsed(start) > settle.saturating_mul(EXTENSIONS) {
                 return Ok(Comparison::Late);
             }
         }
