@@ -82,7 +82,11 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
     for list in ["function_list", "pragma_list", "collation_list"] {
         let sql = format!("SELECT name FROM pragma_{list}");
         let (ours, theirs) = (texts(&engine, &sql), texts(&system, &sql));
-        assert_eq!(theirs.difference(&ours).next(), None, "{list}");
+        // The patches add that to other builds, because only the engine has a request for it.
+        let missing = theirs
+            .difference(&ours)
+            .find(|name| *name != "dqlite_databases");
+        assert_eq!(missing, None, "{list}");
     }
 
     // What an option alone does not bring, and what Debian 12 has without one.

@@ -1,6 +1,6 @@
 """A leader answers queries after its followers' election timeout has passed, when another leader may have changed the data.
 
-Cause: `exec_needs_barrier` in `leader.c` asks no follower, and `tickLeader` in `raft/tick.c` steps down only after up to two timeouts.
+Cause: `exec_needs_barrier` in `leader.c` asks no follower, and `tickLeader` in `raft/tick.c` takes up to two timeouts.
 Cure: run a query only while a majority has recently confirmed the leader, or after a round of heartbeats.
 """
 
