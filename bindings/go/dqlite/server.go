@@ -134,11 +134,12 @@ func (s *Server) writeInitialLog() error {
 	var first nodeIdentity
 	for _, founder := range s.founders {
 		if isFirst(founder.ID) {
-			first = nodeIdentity{founder.ID, founder.Address, s.dir}
+			// At a network address, each would begin a history of its own, and ignore the others.
+			first = nodeIdentity{founder.ID, "@founder", s.dir}
 		}
 	}
 	var options driverOptions
-	// The first server's address belongs to another server, or is about to be used.
+	// Another server may be doing the same.
 	WithBindAddress("@")(&options)
 	alone, err := first.start(options)
 	if err != nil {
