@@ -2137,7 +2137,7 @@ quorate_status quorate_config_new(const char *url,
  * Options of dqlite:
  *
  * - `busy_timeout` (default 5s): how long a statement outside of a transaction and of a batch is retried while another connection holds the lock; 0 is no retry
- * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail; `exclusive`. `_txlock` is go-sqlite3's name for this option
+ * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
  * - `consistency` (default leader): what makes sure that a statement sees every acknowledged write: `leader` trusts the leader, `linearizable` has a majority of the voters confirm it first
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and times; `off` returns the integers and texts that are stored
@@ -2186,6 +2186,7 @@ quorate_status quorate_config_new(const char *url,
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
+ * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a text [the type of its value](postgres.md#values), as psycopg does
  * - `crash_guard` (default on): whether statements and values that end or damage a Picodata instance are refused; see [Picodata](picodata.md#what-ends-or-damages-an-instance)
  * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, many rows or a write to a global table yet; `off` returns that error at once
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know

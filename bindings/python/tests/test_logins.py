@@ -112,7 +112,7 @@ def test_check_reads_the_dates_of_a_certificate(server: TlsServer, name: str) ->
     server.become(name)
     command = [str(ROOT / "target/debug/quorate"), "check", "--json", url_of(server, "postgres") + "&sslmode=require"]
     report = json.loads(subprocess.run(command, capture_output=True).stdout)
-    (finding,) = [one for one in report["findings"] if one["code"] == "certificate"]
+    (finding,) = [one for one in report["findings"] if one["message"].startswith("its certificate")]
     assert ("expired on" if "expired" in name else "expires on") in finding["message"]
 
 

@@ -180,6 +180,7 @@ class AppOptions(TypedDict, total=False):
     roles_interval: Duration
     snapshot_compression: bool | str
     snapshot_params: Value
+    socket_file: bool | str
     sslmode: Value
     sslservername: Value
     stop_timeout: Duration
