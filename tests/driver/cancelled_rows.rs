@@ -84,10 +84,13 @@ impl CancelOnResponse {
         let armed = Arc::clone(&self.0);
         thread::spawn(move || {
             let mut part = vec![0; 16_384];
-            while let Ok(length @ 1..) = server.read(&mut part)
-                && client.write_all(&part[..length]).is_ok()
-            {
-                if let Some(handle) = armed.lock().unwrap().take() {
+            while let Ok(length @ 1..) = server.read(&mut part) {
+                // Taken first: once the client has this part, it may arm the handle for its next call.
+                let handle = armed.lock().unwrap().take();
+                if client.write_all(&part[..length]).is_err() {
+                    break;
+                }
+                if let Some(handle) = handle {
                     handle.cancel();
                 }
             }
