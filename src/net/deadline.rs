@@ -35,6 +35,10 @@ impl Deadline {
         Deadline(Moment::now().after(duration))
     }
 
+    pub(crate) fn moment(self) -> Moment {
+        self.0
+    }
+
     /// Returns the deadline `duration` after `start`.
     #[inline]
     pub(crate) fn at(start: Moment, duration: Duration) -> Self {

@@ -18,6 +18,7 @@
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
 //! | `groups` | the writes that wait to share a commit there |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
+//! | `timer` | the one thread that waits for the workers of all pools |
 //! | `stats` | the statistics |
 
 pub(crate) mod capabilities;
@@ -34,5 +35,6 @@ pub(crate) mod opening;
 pub(crate) mod queue;
 pub(crate) mod running;
 pub(crate) mod stats;
+mod timer;
 mod worker;
 pub(crate) mod writers;

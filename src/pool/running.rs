@@ -16,7 +16,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct RunningPool {
     pub(crate) inner: Arc<PoolInner>,
-    worker: Worker,
+    worker: Arc<Worker>,
 }
 
 impl RunningPool {

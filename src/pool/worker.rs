@@ -1,5 +1,8 @@
-//! The worker thread of a pool, which reads the topology and keeps the minimum number of connections.
+//! The worker of a pool, which reads the topology and keeps the minimum number of connections.
+//!
+//! It has a thread only while it has work. In between, the [`Timer`] waits for it.
 
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,13 +11,13 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::waker::Waker;
 use crate::pool::driver::{RoutingHint, Target};
 use crate::pool::inner::PoolInner;
 use crate::pool::opening::RunningThread;
 use crate::pool::queue::Queue;
+use crate::pool::timer::{Alarm, Timer};
 use crate::thread::{self, Thread};
 
 /// The longest that one read of the topology may take.
@@ -30,21 +33,39 @@ const PROBE_PERIOD: Duration = Duration::from_millis(250);
 /// How long the worker waits for one of several endpoints to accept a connection and to respond.
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The longest that the worker keeps its thread to wait.
+const LINGER: Duration = Duration::from_millis(100);
+
 /// A request to the worker to read the topology now.
 #[derive(Default)]
 pub(crate) struct Signal {
     asked: AtomicBool,
-    waker: Mutex<Option<Arc<Waker>>>,
+    listener: Mutex<Listener>,
+}
+
+/// What waits for the worker's next work.
+#[derive(Default)]
+enum Listener {
+    #[default]
+    None,
+    Thread(Arc<Waker>),
+    Timer(Alarm),
 }
 
 impl Signal {
     /// Sends the request. Blocks only while another thread does the same.
     pub(crate) fn wake(&self) {
-        if !self.asked.swap(true, Ordering::AcqRel)
-            && let Some(waker) = &*self.waker.lock()
-        {
-            waker.wake();
+        if !self.asked.swap(true, Ordering::AcqRel) {
+            match &mut *self.listener.lock() {
+                Listener::Thread(waker) => waker.wake(),
+                Listener::Timer(alarm) => alarm.ring(),
+                Listener::None => {}
+            }
         }
+    }
+
+    fn is_asked(&self) -> bool {
+        self.asked.load(Ordering::Acquire)
     }
 
     fn take(&self) -> bool {
@@ -52,52 +73,98 @@ impl Signal {
     }
 }
 
-/// The running worker thread.
 pub(crate) struct Worker {
-    thread: Mutex<Option<Thread>>,
-    id: thread::Id,
-    /// Has a permit in use until the thread is about to end.
+    state: Mutex<State>,
+    /// Has a permit in use for each thread, until that is about to end.
     running: Arc<Queue<()>>,
+}
+
+struct State {
+    /// `None` once the pool is closed.
+    open: Option<(Arc<PoolInner>, Arc<Timer>)>,
+    /// The last thread, which may have ended.
+    thread: Option<Thread>,
 }
 
 impl Worker {
     /// Starts the worker, which ends when the pool closes.
-    pub(crate) fn start(inner: Arc<PoolInner>) -> Result<Self> {
-        let running = Arc::new(Queue::new(1));
-        // Created here, where the lack of a file descriptor can still be returned as an error.
-        let waker = Waker::for_thread()?;
-        let work = {
-            let running = RunningThread::enter(&running);
-            move || {
-                // Dropped last, even if a function of the user panics.
-                let _running = running;
-                Arc::clone(&waker).adopt();
-                while catch_unwind(AssertUnwindSafe(|| run(&inner, &inner.closing, &waker)))
-                    .is_err()
-                {
-                    inner.counters.refreshed(false);
-                    // The panic hook has reported it; the pool goes on.
-                    let stop = &inner.closing;
-                    let _running = stop.enter();
-                    let pause = Call::within(Deadline::after(REFRESH_RETRY), Some(stop));
-                    while pause.wait(&waker).is_ok() {}
-                    if stop.is_cancelled() {
-                        break;
-                    }
-                }
-                *inner.signal.waker.lock() = None;
-                drop(inner);
-            }
-        };
-        let thread = thread::start("quorate-worker", work).map_err(|error| {
+    pub(crate) fn start(inner: Arc<PoolInner>) -> Result<Arc<Self>> {
+        let worker = Arc::new(Worker {
+            state: Mutex::new(State {
+                open: Some((inner, Timer::shared()?)),
+                thread: None,
+            }),
+            running: Arc::new(Queue::new(u32::MAX)),
+        });
+        worker.resume(Schedule::new()).map_err(|error| {
             Error::new(ErrorKind::Internal, "the pool's thread cannot be started")
                 .with_source(error)
         })?;
-        Ok(Worker {
-            id: thread.id(),
-            thread: Mutex::new(Some(thread)),
-            running,
-        })
+        Ok(worker)
+    }
+
+    /// Starts a thread for the worker, unless the pool is closed.
+    fn resume(self: &Arc<Self>, schedule: Schedule) -> io::Result<()> {
+        let mut state = self.state.lock();
+        let Some((inner, _)) = &state.open else {
+            return Ok(());
+        };
+        let (worker, inner) = (Arc::clone(self), Arc::clone(inner));
+        let counters = Arc::clone(&inner.counters);
+        let (running, before) = (RunningThread::enter(&self.running), state.thread.take());
+        let work = move || {
+            // Dropped last, even if a function of the user panics.
+            let _running = running;
+            if let Some(before) = before {
+                // It is about to end. The panic hook has reported any panic.
+                let _ = before.join();
+            }
+            worker.work(&inner, schedule);
+            drop(inner);
+        };
+        let started = thread::start("quorate-worker", work);
+        state.thread = Some(started.inspect_err(|_| counters.refreshed(false))?);
+        Ok(())
+    }
+
+    /// Works until the pool closes, or nothing is due soon.
+    fn work(self: &Arc<Self>, inner: &Arc<PoolInner>, mut schedule: Schedule) {
+        let (stop, waker) = (&inner.closing, Waker::current());
+        let _running = stop.enter();
+        *inner.signal.listener.lock() = Listener::Thread(Arc::clone(&waker));
+        while !stop.is_cancelled() {
+            if catch_unwind(AssertUnwindSafe(|| schedule.run(inner, &waker))).is_err() {
+                inner.counters.refreshed(false);
+                // The panic hook has reported it; the pool goes on.
+                let pause = Call::within(Deadline::after(REFRESH_RETRY), Some(stop));
+                while pause.wait(&waker).is_ok() {}
+                schedule = Schedule::new();
+            }
+            let due = schedule.next();
+            if due.remaining().is_none_or(|left| left > LINGER) && self.suspend(schedule) {
+                return;
+            }
+            let call = Call::within(due, Some(stop));
+            while !inner.signal.is_asked() && call.wait(&waker).is_ok() {}
+        }
+        *inner.signal.listener.lock() = Listener::None;
+    }
+
+    /// Leaves the waiting to the timer. Returns false if a request has come, or the pool is closed.
+    fn suspend(self: &Arc<Self>, schedule: Schedule) -> bool {
+        let state = self.state.lock();
+        let Some((inner, timer)) = &state.open else {
+            return false;
+        };
+        // A request that comes after this check finds the alarm.
+        let mut listener = inner.signal.listener.lock();
+        if inner.signal.is_asked() {
+            return false;
+        }
+        let worker = Arc::clone(self);
+        let resume = move || worker.resume(schedule).is_ok();
+        *listener = Listener::Timer(timer.set(schedule.next(), resume));
+        true
     }
 
     /// Waits for the worker of a closed pool to end. Returns false if it has not ended by `deadline`, which
@@ -106,12 +173,19 @@ impl Worker {
     /// Returns false at once if it is called on the worker itself, by a function of the user that closes or
     /// drops the pool: the worker ends when that function has returned.
     pub(crate) fn wait(&self, deadline: Deadline) -> bool {
-        if thread::current() == self.id || !self.running.wait_empty(deadline) {
+        let (open, id) = {
+            let mut state = self.state.lock();
+            (state.open.take(), state.thread.as_ref().map(Thread::id))
+        };
+        if let Some((inner, _timer)) = open {
+            *inner.signal.listener.lock() = Listener::None;
+        }
+        if id == Some(thread::current()) || !self.running.wait_empty(deadline) {
             return false;
         }
         // The thread is about to end. Another caller of `wait` blocks on this lock until it has.
-        let mut thread = self.thread.lock();
-        if let Some(thread) = thread.take() {
+        let mut state = self.state.lock();
+        if let Some(thread) = state.thread.take() {
             // The panic hook has reported any panic of the worker.
             let _ = thread.join();
         }
@@ -119,43 +193,60 @@ impl Worker {
     }
 }
 
-fn run(inner: &Arc<PoolInner>, stop: &CancelHandle, waker: &Arc<Waker>) {
-    *inner.signal.waker.lock() = Some(Arc::clone(waker));
-    let logger = &inner.config.logger;
-    let _running = stop.enter();
-    let mut next_refresh = Deadline::after(Duration::ZERO);
-    let mut next_check = Deadline::after(Duration::ZERO);
-    let mut next_probe = Deadline::NONE;
-    let mut failing = false;
-    loop {
-        if stop.is_cancelled() {
-            return;
+/// When each kind of work is due.
+#[derive(Clone, Copy)]
+struct Schedule {
+    refresh: Deadline,
+    check: Deadline,
+    probe: Deadline,
+    /// Whether the last read of the topology has failed.
+    is_failing: bool,
+}
+
+impl Schedule {
+    fn new() -> Self {
+        Schedule {
+            refresh: Deadline::after(Duration::ZERO),
+            check: Deadline::after(Duration::ZERO),
+            probe: Deadline::NONE,
+            is_failing: false,
         }
+    }
+
+    fn next(&self) -> Deadline {
+        self.refresh.min(self.check).min(self.probe)
+    }
+
+    /// Does the work that is due or asked for.
+    fn run(&mut self, inner: &Arc<PoolInner>, waker: &Waker) {
+        let (stop, logger) = (&inner.closing, &inner.config.logger);
         let asked = inner.signal.take();
         let call = Call::within(Deadline::after(REFRESH_TIMEOUT), Some(stop));
-        if asked || next_refresh.has_passed() {
+        if asked || self.refresh.has_passed() {
             let refreshed = inner.refresh(&call);
             if stop.is_cancelled() {
                 return;
             }
             inner.counters.refreshed(refreshed.is_ok());
             match &refreshed {
-                Ok(()) if failing => logger.info(format_args!("the topology can be read again")),
-                Err(error) if !failing => {
+                Ok(()) if self.is_failing => {
+                    logger.info(format_args!("the topology can be read again"))
+                }
+                Err(error) if !self.is_failing => {
                     logger.warn(format_args!("the topology cannot be read: {error}"))
                 }
                 _ => {}
             }
-            failing = refreshed.is_err();
+            self.is_failing = refreshed.is_err();
             let interval = inner.config.refresh_interval;
-            next_refresh = Deadline::after(if failing {
+            self.refresh = Deadline::after(if self.is_failing {
                 interval.min(REFRESH_RETRY)
             } else {
                 interval
             });
-            next_check = Deadline::after(Duration::ZERO);
+            self.check = Deadline::after(Duration::ZERO);
         }
-        if next_check.has_passed() {
+        if self.check.has_passed() {
             if let Err(error) = inner.tidy(&call)
                 && !stop.is_cancelled()
             {
@@ -163,28 +254,22 @@ fn run(inner: &Arc<PoolInner>, stop: &CancelHandle, waker: &Arc<Waker>) {
                     "the minimum number of connections cannot be kept open: {error}"
                 ));
             }
-            next_check = Deadline::after(inner.config.pool.health_check_period);
+            self.check = Deadline::after(inner.config.pool.health_check_period);
         }
-        let is_due = next_probe.has_passed();
+        let is_due = self.probe.has_passed();
         if is_due {
             inner.probe(&call);
         }
         if !inner.cluster.has_suspects() {
-            next_probe = Deadline::NONE;
-        } else if is_due || next_probe == Deadline::NONE {
+            self.probe = Deadline::NONE;
+        } else if is_due || self.probe == Deadline::NONE {
             // Not restarted in each iteration, since the topology may be read more often.
-            next_probe = Deadline::after(PROBE_PERIOD);
+            self.probe = Deadline::after(PROBE_PERIOD);
         }
         if asked {
             // Many errors at once cause one read.
             let call = call.at_most(Deadline::after(REFRESH_PAUSE));
             while call.wait(waker).is_ok() {}
-        }
-        let call = Call::within(next_refresh.min(next_check).min(next_probe), Some(stop));
-        while !inner.signal.asked.load(Ordering::Acquire) {
-            if call.wait(waker).is_err() {
-                break;
-            }
         }
     }
 }

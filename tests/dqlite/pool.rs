@@ -408,6 +408,37 @@ fn a_close_leaves_no_descriptor_and_no_thread() {
 }
 
 #[test]
+fn idle_pools_have_no_threads_and_still_do_their_work() {
+    if !run_alone("idle_pools_have_no_threads_and_still_do_their_work") {
+        return;
+    }
+    let cluster = Cluster::start(1);
+    let open = |options: &str| {
+        Pool::open(&format!("dqlite://{}/test?{options}", cluster.address(0))).unwrap()
+    };
+    let idle: Vec<_> = (0..20).map(|_| open("refresh_interval=1h")).collect();
+    idle.iter().for_each(|pool| pool.ping().unwrap());
+    let only_the_timer = || (threads() == ["quorate-timer\n"]).then_some(());
+    wait_for("one thread is left", SOON, only_the_timer);
+
+    let refreshing = open("refresh_interval=200ms");
+    wait_for("the topology is read again", SOON, || {
+        (refreshing.stats().refreshes >= 3).then_some(())
+    });
+    drop(refreshing);
+    let renewing = open(
+        "refresh_interval=1h&pool_health_check_period=200ms&pool_min_conns=1&pool_max_conn_lifetime=1ms&pool_max_conn_lifetime_jitter=0",
+    );
+    wait_for("old connections are replaced", SOON, || {
+        (renewing.stats().lifetime_closes >= 2).then_some(())
+    });
+    drop(renewing);
+    wait_for("one thread is left again", SOON, only_the_timer);
+    drop(idle);
+    wait_for("none is left", SOON, || threads().is_empty().then_some(()));
+}
+
+#[test]
 #[allow(unsafe_code)]
 fn a_forked_child_gets_errors_and_does_not_disturb_the_parent() {
     if !run_alone("a_forked_child_gets_errors_and_does_not_disturb_the_parent") {
