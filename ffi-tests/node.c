@@ -18,6 +18,8 @@ int main(void)
     const char *host = strstr(url(), "//") + 2;
     snprintf(address, sizeof address, "%.*s:9300", (int)(strchr(host, ':') - host), host);
     snprintf(own_url, sizeof own_url, "dqlite://%s/own", address);
+    OK(quorate_node_sqlite_version(&version, &error));
+    CHECK(version / 1000000 == 3);
     OK(quorate_node_library_version(&version, &error));
     OK(quorate_node_generate_id(TEXT(address), &id, &error));
     CHECK(version >= 1000000 && id != 0);

@@ -63,6 +63,12 @@ static void valid_event(void *user_data, const quorate_event *event)
     (void)user_data, (void)event;
 }
 
+static int32_t valid_verify(void *user_data, const char *name, size_t len, const quorate_bytes *chain, size_t count)
+{
+    (void)user_data, (void)name, (void)len, (void)chain, (void)count;
+    return 1;
+}
+
 static void valid_notice(void *user_data, int32_t level, const quorate_error *notice)
 {
     (void)user_data, (void)level, (void)notice;

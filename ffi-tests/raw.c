@@ -47,6 +47,32 @@ static void rows_are_the_servers_bytes(quorate_pool *pool)
     quorate_rows_free(rows);
 }
 
+static void the_caller_chooses_the_formats(void)
+{
+    /* An interval, whose binary form the library does not know. */
+    const uint32_t types[] = {1186};
+    quorate_config *config = NULL;
+    quorate_pool *pool = NULL;
+    quorate_rows *rows = NULL;
+    quorate_raw_column column;
+
+    OK(quorate_config_new(TEXT(url()), &config, &error));
+    if (is_dqlite()) {
+        EXPECT(UNSUPPORTED, quorate_config_set_binary_types(config, types, 1, &error));
+    } else {
+        OK(quorate_config_set_binary_types(config, types, 1, &error));
+        OK(quorate_pool_open_config(config, &pool, &error));
+        OK(quorate_pool_query(pool, TEXT("SELECT 1, INTERVAL '1 day'"), NULL, 0, DEFAULT, &rows, &error));
+        for (size_t i = 0; i < 2; i++) {
+            OK(quorate_rows_raw_column(rows, i, &column, &error));
+            CHECK(column.is_binary == (i == 1));
+        }
+    }
+    quorate_rows_free(rows);
+    quorate_pool_free(pool);
+    quorate_config_free(config);
+}
+
 static void a_connection_has_the_last_command_tag(quorate_pool *pool)
 {
     quorate_connection *connection = NULL;
@@ -97,6 +123,7 @@ int main(void)
     exec_sql(pool, "CREATE TABLE c_raw (id INTEGER PRIMARY KEY, name TEXT)");
     exec_sql(pool, "INSERT INTO c_raw VALUES (1, 'a'), (2, '')");
     rows_are_the_servers_bytes(pool);
+    the_caller_chooses_the_formats();
     a_connection_has_the_last_command_tag(pool);
     a_batch_stops_at_its_first_error(pool);
     quorate_pool_free(pool);

@@ -1227,6 +1227,18 @@ typedef int32_t (*quorate_credentials_fn)(void *user_data,
                                           const struct quorate_credentials *credentials);
 
 /**
+ * Returns 1 to accept a server, and 0 to refuse it. `chain` has its `count` certificates in DER, its own first. `name` is
+ * the option `sslservername`, or else the host.
+ *
+ * Called during each handshake, by several threads at once. It must make no call that uses a connection.
+ */
+typedef int32_t (*quorate_verify_fn)(void *user_data,
+                                     const char *name,
+                                     size_t name_len,
+                                     const struct quorate_bytes *chain,
+                                     size_t count);
+
+/**
  * A point in time.
  */
 typedef struct quorate_timestamp {
@@ -1501,7 +1513,7 @@ typedef struct quorate_value_buffer {
  */
 typedef struct quorate_raw_column {
     /**
-     * The number of its type, as `QUORATE_COLUMN_DETAIL_TYPE_NUMBER`.
+     * The `oid` of its type. An array of a domain has its own.
      */
     uint32_t type_number;
     /**
@@ -2341,6 +2353,40 @@ quorate_status quorate_config_set_credentials(const struct quorate_config *confi
                                               void *user_data,
                                               quorate_destroy_fn destroy,
                                               struct quorate_error **out_error);
+
+/* ===============================================
+ * TLS for a host that has certificates of its own
+ * ===============================================
+ *
+ * The options `sslrootcert`, `sslcert` and `sslkey` name files. These functions are for a binding whose language keeps
+ * certificates in memory, and has its own rules to verify them.
+ */
+
+/**
+ * Sets a callback that has to accept the certificates of each server, besides what `sslmode` and `sslrootcert` ask for. The
+ * library verifies that the server has the key. A pool does not open with it and `sslmode` `allow` or `prefer`. `user_data`
+ * and `destroy` may be NULL.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_config_set_tls_verifier(const struct quorate_config *config,
+                                               quorate_verify_fn verify,
+                                               void *user_data,
+                                               quorate_destroy_fn destroy,
+                                               struct quorate_error **out_error);
+
+/**
+ * Sets the client's chain of certificates and its key, both in PEM, in place of the files `sslcert` and `sslkey`. They are
+ * checked when a pool is opened.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_config_set_tls_identity(const struct quorate_config *config,
+                                               const char *chain,
+                                               size_t chain_len,
+                                               const char *key,
+                                               size_t key_len,
+                                               struct quorate_error **out_error);
 
 /* =====
  * Pools
@@ -3720,6 +3766,18 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
  */
 
 /**
+ * Sets the numbers of the types whose binary form the caller can decode. PostgreSQL is then asked for these in binary, and
+ * for all others as text. Without this call, the formats are those that the library decodes best, and so they are on
+ * Picodata. Functions that decode a value return a blob for a listed type that the library does not know.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_config_set_binary_types(const struct quorate_config *config,
+                                               const uint32_t *types,
+                                               size_t types_len,
+                                               struct quorate_error **out_error);
+
+/**
  * Gets what the server has said about a column.
  *
  * Since 0.2.0.
@@ -5067,6 +5125,14 @@ quorate_status quorate_node_last_entry(const char *directory,
  */
 quorate_status quorate_node_library_version(uint32_t *out_version,
                                             struct quorate_error **out_error);
+
+/**
+ * Gets the version of the SQLite with which nodes run statements, as a number of the same form.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_node_sqlite_version(uint32_t *out_version,
+                                           struct quorate_error **out_error);
 
 /* ====
  * Apps

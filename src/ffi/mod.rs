@@ -82,6 +82,7 @@ mod sharding;
 mod sql;
 mod statement;
 mod steps;
+mod tls;
 mod transaction;
 mod value;
 mod version;

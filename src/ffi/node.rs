@@ -8,7 +8,7 @@
 use std::ffi::{c_char, c_void};
 
 use crate::embedded::node::{
-    Node, NodeBuilder, generate_id, last_entry, library_version, reconfigure,
+    Node, NodeBuilder, generate_id, last_entry, library_version, reconfigure, sqlite_version,
 };
 use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
@@ -326,5 +326,18 @@ pub unsafe extern "C" fn quorate_node_library_version(
     boundary(out_error, Out(out_version, "out_version"), || {
         let (major, minor, release) = library_version()?;
         Ok(major * 1_000_000 + minor * 1_000 + release)
+    })
+}
+
+/// Gets the version of the SQLite with which nodes run statements, as a number of the same form.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_node_sqlite_version(
+    out_version: *mut u32,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_version, "out_version"), || {
+        let parts = sqlite_version()?.split('.').take(3);
+        let parts = parts.map_while(|part| part.parse::<u32>().ok());
+        Ok(parts.fold(0, |number, part| number * 1_000 + part))
     })
 }

@@ -5,16 +5,18 @@
 
 use std::ffi::c_char;
 
+use crate::config::Database;
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Result};
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::bulk::{quorate_value_buffer, too_small};
+use crate::ffi::config::quorate_config;
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::status::{Failure, quorate_status};
 use crate::ffi::value::quorate_value;
-use crate::ffi::view::slice_mut;
+use crate::ffi::view::{slice, slice_mut};
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::value::ValueRef;
 use crate::value::row::ColumnIndex;
@@ -23,7 +25,7 @@ use crate::value::row::ColumnIndex;
 #[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
 pub struct quorate_raw_column {
-    /// The number of its type, as `QUORATE_COLUMN_DETAIL_TYPE_NUMBER`.
+    /// The `oid` of its type. An array of a domain has its own.
     pub type_number: u32,
     /// The modifier of its type; -1 if there is none.
     pub type_modifier: i32,
@@ -62,6 +64,27 @@ impl quorate_command_tag {
     }
 }
 
+/// Sets the numbers of the types whose binary form the caller can decode. PostgreSQL is then asked for these in binary, and
+/// for all others as text. Without this call, the formats are those that the library decodes best, and so they are on
+/// Picodata. Functions that decode a value return a blob for a listed type that the library does not know.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_set_binary_types(
+    config: *const quorate_config,
+    types: *const u32,
+    types_len: usize,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let types = slice(types, types_len, "types")?;
+        let mut config = borrow(config, "config")?.config.lock();
+        if config.database == Database::Dqlite {
+            return Err(without_postgres_protocol().into());
+        }
+        config.postgres.binary_types = Some(types.into());
+        Ok(())
+    })
+}
+
 /// Gets what the server has said about a column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_raw_column(
@@ -76,7 +99,7 @@ pub unsafe extern "C" fn quorate_rows_raw_column(
         let known = columns.server_type(column);
         let known = known.ok_or_else(without_postgres_protocol)?;
         Ok(quorate_raw_column {
-            type_number: known.base_number,
+            type_number: known.number,
             type_modifier: known.sent.modifier,
             table_number: known.sent.table,
             table_column: known.sent.table_column,

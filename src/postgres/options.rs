@@ -61,6 +61,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) reads_topology: bool,
     /// The placeholder style of SQL texts.
     pub(crate) placeholders: Placeholders,
+    /// The types whose binary form a caller knows that decodes values itself.
+    pub(crate) binary_types: Option<Arc<[u32]>>,
     /// The number of prepared statements that a session keeps.
     pub(crate) statement_cache: usize,
     /// What is known of the texts that the pool has run.
@@ -120,6 +122,7 @@ impl ConnectOptions {
             has_several_hosts: false,
             reads_topology: false,
             placeholders: Placeholders::Native,
+            binary_types: None,
             statement_cache: 128,
             texts: Arc::new(Texts::new(Dialect::Postgres)),
             observer: None,

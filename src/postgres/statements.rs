@@ -13,6 +13,7 @@ use crate::postgres::channel::Requests;
 use crate::postgres::kind::Kind;
 use crate::postgres::message::{Described, SYNC_SIZE, Template};
 use crate::postgres::narrow_params::NarrowParams;
+use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
@@ -110,13 +111,15 @@ impl RowShape {
     }
 }
 
-/// Returns how to decode the values of a column, and the format code to request for them: binary if this library
-/// knows the binary form, else text.
-fn asked_for(kind: &Type, server: Server) -> (Form, i16) {
-    match Form::of(kind) {
-        Some(form) if !is_decimal_text(kind, server) => (form, BINARY),
-        _ => (Form::of_text(kind), TEXT),
-    }
+/// Returns how to decode the values of a column, and the format code to request for them: binary if the side that
+/// decodes them knows the binary form, else text. That is this library, unless a caller has listed its `binary_types`.
+fn asked_for(kind: &Type, server: Server, binary_types: Option<&[u32]>) -> (Form, i16) {
+    let form = match binary_types.filter(|_| server == Server::Postgres) {
+        Some(types) if types.contains(&kind.oid()) => Form::of(kind).or(Some(Form::Blob)),
+        Some(_) => None,
+        None => Form::of(kind).filter(|_| !is_decimal_text(kind, server)),
+    };
+    form.map_or_else(|| (Form::of_text(kind), TEXT), |form| (form, BINARY))
 }
 
 /// Returns the format code to request for the columns of a text that was not described yet. PostgreSQL returns a
@@ -173,11 +176,12 @@ impl Prepared {
         asked: ToDescribe<'_>,
         params: Box<[Type]>,
         columns: Vec<(Described, Type)>,
-        server: Server,
+        options: &ConnectOptions,
     ) -> Result<Self> {
+        let server = options.server;
         let mut formats = Vec::with_capacity(columns.len());
         let shape = columns.into_iter().map(|(column, kind)| {
-            let (form, format) = asked_for(&kind, server);
+            let (form, format) = asked_for(&kind, server, options.binary_types.as_deref());
             formats.push(format);
             (column, kind, form)
         });

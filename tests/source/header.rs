@@ -12,6 +12,7 @@ const SOURCES: &[&str] = &[
     "error",
     "config",
     "credentials",
+    "tls",
     "pool",
     "connection",
     "sharding",
@@ -415,6 +416,14 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "would end the callbacks of the other thread: revoke.c",
     ),
     (
+        "quorate_config_set_binary_types",
+        "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_config_set_tls_",
+        "needs a server with TLS: bindings/go/compat",
+    ),
+    (
         "quorate_rows_raw_column",
         "the model knows no command tags and no bytes of the server: raw.c",
     ),
@@ -485,6 +494,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     ),
     (
         "quorate_node_generate_id",
+        "opens libdqlite, which stays: node.c",
+    ),
+    (
+        "quorate_node_sqlite_version",
         "opens libdqlite, which stays: node.c",
     ),
     (

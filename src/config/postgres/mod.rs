@@ -309,6 +309,8 @@ pub(crate) struct PostgresConfig {
     pub(crate) has_own_types: bool,
     /// Addresses of `hostaddr`, each with its name of `host`.
     pub(crate) host_names: Vec<(String, String)>,
+    /// The types whose binary form a caller knows that decodes values itself.
+    pub(crate) binary_types: Option<Arc<[u32]>>,
     /// Whether statements are sent to the master of their bucket, if the server reports it.
     pub(crate) sharding: bool,
     /// How long the bucket maps of all instances must be the same before statements are routed by them.
@@ -351,6 +353,7 @@ impl Default for PostgresConfig {
             crash_guard: true,
             has_own_types: false,
             host_names: Vec::new(),
+            binary_types: None,
             sharding: true,
             sharding_delay: Duration::from_secs(15),
             rows_in_flight: 256,
@@ -404,6 +407,7 @@ impl PostgresConfig {
     /// Returns the TLS options with libpq's rules for the files in the home directory and for certificates.
     pub(crate) fn tls(&self, given: &TlsConfig) -> TlsConfig {
         let mut tls = given.clone();
+        tls.forget_empty_paths();
         tls.follows_libpq = true;
         tls.host_names.clone_from(&self.host_names);
         // No certificate names the directory of a socket.

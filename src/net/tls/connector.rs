@@ -109,8 +109,15 @@ fn config_error(text: impl Into<String>) -> Error {
 }
 
 fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
+    if options.check.is_some() && options.mode().is_up_to_server() {
+        return Err(config_error(format!(
+            "a verifier has no effect with sslmode `{}`, which allows plain text: use `require`",
+            options.mode()
+        )));
+    }
     let verifier = ServerVerifier {
         trust: trust(options)?,
+        check: options.check.clone(),
         check_name: options.mode() == TlsMode::VerifyFull,
         // No public CA vouches for a common name.
         accepts_common_name: options.follows_libpq && !matches!(options.roots, Roots::System),

@@ -121,6 +121,9 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
         CertificateError::NotValidForName => format!(
             "the peer's certificate is not for `{name}`: set the tls server name to one of its names"
         ),
+        CertificateError::ApplicationVerificationFailure => {
+            "the program's verifier refuses the peer's certificate".to_owned()
+        }
         CertificateError::UnknownIssuer => {
             "the peer's certificate has an unknown issuer: set the ca (sslrootcert) to the certificate that \
              signed it, and have the peer send its intermediate certificates"

@@ -37,6 +37,7 @@ pub(crate) use crate::net::tls::failure::is_own_limit;
 use crate::net::tls::pem::Source;
 pub(crate) use crate::net::tls::revocation::RevocationFiles;
 pub(crate) use crate::net::tls::session::{TlsRead, TlsSession};
+pub(crate) use crate::net::tls::verifier::PeerCheck;
 
 /// Whether a connection is encrypted and how the peer is verified: libpq's `sslmode`.
 ///
@@ -172,6 +173,7 @@ pub struct TlsConfig {
     pub(crate) revocation: RevocationFiles,
     /// The protocol that the peer must agree to speak (ALPN).
     pub(crate) protocol: Option<&'static str>,
+    pub(crate) check: Option<PeerCheck>,
 }
 
 impl TlsConfig {
@@ -191,6 +193,18 @@ impl TlsConfig {
             follows_libpq: false,
             revocation: RevocationFiles::default(),
             protocol: None,
+            check: None,
+        }
+    }
+
+    /// Forgets the files whose paths are empty, with which a program overrides the environment. Without a verifier of the
+    /// program, the CA stays: a path that is empty by mistake must not turn the verification off.
+    pub(crate) fn forget_empty_paths(&mut self) {
+        let is_empty = |path: Option<&Path>| path.is_some_and(|path| path.as_os_str().is_empty());
+        self.cert.take_if(|source| is_empty(source.path()));
+        self.key.take_if(|source| is_empty(source.path()));
+        if self.check.is_some() && is_empty(self.ca_path()) {
+            self.roots = Roots::Unset;
         }
     }
 
@@ -285,7 +299,7 @@ impl TlsConfig {
     /// Reports whether a mode was chosen that verifies with a CA, and none is set.
     pub(crate) fn lacks_ca(&self) -> bool {
         let verifies = self.mode.is_some_and(TlsMode::is_always_encrypted);
-        verifies && matches!(self.roots, Roots::Unset)
+        verifies && matches!(self.roots, Roots::Unset) && self.check.is_none()
     }
 
     /// Returns the value of `sslrootcert`, or `None` if it is not set or was replaced by PEM text.

@@ -1,5 +1,8 @@
 //! Verifies the peer: the chain and the name of its certificate, and that it holds the key.
 
+use std::fmt;
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;
 use rustls::crypto::verify_tls13_signature_with_raw_key;
@@ -21,21 +24,39 @@ use crate::net::tls::fitness::Purpose;
 /// Ed448, and RSA with a key that is only for PSS (RFC 8446, section 4.2.3). This library cannot verify them.
 const UNVERIFIED_SCHEMES: [u16; 4] = [0x0808, 0x0809, 0x080a, 0x080b];
 
+/// Reports whether a server is accepted, given the name that is asked for and its certificates.
+type Accepts = dyn Fn(&str, &[&[u8]]) -> bool + Send + Sync;
+
+/// A function of the program that has to accept each server.
+#[derive(Clone)]
+pub(crate) struct PeerCheck(pub(crate) Arc<Accepts>);
+
+impl fmt::Debug for PeerCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PeerCheck")
+    }
+}
+
 /// Verifies a server as the mode requires.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
-    /// If `None`, any certificate is accepted.
+    /// Without this and `check`, any certificate is accepted.
     pub(super) trust: Option<Trust>,
+    pub(super) check: Option<PeerCheck>,
     pub(super) check_name: bool,
     pub(super) accepts_common_name: bool,
 }
 
 impl ServerVerifier {
+    fn accepts_any(&self) -> bool {
+        self.trust.is_none() && self.check.is_none()
+    }
+
     /// Reports whether the signature of the handshake is not verified: any certificate is accepted, and its key is of a kind that
     /// this library lacks. An attacker gains nothing by that, who could present a certificate of their own. Such a session has no
     /// channel binding.
     fn skips(&self, certificate: &[u8]) -> bool {
-        self.trust.is_none() && PublicKey::of(certificate).is_some_and(|key| !key.is_supported())
+        self.accepts_any() && PublicKey::of(certificate).is_some_and(|key| !key.is_supported())
     }
 }
 
@@ -48,6 +69,13 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if let Some(PeerCheck(accepts)) = &self.check {
+            let chain = [end_entity].into_iter().chain(intermediates);
+            let chain: Vec<&[u8]> = chain.map(AsRef::as_ref).collect();
+            if !accepts(&name.to_str(), &chain) {
+                return Err(CertificateError::ApplicationVerificationFailure.into());
+            }
+        }
         let Some(trust) = &self.trust else {
             return Ok(ServerCertVerified::assertion());
         };
@@ -90,7 +118,7 @@ impl ServerCertVerifier for ServerVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         let mut schemes = SIGNATURES.supported_schemes();
-        if self.trust.is_none() {
+        if self.accepts_any() {
             schemes.extend(UNVERIFIED_SCHEMES.map(SignatureScheme::from));
         }
         schemes

@@ -115,6 +115,7 @@ impl Login {
                 has_several_hosts: config.hosts.len() > 1,
                 reads_topology: own.topology,
                 placeholders: config.placeholders,
+                binary_types: own.binary_types.clone(),
                 statement_cache: config.statement_cache,
                 observer,
                 reset: Arc::new(ResetRule::new(config)),

@@ -80,7 +80,7 @@ impl GatheredInserts for PostgresSession {
             typing: Typing::default(),
         };
         let types = rows.iter().flat_map(|_| plan.types.iter().cloned());
-        let prepared = Prepared::new(asked, types.collect(), Vec::new(), self.options.server)?;
+        let prepared = Prepared::new(asked, types.collect(), Vec::new(), &self.options)?;
         let values = rows.iter().filter_map(|row| plan.rows.get(*row));
         let values: Vec<_> = values.flatten().map(Value::as_ref).collect();
         let params = StatementParams::Values(ParamsRef::Positional(&values));

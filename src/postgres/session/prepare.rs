@@ -210,7 +210,7 @@ impl PostgresSession {
             let kind = self.type_of(column.oid);
             (column, kind)
         });
-        let mut prepared = Prepared::new(asked, params, columns.collect(), self.options.server)?;
+        let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
         let prepared = Arc::new(prepared);
         if is_named {

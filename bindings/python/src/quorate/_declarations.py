@@ -402,6 +402,9 @@ BalanceFn = CFUNCTYPE(c_size_t, c_void_p, POINTER(Candidate), c_size_t)
 CredentialsFn = CFUNCTYPE(c_int32, c_void_p, POINTER(Credentials))
 
 
+VerifyFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, c_size_t, POINTER(Bytes), c_size_t)
+
+
 TransactionFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, POINTER(c_void_p))
 
 
@@ -458,6 +461,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_config_set_event": (c_int32, [c_void_p, EventFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_balance": (c_int32, [c_void_p, BalanceFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_credentials": (c_int32, [c_void_p, CredentialsFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_config_set_tls_verifier": (c_int32, [c_void_p, VerifyFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
+    "quorate_config_set_tls_identity": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
     "quorate_pool_open": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_open_config": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
@@ -576,6 +581,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_pool_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_transaction_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_config_set_binary_types": (c_int32, [c_void_p, POINTER(c_uint32), c_size_t, POINTER(c_void_p)]),
     "quorate_rows_raw_column": (c_int32, [c_void_p, c_size_t, POINTER(RawColumn), POINTER(c_void_p)]),
     "quorate_rows_fetch_raw": (c_int32, [c_void_p, c_size_t, POINTER(ValueBuffer), POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
@@ -688,6 +694,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_node_reconfigure": (c_int32, [c_char_p, c_size_t, c_void_p, POINTER(c_void_p)]),
     "quorate_node_last_entry": (c_int32, [c_char_p, c_size_t, POINTER(c_uint64), POINTER(c_uint64), POINTER(c_void_p)]),
     "quorate_node_library_version": (c_int32, [POINTER(c_uint32), POINTER(c_void_p)]),
+    "quorate_node_sqlite_version": (c_int32, [POINTER(c_uint32), POINTER(c_void_p)]),
     "quorate_app_config_new": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_app_config_set": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
     "quorate_app_config_set_dial": (c_int32, [c_void_p, DialFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
