@@ -3,10 +3,12 @@
 #
 #     test-on-debian-13.sh [ARGUMENT OF THE TEST PROGRAM]...
 #
+# With DQLITE_FORK=cowsql in the environment, it takes libcowsql 1.15.8 and its libraft in place of libdqlite.
+#
 # It compiles nothing, and takes the programs that `make test-programs` has built. Copies of them get that libc's loader.
 set -eu
 cd "$(dirname "$0")/.."
-engine=$PWD/target/debian-13
+engine=$PWD/target/debian-13${DQLITE_FORK:+-$DQLITE_FORK}
 status=0
 scripts/debian-engine.sh trixie "$engine" || status=$?
 if [ $status = 3 ]; then
@@ -33,7 +35,8 @@ copy() {
 copy "$built/quorate" "$engine/programs/quorate"
 copy "$tests" "$engine/programs/deps/dqlite"
 unset QUORATE_PROGRAM CARGO_BIN_EXE_quorate
-export QUORATE_LIBDQLITE=$engine/lib/libdqlite.so.0
-# What 1.18.1 reports.
+export QUORATE_LIBDQLITE=$engine/lib/lib${DQLITE_FORK:-dqlite}.so.0
+# What 1.18.1 and cowsql 1.15.8 report.
 export QUORATE_TEST_ENGINE=1.18.0
+[ "${DQLITE_FORK:-}" != cowsql ] || QUORATE_TEST_ENGINE=1.15.6
 exec "$engine/programs/deps/dqlite" "$@"

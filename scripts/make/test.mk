@@ -99,6 +99,12 @@ test-debian-13: test-programs
 	@scripts/install-deps.sh engines
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh
 
+# Nodes on Debian's libcowsql.
+.PHONY: test-cowsql
+test-cowsql: test-programs
+	@scripts/install-deps.sh engines
+	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: abandoned:: failover:: values::
+
 # On Linux, what the library does on other systems (src/platform).
 test-portable portable-quick: export QUORATE_PORTABLE = calls
 test-portable: conformance

@@ -294,7 +294,7 @@ impl Functions {
     }
 }
 
-/// Returns the function `symbol` as a pointer of type `T`.
+/// Returns the function `symbol` as a pointer of type `T`. libcowsql, a fork of dqlite 1.15, has it under its own name.
 ///
 /// # Safety
 ///
@@ -304,7 +304,8 @@ unsafe fn required<T: Copy>(
     symbol: &str,
 ) -> Result<T, libloading::Error> {
     // SAFETY: the caller guarantees the type.
-    unsafe { library.get::<T>(symbol.as_bytes()).map(|found| *found) }
+    let get = |name: &str| unsafe { library.get::<T>(name.as_bytes()).map(|found| *found) };
+    get(symbol).or_else(|error| get(&symbol.replacen("dqlite", "cowsql", 1)).map_err(|_| error))
 }
 
 /// Returns the function `symbol`, if this version has it.

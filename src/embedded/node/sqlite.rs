@@ -14,6 +14,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::OnceLock;
 
 use crate::embedded::node::library::Library;
+use crate::embedded::node::patches::system::imports::imported;
 use crate::embedded::node::vfs::Vfs;
 
 /// `SQLITE_MUTEX_STATIC_MAIN`, which guards the list.
@@ -29,18 +30,18 @@ pub(super) struct Sqlite {
 }
 
 impl Sqlite {
-    /// Looks up the functions through libdqlite, which is linked with SQLite.
+    /// Looks up the functions that libdqlite calls.
     pub(super) fn look_up(library: &'static libloading::Library) -> Option<Sqlite> {
         // SAFETY: the types are those of `sqlite3.h`; the library is never unloaded.
         unsafe {
             let version: unsafe extern "C" fn() -> *const c_char =
-                *library.get(b"sqlite3_libversion\0").ok()?;
+                function(library, c"sqlite3_libversion")?;
             Some(Sqlite {
                 version: CStr::from_ptr(version()).to_str().ok()?,
-                find: *library.get(b"sqlite3_vfs_find\0").ok()?,
-                mutex: *library.get(b"sqlite3_mutex_alloc\0").ok()?,
-                enter: *library.get(b"sqlite3_mutex_enter\0").ok()?,
-                leave: *library.get(b"sqlite3_mutex_leave\0").ok()?,
+                find: function(library, c"sqlite3_vfs_find")?,
+                mutex: function(library, c"sqlite3_mutex_alloc")?,
+                enter: function(library, c"sqlite3_mutex_enter")?,
+                leave: function(library, c"sqlite3_mutex_leave")?,
             })
         }
     }
@@ -62,6 +63,22 @@ impl Sqlite {
     pub(super) fn release_lock(&self, number: c_int) {
         // SAFETY: as above.
         unsafe { (self.leave)((self.mutex)(number)) }
+    }
+}
+
+/// Returns a function of the SQLite that `library` uses. The engine keeps to its own. The dynamic linker gives any other
+/// libdqlite that of the program, if the program exports one.
+///
+/// # Safety
+///
+/// `T` must be the type of a pointer to that function.
+unsafe fn function<T: Copy>(library: &'static libloading::Library, name: &CStr) -> Option<T> {
+    // SAFETY: the caller guarantees the type, and the engine's function is not called.
+    unsafe {
+        match library.get::<*const ()>(b"quorate_engine_attach\0") {
+            Ok(_) => library.get(name.to_bytes_with_nul()).ok().map(|one| *one),
+            Err(_) => imported(library, name).ok(),
+        }
     }
 }
 

@@ -208,7 +208,7 @@ impl Object {
 /// # Safety
 ///
 /// `T` must be the type of a pointer to that function.
-pub(super) unsafe fn imported<T: Copy>(
+pub(crate) unsafe fn imported<T: Copy>(
     library: &'static libloading::Library,
     symbol: &CStr,
 ) -> io::Result<T> {

@@ -106,7 +106,8 @@ impl Installed {
             );
         }
         // SAFETY: the function is not called.
-        let function = unsafe { library.get::<*const ()>(b"dqlite_node_create\0") };
+        let get = |name: &[u8]| unsafe { library.get::<*const ()>(name) };
+        let function = get(b"dqlite_node_create\0").or_else(|_| get(b"cowsql_node_create\0"));
         let object = function.ok().and_then(|one| Object::at(one.addr()));
         let object = object.unwrap_or_default();
         let apply = |patch: &Patch, install: &dyn Fn() -> io::Result<()>| {

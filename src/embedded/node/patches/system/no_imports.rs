@@ -28,6 +28,6 @@ impl Object {
 /// # Safety
 ///
 /// It does nothing.
-pub(super) unsafe fn imported<T>(_: &'static libloading::Library, _symbol: &CStr) -> io::Result<T> {
+pub(crate) unsafe fn imported<T>(_: &'static libloading::Library, _symbol: &CStr) -> io::Result<T> {
     Err(io::ErrorKind::Unsupported.into())
 }
