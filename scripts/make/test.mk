@@ -103,7 +103,7 @@ test-debian-13: test-programs
 .PHONY: test-cowsql
 test-cowsql: test-programs
 	@scripts/install-deps.sh engines
-	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: abandoned:: failover:: values::
+	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: abandoned:: failover:: values:: functions::
 
 # On Linux, what the library does on other systems (src/platform).
 test-portable portable-quick: export QUORATE_PORTABLE = calls

@@ -10,7 +10,8 @@
 //! ended. So the forking thread takes these locks itself, for as long as the fork takes.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::io;
 use std::sync::OnceLock;
 
 use crate::embedded::node::library::Library;
@@ -35,13 +36,13 @@ impl Sqlite {
         // SAFETY: the types are those of `sqlite3.h`; the library is never unloaded.
         unsafe {
             let version: unsafe extern "C" fn() -> *const c_char =
-                function(library, c"sqlite3_libversion")?;
+                function(library, "sqlite3_libversion").ok()?;
             Some(Sqlite {
                 version: CStr::from_ptr(version()).to_str().ok()?,
-                find: function(library, c"sqlite3_vfs_find")?,
-                mutex: function(library, c"sqlite3_mutex_alloc")?,
-                enter: function(library, c"sqlite3_mutex_enter")?,
-                leave: function(library, c"sqlite3_mutex_leave")?,
+                find: function(library, "sqlite3_vfs_find").ok()?,
+                mutex: function(library, "sqlite3_mutex_alloc").ok()?,
+                enter: function(library, "sqlite3_mutex_enter").ok()?,
+                leave: function(library, "sqlite3_mutex_leave").ok()?,
             })
         }
     }
@@ -72,13 +73,17 @@ impl Sqlite {
 /// # Safety
 ///
 /// `T` must be the type of a pointer to that function.
-unsafe fn function<T: Copy>(library: &'static libloading::Library, name: &CStr) -> Option<T> {
+pub(super) unsafe fn function<T: Copy>(
+    library: &'static libloading::Library,
+    name: &str,
+) -> io::Result<T> {
     // SAFETY: the caller guarantees the type, and the engine's function is not called.
     unsafe {
-        match library.get::<*const ()>(b"quorate_engine_attach\0") {
-            Ok(_) => library.get(name.to_bytes_with_nul()).ok().map(|one| *one),
-            Err(_) => imported(library, name).ok(),
+        if library.get::<*const ()>(b"quorate_engine_attach").is_err() {
+            return imported(library, &CString::new(name)?);
         }
+        let found = library.get(name.as_bytes()).map_err(io::Error::other)?;
+        Ok(*found)
     }
 }
 

@@ -7,11 +7,12 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_uchar, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
-use std::{ptr, slice};
+use std::{io, ptr, slice};
 
 use crate::embedded::node::functions::aggregates::Aggregate;
 use crate::embedded::node::functions::table::{AGGREGATORS, Aggregator, Kind, SCALARS, Scalar};
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
+use crate::embedded::node::sqlite::function;
 use crate::embedded::node::vfs::Vfs;
 use crate::sql::{self, Dialect};
 
@@ -29,8 +30,8 @@ const VFS_POINTER: c_int = 27;
 /// In place of a destructor: SQLite copies the bytes.
 const TRANSIENT: isize = -1;
 
-/// How libdqlite begins the name of a node's file system (`src/config.c`).
-const OF_A_NODE: &[u8] = b"dqlite-";
+/// How libdqlite and libcowsql begin the name of a node's file system (`src/config.c`).
+const OF_A_NODE: [&[u8]; 2] = [b"dqlite-", b"cowsql-"];
 
 type Pointer = *mut c_void;
 type Step = unsafe extern "C" fn(Pointer, c_int, *mut Pointer);
@@ -47,11 +48,11 @@ macro_rules! interface {
         }
 
         impl Sqlite {
-            fn look_up(library: &'static libloading::Library) -> Result<Sqlite, libloading::Error> {
+            fn look_up(library: &'static libloading::Library) -> io::Result<Sqlite> {
                 // SAFETY: the types are those of `sqlite3.h`; the library is never unloaded.
                 unsafe {
                     Ok(Sqlite {
-                        $($name: *library.get(concat!("sqlite3_", stringify!($name)).as_bytes())?,)*
+                        $($name: function(library, concat!("sqlite3_", stringify!($name)))?,)*
                     })
                 }
             }
@@ -112,7 +113,8 @@ unsafe extern "C" fn on_open(db: Pointer, _message: Pointer, _routines: Pointer)
     let is_of_node = unsafe {
         (sqlite.file_control)(db, ptr::null(), VFS_POINTER, (&raw mut vfs).cast()) == OK
             && (vfs.as_ref())
-                .is_some_and(|vfs| CStr::from_ptr(vfs.name).to_bytes().starts_with(OF_A_NODE))
+                .map(|vfs| CStr::from_ptr(vfs.name).to_bytes())
+                .is_some_and(|name| OF_A_NODE.iter().any(|start| name.starts_with(start)))
     };
     if !is_of_node {
         return OK;
