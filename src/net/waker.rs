@@ -41,7 +41,7 @@ impl Waker {
         })
     }
 
-    /// Creates a waker for a thread that is about to be started.
+    /// Creates a waker for a thread that is about to be started, which must then [adopt](Waker::adopt) it.
     pub(crate) fn for_thread() -> Result<Arc<Self>> {
         let event = system::new_event().map_err(|error| {
             Error::new(
@@ -64,6 +64,11 @@ impl Waker {
             WakeSignal::Event(event) => Some(event),
             WakeSignal::Flag(_) => None,
         }
+    }
+
+    /// Makes this the waker of the calling thread.
+    pub(crate) fn adopt(self: Arc<Waker>) {
+        CURRENT.with_borrow_mut(|current| *current = Some(self));
     }
 
     /// Replaces the waker of the calling thread and returns the previous one, for a simulation, whose threads

@@ -81,17 +81,30 @@ pub(crate) struct Worker {
 
 struct State {
     /// `None` once the pool is closed.
-    open: Option<(Arc<PoolInner>, Arc<Timer>)>,
+    open: Option<Open>,
     /// The last thread, which may have ended.
     thread: Option<Thread>,
+}
+
+struct Open {
+    inner: Arc<PoolInner>,
+    timer: Arc<Timer>,
+    /// For each thread in turn.
+    waker: Arc<Waker>,
 }
 
 impl Worker {
     /// Starts the worker, which ends when the pool closes.
     pub(crate) fn start(inner: Arc<PoolInner>) -> Result<Arc<Self>> {
+        let open = Open {
+            inner,
+            // Created here, where the lack of a file descriptor can still be returned as an error.
+            waker: Waker::for_thread()?,
+            timer: Timer::shared()?,
+        };
         let worker = Arc::new(Worker {
             state: Mutex::new(State {
-                open: Some((inner, Timer::shared()?)),
+                open: Some(open),
                 thread: None,
             }),
             running: Arc::new(Queue::new(u32::MAX)),
@@ -106,10 +119,10 @@ impl Worker {
     /// Starts a thread for the worker, unless the pool is closed.
     fn resume(self: &Arc<Self>, schedule: Schedule) -> io::Result<()> {
         let mut state = self.state.lock();
-        let Some((inner, _)) = &state.open else {
+        let Some(Open { inner, waker, .. }) = &state.open else {
             return Ok(());
         };
-        let (worker, inner) = (Arc::clone(self), Arc::clone(inner));
+        let (worker, inner, waker) = (Arc::clone(self), Arc::clone(inner), Arc::clone(waker));
         let counters = Arc::clone(&inner.counters);
         let (running, before) = (RunningThread::enter(&self.running), state.thread.take());
         let work = move || {
@@ -119,6 +132,7 @@ impl Worker {
                 // It is about to end. The panic hook has reported any panic.
                 let _ = before.join();
             }
+            waker.adopt();
             worker.work(&inner, schedule);
             drop(inner);
         };
@@ -153,7 +167,7 @@ impl Worker {
     /// Leaves the waiting to the timer. Returns false if a request has come, or the pool is closed.
     fn suspend(self: &Arc<Self>, schedule: Schedule) -> bool {
         let state = self.state.lock();
-        let Some((inner, timer)) = &state.open else {
+        let Some(Open { inner, timer, .. }) = &state.open else {
             return false;
         };
         // A request that comes after this check finds the alarm.
@@ -177,8 +191,8 @@ impl Worker {
             let mut state = self.state.lock();
             (state.open.take(), state.thread.as_ref().map(Thread::id))
         };
-        if let Some((inner, _timer)) = open {
-            *inner.signal.listener.lock() = Listener::None;
+        if let Some(open) = open {
+            *open.inner.signal.listener.lock() = Listener::None;
         }
         if id == Some(thread::current()) || !self.running.wait_empty(deadline) {
             return false;
