@@ -27,6 +27,7 @@ help:
 	@echo "make test-debian-13  all tests of tests/dqlite with Debian 13's libdqlite, which it fetches"
 	@echo "make test-damage   damage to each file of a closed directory, at many places"
 	@echo "make test-logins   generated chains of certificates and passfiles, beside psql"
+	@echo "make test-cowsql   a part of tests/dqlite with Debian's libcowsql"
 	@echo "make test-engines  generated SQL beside SQLite, the size of the log, and the loss of a leader, on three engines"
 	@echo "make test-portable  the tests of Rust and the conformance suite, with the calls that the library makes on macOS"
 	@echo "make test-picodata PICODATA=PATH  recordings, conformance, all languages and the fault campaign on real Picodata clusters"

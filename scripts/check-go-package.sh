@@ -54,6 +54,11 @@ for module in "$packed"/replace/*; do
     go mod edit -replace "$path=$packed/${module##*/}"
     printf 'import _ "%s"\n' "$path" >>imports.go
 done
+for module in "$packed"/aliases/*; do
+    path=$(sed -n 's/^module //p' "$module/go.mod")
+    go mod edit -replace "$path=$module"
+    printf 'import _ "%s/app"\n' "$path" >>imports.go
+done
 move
 
 # What is missing is the one thing that is said.

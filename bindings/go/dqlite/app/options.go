@@ -31,13 +31,14 @@ type options struct {
 	// neither are set.
 	external client.DialFunc
 	accepted chan net.Conn
+	protocol string
 	socket   string
 	busy     time.Duration
 	node     cluster.NodeOptions
 }
 
 func newOptions() *options {
-	return &options{ctx: context.Background(), log: logErrors, tracing: client.LogNone}
+	return &options{ctx: context.Background(), log: logErrors, tracing: client.LogNone, protocol: "dqlite"}
 }
 
 // logErrors is the default log function of an app.
@@ -54,6 +55,12 @@ func set(name string, value interface{}) Option {
 // WithOption sets an option of the app or its node by the name that it has in the library, such as `early_standby`. quorate.h
 // lists them, at quorate_app_config_set.
 func WithOption(name, value string) Option { return set(name, value) }
+
+// WithUpgradeProtocol sets the name in the header Upgrade, which connections from WithExternalConn receive. The default is
+// dqlite.
+func WithUpgradeProtocol(name string) Option {
+	return func(o *options) { o.protocol = name }
+}
 
 // WithContext makes New return when ctx ends. ctx does not bound the app itself. A node that is still reading its log
 // then is stopped as soon as it has finished, and uses its directory until then.

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -27,8 +26,8 @@ const (
 )
 
 // upgraded is what go-dqlite's apps send to a client that they take over from an HTTP server, and what their dial
-// functions read.
-const upgraded = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: dqlite\r\n\r\n"
+// functions read. It lacks the name of the protocol.
+const upgraded = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: %s\r\n\r\n"
 
 // proxy relays the connections between an app's node and others, if TLS or the program's own network is between
 // them. The node itself listens on a Unix socket of this process.
@@ -76,16 +75,16 @@ func newProxy(o *options) (*proxy, error) {
 		if o.external == nil || o.accepted == nil {
 			return misuse("WithExternalConn needs a dial function and a channel of accepted connections")
 		}
-		p.dial, p.accepted, p.upgrade = o.external, o.accepted, upgradeExternal
+		p.dial, p.accepted, p.upgrade = o.external, o.accepted, o.upgradeExternal
 	}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	return p, nil
 }
 
-func upgradeExternal(_ context.Context, conn net.Conn) (net.Conn, error) {
+func (o *options) upgradeExternal(_ context.Context, conn net.Conn) (net.Conn, error) {
 	switch conn.(type) {
 	case *net.TCPConn, *tls.Conn:
-		_, err := io.WriteString(conn, upgraded)
+		_, err := fmt.Fprintf(conn, upgraded, o.protocol)
 		return conn, err
 	}
 	return conn, nil
@@ -175,7 +174,7 @@ func (p *proxy) dialForNode(ctx context.Context, address string) (net.Conn, erro
 		_ = conn.Close()
 		return nil, err
 	}
-	if !p.relayed.Go(conn, func() { relay.Carry(conn, ours) }) {
+	if !p.relayed.Go(conn, func() { relay.Bridge(conn, ours) }) {
 		_ = ours.Close()
 		_ = theirs.Close()
 		return nil, net.ErrClosed

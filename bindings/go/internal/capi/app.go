@@ -89,6 +89,7 @@ func (c *AppConfig) Start(ctx context.Context) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnOfOlderSQLite()
 	return &App{handle: handle}, nil
 }
 

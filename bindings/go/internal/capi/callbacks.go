@@ -233,7 +233,7 @@ func descriptor(conn net.Conn) (int, error) {
 		_ = conn.Close()
 		return -1, err
 	}
-	go relay.Carry(conn, ours)
+	go relay.Bridge(conn, ours)
 	return descriptor(theirs)
 }
 

@@ -62,6 +62,7 @@ func (c *NodeConfig) Start() (*RunningNode, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnOfOlderSQLite()
 	return &RunningNode{handle: handle}, nil
 }
 

@@ -21,6 +21,17 @@ func OpenRawPool(config *Config) (*Pool, error) {
 	return p, err
 }
 
+// SetBinaryTypes sets the OIDs of the types whose binary form the caller knows. PostgreSQL sends the others as text.
+func (c *Config) SetBinaryTypes(oids []uint32) error {
+	var first *C.uint32_t
+	if len(oids) > 0 {
+		first = (*C.uint32_t)(unsafe.Pointer(&oids[0]))
+	}
+	return call(unbounded, c, func(native **C.quorate_error) C.quorate_status {
+		return C.quorate_config_set_binary_types(c.handle, first, C.size_t(len(oids)), native)
+	})
+}
+
 // RawColumn is what the server has said about a column; see quorate_raw_column in quorate.h.
 type RawColumn struct {
 	Name         string

@@ -127,19 +127,20 @@ func Eventually(t testing.TB, what string, f func() bool) {
 	}
 }
 
+// Stacks returns the stack traces of all goroutines.
+func Stacks() string {
+	for stacks := make([]byte, 1<<20); ; stacks = make([]byte, 2*len(stacks)) {
+		if n := runtime.Stack(stacks, true); n < len(stacks) {
+			return string(stacks[:n])
+		}
+	}
+}
+
 // Waiting returns the number of goroutines that wait in a function, which is named as in a stack trace. Goroutines
 // that wait in C do not count: they occupy a thread.
 func Waiting(function string) int {
-	stacks := make([]byte, 1<<20)
-	for {
-		if n := runtime.Stack(stacks, true); n < len(stacks) {
-			stacks = stacks[:n]
-			break
-		}
-		stacks = make([]byte, 2*len(stacks))
-	}
 	count := 0
-	for _, stack := range strings.Split(string(stacks), "\n\n") {
+	for _, stack := range strings.Split(Stacks(), "\n\n") {
 		state, _, _ := strings.Cut(stack, "\n")
 		isWaiting := strings.Contains(state, "[select") || strings.Contains(state, "[IO wait")
 		if isWaiting && strings.Contains(stack, function) {

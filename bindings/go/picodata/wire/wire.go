@@ -62,6 +62,18 @@ func (c Config) SetDial(dial func(ctx context.Context, address string) (net.Conn
 	return c.native.SetDial(dial)
 }
 
+// SetBinaryTypes sets the OIDs of the types whose binary form the caller knows. PostgreSQL sends the others as text.
+func (c Config) SetBinaryTypes(oids []uint32) error { return c.native.SetBinaryTypes(oids) }
+
+// SetTLSVerifier sets a function that has to accept the certificates of each server. It gets them in DER, the server's own
+// first. Several goroutines call it at once.
+func (c Config) SetTLSVerifier(accepts func(chain [][]byte) bool) error {
+	return c.native.SetTLSVerifier(accepts)
+}
+
+// SetTLSIdentity sets the client's certificates and its key, both in PEM.
+func (c Config) SetTLSIdentity(chain, key string) error { return c.native.SetTLSIdentity(chain, key) }
+
 // Login is the login of a new connection.
 type Login = capi.ConnConfig
 

@@ -19,6 +19,7 @@ var seed = flag.Int64("seed", 1, "the seed of the calls that are made with go-dq
 
 const (
 	module = "github.com/canonical/go-dqlite/v3"
+	engine = "../../../../target/engine/libdqlite.so.0"
 	// margin is how much longer a call may take with this module than with go-dqlite: less than the library's wait for a lock.
 	margin = 4 * time.Second
 )
@@ -42,6 +43,18 @@ func originalSource(t *testing.T) string {
 	return run(t, "testdata/calls", "go", "list", "-m", "-f", "{{.Dir}}", module)
 }
 
+// engineHeaders returns the directory that has the header of the engine's dqlite, or says that there is none.
+func engineHeaders(t *testing.T) string {
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	found, _ := filepath.Glob(filepath.Join(cache, "quorate/engine/sources-*/dqlite/include"))
+	if _, err := os.Stat(engine); err != nil || len(found) == 0 {
+		fmt.Println("NOT RUN: a part of", t.Name(), "needs the engine and its sources; `make engine` builds it")
+		return ""
+	}
+	return found[0]
+}
+
 // answer is a line of testdata/calls.
 type answer struct {
 	Name, Result string
@@ -62,14 +75,27 @@ func answers(t *testing.T, isOriginal bool) []answer {
 			"-replace", "github.com/quorate/quorate/bindings/go="+filepath.Join(here, "../.."))
 	}
 	// With this tag, go-dqlite's store uses the system's SQLite, which need not be compiled.
-	run(t, dir, "go", "build", "-mod=mod", "-tags", "libsqlite3", "-o", "calls", ".")
+	command := []string{"go", "build", "-mod=mod", "-o", "calls", "-tags", "libsqlite3"}
+	if headers := engineHeaders(t); headers != "" {
+		command[len(command)-1] += ",apps"
+		if isOriginal {
+			// go-dqlite's nodes run on the engine too. A flag for the compiler would keep Go from using its cache.
+			library, err := filepath.Abs(engine)
+			must(t, err)
+			for _, name := range []string{"libdqlite.so", "libquorate-engine.so.0"} {
+				must(t, os.Symlink(library, filepath.Join(dir, name)))
+			}
+			command = append([]string{"env", "C_INCLUDE_PATH=" + headers, "LIBRARY_PATH=" + dir, "LD_RUN_PATH=" + dir}, command...)
+		}
+	}
+	run(t, dir, command...)
 
 	addresses := newAddresses()
 	start(t, 1, addresses[0])
 	second := start(t, 2, addresses[1])
 	program := exec.Command(filepath.Join(dir, "calls"), fmt.Sprint(*seed), t.TempDir(), addresses[0], addresses[1], addresses[2])
 	var errors strings.Builder
-	program.Stderr = &errors
+	program.Stderr, program.Env = &errors, append(os.Environ(), "GO_DQLITE_MULTITHREAD=1")
 	input, err := program.StdinPipe()
 	must(t, err)
 	output, err := program.StdoutPipe()
@@ -145,8 +171,8 @@ func TestTheSameCallsGiveTheSameAnswersButForThoseInTheManual(t *testing.T) {
 			t.Errorf("the manual has a difference that there is not: %s", both)
 		}
 	}
-	for name := range expected {
-		t.Errorf("the manual has a call that is not made: %s", name)
+	if len(expected) > 0 && engineHeaders(t) != "" {
+		t.Errorf("the manual has calls that are not made: %v", expected)
 	}
 	t.Logf("%d of %d calls differ", different, len(ours))
 }

@@ -41,7 +41,7 @@ var rules = map[string]rule{
 	"ConnConfig.DescriptionCacheCapacity":   elsewhere, // cacheSizes
 	"ConnConfig.DefaultQueryExecMode":       elsewhere, // cacheSizes
 	"ConnConfig.BuildContextWatcherHandler": elsewhere, // checkContextWatcher
-	"ConnConfig.Host":                       elsewhere, // dialer, and so the next ones
+	"ConnConfig.Host":                       elsewhere, // dialer and nativeTLS, and so the next ones
 	"ConnConfig.Port":                       elsewhere,
 	"ConnConfig.Fallbacks":                  elsewhere,
 	"ConnConfig.TLSConfig":                  elsewhere,
@@ -185,7 +185,7 @@ var fixedOptions = url.Values{
 	"session_reset":            {"explicit"},
 	"allow_cleartext_password": {"on"},
 
-	// The dialer does TLS. pgx has read the environment, so these keep the library from doing that again.
+	// The dialer or nativeTLS sets up TLS. pgx has read the environment, so these keep the library from doing that again.
 	"sslmode": {"disable"}, "sslrootcert": {""}, "sslcert": {""}, "sslkey": {""}, "sslcertmode": {"allow"},
 	"hostaddr": {""}, "requiressl": {"off"}, "sslnegotiation": {"postgres"}, "channel_binding": {"disable"}, "require_auth": {""},
 	"application_name": {""}, "options": {""}, "client_encoding": {"UTF8"}, "target_session_attrs": {"any"},

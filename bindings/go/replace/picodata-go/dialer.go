@@ -18,14 +18,17 @@ import (
 	"github.com/quorate/quorate/bindings/go/picodata/wire"
 )
 
-// dialer opens the library's connections. It has pgx look up the host, dial and begin TLS, so that each field for these
-// means what it means there. The library then logs in.
+// dialer opens the library's connections. It has pgx look up the host and dial, so that each field for these means what
+// it means there. Without tls, pgx also begins TLS. The library then logs in.
 type dialer struct {
 	config, defaults *pgxpool.Config
 	// failures has the error of the last dial of each address, or nil. The library only learns a number.
 	failures sync.Map
 	// changed has the configuration that BeforeConnect has last made for each address.
 	changed sync.Map
+	// tls is set if the library encrypts.
+	tls     *nativeTLS
+	relayed relayed
 }
 
 // routesOf returns the ways to the servers of a configuration, in their order.
@@ -82,6 +85,9 @@ func (d *dialer) configFor(host string, port uint16) *pgx.ConnConfig {
 		routes[0], routes[i] = routes[i], routes[0]
 	}
 	config.Host, config.Port, config.TLSConfig, config.Fallbacks = host, port, routes[0].TLSConfig, routes[1:]
+	if d.tls != nil {
+		config.TLSConfig, config.Fallbacks = nil, nil
+	}
 	return config
 }
 
@@ -115,7 +121,7 @@ func (d *dialer) open(ctx context.Context, address string) (net.Conn, error) {
 			_ = conn.PgConn().Conn().Close()
 			return nil, err
 		}
-		return hijacked.Conn, nil
+		return d.relayed.add(hijacked.Conn), nil
 	}
 }
 

@@ -81,6 +81,8 @@ func (p *Pool) connectError(own *quorate.Error) error {
 			causes = append(causes, pgError(cause.Err))
 		} else if err := p.dialer.failure(cause.Node); err != nil {
 			causes = append(causes, err)
+		} else if err := p.dialer.tls.lastRefusal(); err != nil && cause.Err.Kind == quorate.KindTLS {
+			causes = append(causes, fmt.Errorf("%v: %w", cause.Err, err))
 		}
 	}
 	config := p.config.ConnConfig

@@ -24,6 +24,8 @@ type poolOpts struct {
 	isFixed bool
 	// hasOnlySeeds reports whether the pool uses no instances but the hosts of its configuration.
 	hasOnlySeeds bool
+	// hasTLSOfPgx reports whether the library's TLS has failed, so that pgx has to encrypt.
+	hasTLSOfPgx bool
 }
 
 // WithBalanceStrategy sets the strategy that chooses the instance for each call. Without one, the instances take turns,
@@ -107,6 +109,11 @@ func (o *poolOpts) applyLogger() {
 // fallBack changes the options after the first connection has failed with err, and reports whether another attempt may
 // succeed. picodata-go opens a pool if only the first host answers.
 func (o *poolOpts) fallBack(err error, d *dialer) bool {
+	if d.tls != nil && mayBeOfTLS(err) {
+		logger.Log(logger.LevelDebug, "pgx encrypts in place of the library: %v", err)
+		o.hasTLSOfPgx = true
+		return true
+	}
 	if !errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(*pgconn.PgError)) || o.hasOnlySeeds {
 		// A login is not tried again: Picodata blocks a user after a few wrong passwords.
 		return false

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/picodata/picodata-go/logger"
 	"github.com/quorate/quorate/bindings/go/picodata/wire"
 )
 
@@ -87,14 +88,28 @@ func open(ctx context.Context, config *pgxpool.Config, options *poolOpts) (*Pool
 		return nil, err
 	}
 	err = errors.Join(checkContextWatcher(config, shared.conn), setOnNotice(native, config.ConnConfig.OnNotice, shared.conn),
-		options.apply(native), native.SetDial(p.dialer.dial))
+		options.apply(native), native.SetDial(p.dialer.dial),
+		native.SetBinaryTypes(binaryTypes(shared.types, config.ConnConfig.DefaultQueryExecMode)))
 	if config.BeforeConnect != nil {
 		err = errors.Join(err, native.SetBeforeConnect(p.dialer.login))
 	}
 	if err != nil {
 		return nil, err
 	}
-	p.native, err = wire.Open(native)
+	if !options.hasTLSOfPgx {
+		p.dialer.tls = nativeTLSOf(config)
+	}
+	if p.dialer.tls != nil {
+		err = p.dialer.tls.apply(native)
+	}
+	if err == nil {
+		p.native, err = wire.Open(native)
+	}
+	if err != nil && p.dialer.tls != nil {
+		logger.Log(logger.LevelDebug, "pgx encrypts in place of the library: %v", err)
+		options.hasTLSOfPgx = true
+		return open(ctx, config, options)
+	}
 	return p, err
 }
 
@@ -184,4 +199,5 @@ func (p *Pool) Reset() {
 func (p *Pool) Close() {
 	// Without a deadline this fails only in a forked process, which has nothing to close.
 	_ = p.native.Close(context.Background())
+	p.dialer.relayed.close()
 }

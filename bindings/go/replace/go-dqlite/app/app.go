@@ -5,9 +5,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/canonical/go-dqlite/v3/client"
@@ -44,6 +46,9 @@ func New(dir string, list ...Option) (*App, error) {
 	if err := checkAddress(dir, o.address); err != nil {
 		return nil, err
 	}
+	if err := checkPort(dir, o); err != nil {
+		return nil, err
+	}
 	started, err := core.New(dir, o.forCore()...)
 	if err != nil {
 		return nil, err
@@ -67,6 +72,28 @@ func checkAddress(dir, address string) error {
 	return fmt.Errorf("address %q in info.yaml does not match %q", info.Address, address)
 }
 
+// checkPort fails if a new node could not listen at its address. Its directory would record that address before the start
+// fails, and then refuse another one.
+func checkPort(dir string, o *options) error {
+	_, _, notTCP := net.SplitHostPort(o.address)
+	if _, err := os.Stat(filepath.Join(dir, "info.yaml")); err == nil || notTCP != nil || o.isExternal || o.address[0] == '@' {
+		return nil
+	}
+	address, err := net.ResolveTCPAddr("tcp", o.address)
+	if err != nil {
+		// The library reports that.
+		return nil
+	}
+	// A process that is forked meanwhile would keep the port for a moment.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	listener, err := net.ListenTCP("tcp", address)
+	if err != nil {
+		return fmt.Errorf("the node cannot listen at its address: %w", err)
+	}
+	return listener.Close()
+}
+
 // register opens the list of nodes, which the library keeps up to date, and registers the driver.
 func (a *App) register(dir string) error {
 	file, err := coreclient.NewYamlNodeStore(filepath.Join(dir, "cluster.yaml"))
@@ -80,7 +107,7 @@ func (a *App) register(dir string) error {
 	if err != nil {
 		return err
 	}
-	a.driver = fmt.Sprintf("dqlite-%d", drivers.Add(1))
+	a.driver = fmt.Sprintf("%s-%d", adapt.Name, drivers.Add(1))
 	sql.Register(a.driver, made)
 	return nil
 }

@@ -36,7 +36,7 @@ func set(name string, option core.Option) Option { return func(o *options) { o.c
 // logErrors is the default log function of an app.
 func logErrors(level client.LogLevel, format string, args ...interface{}) {
 	if level == client.LogError {
-		log.Printf("[ERROR] dqlite: "+format, args...)
+		log.Printf("[ERROR] "+adapt.Name+": "+format, args...)
 	}
 }
 
@@ -136,7 +136,7 @@ func (o *options) forCore() []core.Option {
 		all = append(all, core.WithOption(option[0], option[1]))
 	}
 	if o.isExternal {
-		all = append(all, core.WithUnixSocket(o.socket))
+		all = append(all, core.WithUnixSocket(o.socket), core.WithUpgradeProtocol(adapt.Name))
 	}
 	if o.busy >= time.Millisecond {
 		all = append(all, core.WithOption("busy_timeout", o.busy.String()))

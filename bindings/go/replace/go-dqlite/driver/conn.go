@@ -43,7 +43,8 @@ func (c *Conn) trace(ctx context.Context, span, request, query string) (context.
 	}
 	start := time.Now()
 	return ctx, func() {
-		c.driver.log(c.driver.tracing, "%.3fs request %s: %q", time.Since(start).Seconds(), request, query)
+		// Programs take these two arguments apart, to find slow statements.
+		c.driver.log(c.driver.tracing, "%.3fs request "+request+": %q", time.Since(start).Seconds(), query)
 		started.End()
 	}
 }

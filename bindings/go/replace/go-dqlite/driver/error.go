@@ -38,7 +38,7 @@ var ErrNoAvailableLeader = adapt.ErrNoAvailableLeader
 // noLeader logs why no leader was found, and returns go-dqlite's error for that.
 func (d *Driver) noLeader(why error) error {
 	d.log(client.LogWarn, "%v", why)
-	return adapt.Wrap(ErrNoAvailableLeader, "failed to create dqlite connection")
+	return adapt.Wrap(ErrNoAvailableLeader, "failed to create "+adapt.Name+" connection")
 }
 
 // sqliteError converts an error that has a code of SQLite.

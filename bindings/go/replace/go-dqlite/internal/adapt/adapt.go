@@ -12,8 +12,15 @@ import (
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
+// Name is the name of the database in the texts that programs compare. Only the initialisation of a package changes it.
+var Name = "dqlite"
+
 // ErrNoAvailableLeader has the text of go-dqlite's error, which programs compare.
-var ErrNoAvailableLeader = errors.New("no available dqlite leader server found")
+var ErrNoAvailableLeader error = &noLeader{}
+
+type noLeader struct{}
+
+func (*noLeader) Error() string { return "no available " + Name + " leader server found" }
 
 // The first and the longest pause between two attempts to find the leader, in go-dqlite.
 const (
