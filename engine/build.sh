@@ -58,7 +58,7 @@ check() {
 check dqlite "$DQLITE_TESTED"
 check sqlite "$SQLITE_TESTED"
 ! grep -q 'without LIMIT' "$sources/components" ||
-    doubt "UPDATE and DELETE have no LIMIT, because the source package sqlite3 was not to be had; remove $sources to try again"
+    doubt "UPDATE and DELETE have no LIMIT, because the source package sqlite3 was not to be had, or has other rules; remove $sources to try again"
 
 objects=$cache/objects-$({
     cat "$sources/checksums" "$here/compile.mk"

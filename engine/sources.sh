@@ -48,7 +48,8 @@ cp "$crate/sqlite3/sqlite3.c" "$crate/sqlite3/sqlite3.h" "$crate/sqlite3/sqlite3
 origin="the crate ${crate##*/}"
 
 # Debian's SQLite has ORDER BY and LIMIT in UPDATE and DELETE. That is an option of the parser generator, and the crate has the
-# parser without it. So the parser is generated anew, if Debian's grammar yields the crate's parser without the option.
+# parser without it. So the parser is generated anew from Debian's grammar. The rest of Debian's SQLite is never taken: dqlite may
+# not run on it.
 # parser [OPTION]: prints it as an amalgamation has it.
 parser() {
     (cd "$work/grammar/src" && ../lemon -q -l -T../tool/lempar.c "$@" parse.y)
@@ -57,28 +58,32 @@ parser() {
 code() {
     sed -e 's/^SQLITE_PRIVATE //' -e 's/[[:space:]]*$//' -e '/#include/d' -e '/^\/\*\*.* parse\.c \*/d' -e '/^$/d'
 }
-if ! fetch sqlite3 "$SQLITE_SUITE"; then
-    origin="$origin, without LIMIT in UPDATE and DELETE"
+# tables PARSER: prints its rules, its constants and its tables.
+tables() {
+    grep -E '::=|^#define|^ */\* *[0-9]+ \*/|^ *-?[0-9]+, */\*' "$1"
+}
+# limited: writes the crate's parser with the option to $work/parser.c, if Debian's grammar has the same rules.
+limited() {
+    mkdir "$work/grammar" &&
+        tar -C "$work/grammar" --strip-components 1 -xf "$work"/sqlite3/sqlite3_*.orig.tar.* &&
+        cc -o "$work/grammar/lemon" "$work/grammar/tool/lemon.c" &&
+        parser >"$work/plain.c" && parser -DSQLITE_ENABLE_UPDATE_DELETE_LIMIT >"$work/parser.c" || exit
+    sed -n '/Begin file parse\.c/,/End of parse\.c/p' "$folder/sqlite/sqlite3.c" >"$work/crate.c"
+    [ "$(code <"$work/plain.c")" != "$(code <"$work/crate.c")" ] || return 0
+    # Another version has other code for some rules, so only what the option changes is taken.
+    mv "$work/parser.c" "$work/limit.c"
+    sed -i 's/[[:space:]]*$//' "$work/plain.c" "$work/limit.c"
+    [ "$(tables "$work/plain.c")" = "$(tables "$work/crate.c")" ] &&
+        diff3 --merge "$work/crate.c" "$work/plain.c" "$work/limit.c" >"$work/parser.c"
+}
+if fetch sqlite3 "$SQLITE_SUITE" && limited; then
+    {
+        echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'
+        sed -e "/Begin file parse\.c/r $work/parser.c" -e '/Begin file parse\.c/,/End of parse\.c/d' "$crate/sqlite3/sqlite3.c"
+    } >"$folder/sqlite/sqlite3.c"
+    origin="$origin, with the grammar of Debian's source package sqlite3 $version"
 else
-    mkdir "$work/grammar"
-    tar -C "$work/grammar" --strip-components 1 -xf "$work"/sqlite3/sqlite3_*.orig.tar.*
-    cc -o "$work/grammar/lemon" "$work/grammar/tool/lemon.c"
-    parser >"$work/plain.c"
-    if [ "$(code <"$work/plain.c")" = "$(sed -n '/Begin file parse\.c/,/End of parse\.c/p' "$folder/sqlite/sqlite3.c" | code)" ]; then
-        parser -DSQLITE_ENABLE_UPDATE_DELETE_LIMIT >"$work/parser.c"
-        {
-            echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'
-            sed -e "/Begin file parse\.c/r $work/parser.c" -e '/Begin file parse\.c/,/End of parse\.c/d' "$crate/sqlite3/sqlite3.c"
-        } >"$folder/sqlite/sqlite3.c"
-        origin="$origin, with the grammar of Debian's source package sqlite3 $version"
-    else
-        # Debian has a later grammar than the crate, so all of its SQLite is taken.
-        (cd "$work/grammar" && ./configure --disable-tcl --enable-update-limit && make sqlite3.c) >"$work/log" 2>&1 ||
-            { cat "$work/log" >&2; exit 1; }
-        { echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'; cat "$work/grammar/sqlite3.c"; } >"$folder/sqlite/sqlite3.c"
-        cp "$work/grammar/sqlite3.h" "$work/grammar/sqlite3ext.h" "$folder/sqlite"
-        origin="Debian's source package sqlite3 $version"
-    fi
+    origin="$origin, without LIMIT in UPDATE and DELETE"
 fi
 echo "sqlite $(sed -n 's/^#define SQLITE_VERSION *"\(.*\)"/\1/p' "$folder/sqlite/sqlite3.h") $origin" >>"$folder/components"
 (cd "$work" && sha256sum dqlite/* libuv1/* lz4/* && cd "$folder" && sha256sum sqlite/*) >"$folder/checksums"
