@@ -10,6 +10,7 @@ use crate::embedded::node::raw::{RawNode, text};
 use crate::embedded::node::running::Running;
 use crate::embedded::node::startup::Startup;
 use crate::embedded::node::transport::Transport;
+use crate::embedded::node::version::check_sqlite;
 use crate::embedded::node::{Node, NodeBuilder, files, identity, tls_record};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
@@ -20,6 +21,9 @@ impl NodeBuilder {
     pub(crate) fn start_in(self, directory: Directory) -> Result<Node> {
         // Every function is looked up before there is a node, which is therefore never left half configured.
         let library = self.check()?;
+        if let Some(sqlite) = &library.sqlite {
+            check_sqlite(library.version(), sqlite.version)?;
+        }
         if self.disk_mode && library.functions.enable_disk_mode.function.is_none() {
             log::warn!(
                 target: "quorate",

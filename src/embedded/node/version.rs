@@ -1,6 +1,8 @@
 //! The version of libdqlite, which some releases give wrongly, and what an old one risks.
 #![allow(unsafe_code)]
 
+use crate::error::{Error, ErrorKind, Result};
+
 /// The major, minor and release number.
 pub(super) type Version = (u32, u32, u32);
 
@@ -20,6 +22,23 @@ pub(super) fn corrected(reported: Version, library: &libloading::Library) -> Ver
     let mut rows = CORRECTIONS.iter();
     rows.find(|(says, symbol, _)| *says == reported && has(symbol))
         .map_or(reported, |(_, _, version)| *version)
+}
+
+/// Refuses a SQLite with which this version would abort the process at its first write. From 3.55 on, SQLite writes a page of
+/// the WAL before its header, and dqlite up to 1.18.7 asserts the other order (`vfsWalFileWrite` in `vfs.c`).
+pub(super) fn check_sqlite(version: Version, sqlite: &str) -> Result<()> {
+    let parts = sqlite.split('.').map_while(|part| part.parse::<u32>().ok());
+    if version > (1, 18, 7) || parts.lt([3, 55]) {
+        return Ok(());
+    }
+    let (major, minor, release) = version;
+    Err(Error::new(
+        ErrorKind::Node,
+        format!(
+            "dqlite {major}.{minor}.{release} cannot write with SQLite {sqlite}, which it gets from the program or the system; \
+             use the dqlite that comes with the packages of quorate, or a SQLite before 3.55"
+        ),
+    ))
 }
 
 /// Returns what the operator of a node with this version has to know.
