@@ -4,6 +4,8 @@
 # that differs, with its reason.
 #
 #     tests/released/run.sh [rust|c|go|python]...      all of them where none is named
+#
+# Nodes run on the engine, as they do after an upgrade, or on the file that QUORATE_LIBDQLITE names.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -34,6 +36,7 @@ patch --quiet --strip 1 <"$root/tests/released/changes.patch"
 sed -i -E '/^\[(\[(bench|example|test)\]|workspace|dev-dependencies)\]/,/^$/d' Cargo.toml
 git -C "$root" show "$released:Cargo.toml" | sed -n -E '/^\[(\[(example|test)\]|workspace|dev-dependencies)\]/,/^$/p' >>Cargo.toml
 export CARGO_TARGET_DIR="$work/target"
+engine/place.sh
 cargo build --all-features --lib --bins --examples
 
 # install_with HEADER: a prefix with the debug library.
