@@ -49,6 +49,7 @@ help:
 	@echo "make faults        servers and their network fail under clients in four languages, and every call is accounted for"
 	@echo "make faults-operator  dqlite clusters lose disks, files and machines, and an operator repairs them by the manual"
 	@echo "make simulation    the driver in a simulated world: a hundred thousand runs in which servers and their network fail"
+	@echo "make mutants       whether the tests notice faults that are put into outcomes, retries and groups; SAMPLE chooses them"
 	@echo "make fuzz          each fuzz target, or FUZZ_TARGETS, for FUZZ_SECONDS (60 unless set), with a nightly Rust"
 	@echo "make header        write include/quorate.h and include/symbols.txt anew"
 	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set: C, the program, and the engine"
@@ -125,6 +126,7 @@ include tests/faults/faults.mk
 include benches/peers/peers.mk
 include scripts/make/packages.mk
 include scripts/make/simulation.mk
+include scripts/make/mutants.mk
 include tests/conformance/conformance.mk
 include tests/picodata/picodata.mk
 include tests/manual/manual.mk

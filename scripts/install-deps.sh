@@ -288,6 +288,12 @@ make_cargo_fuzz() {
     cargo install --quiet --locked cargo-fuzz
 }
 
+make_cargo_mutants() {
+    cargo mutants --version >/dev/null 2>&1 && return
+    echo "installing with cargo: cargo-mutants"
+    cargo install --quiet --locked --debug cargo-mutants
+}
+
 if ! has cargo; then
     echo "cargo is missing: install Rust 1.88 or later with rustup" >&2
     exit 1
@@ -385,7 +391,7 @@ engines)
     need_libdqlite
     need_other_engines
     ;;
-simulation)
+simulation | mutants)
     need_compiler
     ;;
 docs)
@@ -417,7 +423,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|equivalence|engines|docs|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|all" >&2
     exit 2
     ;;
 esac
@@ -425,6 +431,7 @@ esac
 after_packages() {
     case $purpose in
     fuzz) make_cargo_fuzz ;;
+    mutants) make_cargo_mutants ;;
     check) make_cargo_deny ;;
     rust) make_promtool ;;
     docs) make_mdbook ;;
