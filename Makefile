@@ -13,14 +13,15 @@ DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate 
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check check-released test-released directory-load bench bench-backup bench-proofs fuzz install-deps
+.PHONY: help demo check lint check-toolchains check-released test-released directory-load bench bench-backup bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries and the program, as make install copies them"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"
 	@echo "make engine        dqlite and SQLite as the packages have them, from Debian's source, for the programs in target"
 	@echo "make quick         the lints and the tests of the core"
-	@echo "make test          what a change has to pass: check, the tests of each language, conformance, a short fault campaign"
+	@echo "make test          what a change has to pass: lints, the tests of each language, conformance, a short fault campaign"
+	@echo "make test-toolchains  what CI adds to that: the oldest Rust, the build for macOS, ThreadSanitizer with a nightly Rust"
 	@echo "make rust-test     the tests of the crate and the program, with real servers"
 	@echo "make test-long     the tests of outcomes, failovers and large results at their full size"
 	@echo "make test-old-engine  all tests of tests/dqlite and tests/nodes with the system's libdqlite"
@@ -33,7 +34,7 @@ help:
 	@echo "make test-picodata PICODATA=PATH  recordings, conformance, all languages and the fault campaign on real Picodata clusters"
 	@echo "make conformance   the same cases in all four languages; LANGUAGE, DATABASE and CASE choose among them"
 	@echo "make equivalence   generated programs with a feature on and off, compared in results and tables"
-	@echo "make check         formatting, lints, documentation, the oldest Rust, licences and known faults of dependencies"
+	@echo "make check         formatting, lints, documentation, the oldest Rust, macOS, licences and known faults of dependencies"
 	@echo "make docs          the manual as a site with search, in target/book"
 	@echo "make manual-test   the links, error texts and programs of the manual"
 	@echo "make check-released  whether the public interface has all that the releases had, in each language"
@@ -74,15 +75,20 @@ demo:
 	@scripts/install-deps.sh demo
 	@cargo run --bin quorate -- demo
 
-check:
+check: lint check-toolchains
+
+lint:
 	@scripts/install-deps.sh check
 	cargo fmt --check
 	cargo clippy --all-targets --all-features -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --lib --all-features
-	scripts/check-oldest.sh
-	scripts/check-macos.sh
 	scripts/check-links.sh
 	scripts/check-dependencies.sh
+
+check-toolchains:
+	@scripts/install-deps.sh check
+	scripts/check-oldest.sh
+	scripts/check-macos.sh
 
 check-released:
 	@scripts/install-deps.sh check

@@ -8,6 +8,9 @@ set -eu
 
 cd "$(dirname "$0")/.."
 modes=${*:-compile plain asan valgrind threads}
+# ThreadSanitizer wants the library built for it, which takes a nightly compiler and would starve the nodes below. (helgrind is no
+# way out: it does not know locks that are made of atomics and futexes, and calls every use of one a race.)
+case " $modes " in *" threads "*) library=$(sh ffi-tests/threads-library.sh) ;; esac
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-ffi-XXXXXX")
 nodes=
 servers=
@@ -179,9 +182,6 @@ for mode in $modes; do
         done
         ;;
     threads)
-        # ThreadSanitizer wants the library built for it, which takes a nightly compiler. (helgrind is no way out: it
-        # does not know locks that are made of atomics and futexes, and calls every use of one a race.)
-        library=$(sh ffi-tests/threads-library.sh)
         if [ -z "$library" ]; then
             echo "SKIPPED: threads under ThreadSanitizer: there is no nightly toolchain that can build for it" >&2
             skipped="$skipped threads-under-ThreadSanitizer"

@@ -4,7 +4,7 @@ PREFIX ?= /usr/local
 LIBDIR ?= $(PREFIX)/lib
 DESTDIR ?=
 
-.PHONY: header build install uninstall ffi-test ffi-bench
+.PHONY: header build install uninstall ffi-test ffi-threads ffi-bench
 
 header:
 	QUORATE_UPDATE_HEADER=1 cargo test --quiet --all-features --test source header
@@ -27,10 +27,15 @@ install: $(if $(and $(FOREIGN),$(or $(BUILT),$(SUDO_UID))),,build)
 uninstall:
 	PREFIX='$(PREFIX)' LIBDIR='$(LIBDIR)' DESTDIR='$(DESTDIR)' sh scripts/uninstall.sh
 
+# FFI_MODES has the arguments of run.sh.
 ffi-test: engine
 	@scripts/install-deps.sh ffi
-	sh ffi-tests/run.sh
+	sh ffi-tests/run.sh $(FFI_MODES)
 	sh scripts/check-install.sh
+
+ffi-threads: engine
+	@scripts/install-deps.sh ffi
+	sh ffi-tests/run.sh threads
 
 ffi-bench: engine
 	@scripts/install-deps.sh ffi

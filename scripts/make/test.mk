@@ -7,48 +7,55 @@
 #                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
 #                            |     +----------------------------------------------------------------+
 #                            |     +- portable-quick - faults-quick - equivalence-quick - python-test
-#                            +- test-libraries - go-check - check - conformance-lint
-#     rust-test, faults-quick, test-libraries - ffi-test
+#                            +- build - go-check
+#     rust-test, faults-quick, build - ffi-test
+#     rust-test, go-check - lint - conformance-lint
+#
+# `make test-toolchains` has the stages that compile everything once more with another compiler, or for another system.
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 4
 
-LAST_STAGES := python-test ffi-test go-test conformance-lint
+.PHONY: test test-toolchains test-long quick rust-test c-test test-programs old-engine-quick test-old-engine test-debian-13 test-engines
+.PHONY: test-damage test-portable portable-quick equivalence equivalence-quick
 
-.PHONY: test test-long quick rust-test c-test test-programs test-libraries old-engine-quick test-old-engine test-debian-13 test-engines test-damage
-.PHONY: test-portable portable-quick equivalence equivalence-quick
+test: LAST_STAGES := python-test ffi-test go-test conformance-lint
+test: export FFI_MODES = compile plain asan valgrind
+test-toolchains: LAST_STAGES := check-toolchains ffi-threads
 
 # The tests do without the optimisations that take most of a release build.
-test: export CARGO_PROFILE_RELEASE_LTO = off
-test: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
-test: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
-test: export CARGO_PROFILE_RELEASE_DEBUG = false
-test: install-deps
-	@rm -rf target/stages
+test test-toolchains: export CARGO_PROFILE_RELEASE_LTO = off
+test test-toolchains: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
+test test-toolchains: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
+test test-toolchains: export CARGO_PROFILE_RELEASE_DEBUG = false
+test test-toolchains: install-deps
+	@rm -f target/stages/times
 	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) $(LAST_STAGES:%=stage/%); status=$$?; \
 		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
-		echo "make test: $$(($$(date +%s) - start)) s"; exit $$status
+		echo "make $@: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/rust-test stage/old-engine-quick stage/test-libraries: stage/test-programs stage/engine
+stage/rust-test stage/old-engine-quick stage/build: stage/test-programs stage/engine
 stage/picodata-recordings: stage/old-engine-quick
 stage/conformance: stage/picodata-recordings
 stage/manual-test: stage/conformance
 stage/portable-quick: stage/manual-test
 stage/faults-quick: stage/portable-quick
 stage/equivalence-quick: stage/faults-quick
-stage/python-test: stage/equivalence-quick stage/test-libraries
-stage/ffi-test: stage/rust-test stage/faults-quick stage/test-libraries
+stage/python-test: stage/equivalence-quick stage/build
+stage/ffi-test: stage/rust-test stage/faults-quick stage/build
 stage/go-test: stage/rust-test stage/go-check
-stage/go-check: stage/test-libraries
-stage/check: stage/go-check
-stage/conformance-lint: stage/check stage/conformance
+stage/go-check: stage/build
+# clippy holds the lock of the debug build, which rust-test needs between its steps.
+stage/lint: stage/go-check stage/rust-test
+stage/conformance-lint: stage/lint stage/conformance
+stage/ffi-threads: stage/engine
 
 stage/test-programs stage/rust-test: HOW = shown
 stage/old-engine-quick stage/picodata-recordings stage/conformance stage/manual-test stage/portable-quick: HOW = logged
-stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test: HOW = logged
-stage/engine stage/test-libraries stage/go-check stage/check stage/conformance-lint: HOW = idle
+stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test stage/ffi-threads: HOW = logged
+stage/engine stage/build stage/go-check stage/lint stage/conformance-lint stage/check-toolchains: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
 # repeating an earlier one.
@@ -59,10 +66,6 @@ stage/%:
 test-programs:
 	cargo test --all-features --no-run
 	$(DEBUG_BUILD)
-
-# The optimised library, and the one for ThreadSanitizer.
-test-libraries: build
-	sh ffi-tests/threads-library.sh
 
 # A test of what only Linux does is in a module of this name.
 SKIP_LINUX_ONLY := --skip linux_calls::
