@@ -24,6 +24,7 @@ pub(crate) mod rows;
 pub(crate) mod server;
 #[cfg(test)]
 mod testing;
+pub(crate) mod tuple;
 
 /// The version of the protocol, which is the first word on a connection.
 pub(crate) const VERSION: u64 = 1;

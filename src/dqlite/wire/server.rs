@@ -6,9 +6,10 @@ use chrono::{DateTime, NaiveDate};
 
 use crate::dqlite::wire::error::{Message, Place, Problem, WireError};
 use crate::dqlite::wire::frame::{Header, Reader, Writer, frame};
-use crate::dqlite::wire::request::{Request, encode_value, type_code};
+use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::rows::{END_OF_PART, END_OF_ROWS};
+use crate::dqlite::wire::tuple::{encode_value, type_code};
 use crate::dqlite::wire::{
     PARAMS_SCHEMA_U8, PARAMS_SCHEMA_U32, PREPARE_SCHEMA_OFFSET, PREPARE_SCHEMA_SINGLE, REQUEST_ADD,
     REQUEST_ASSIGN, REQUEST_CLIENT, REQUEST_CLUSTER, REQUEST_DESCRIBE, REQUEST_DUMP, REQUEST_EXEC,
