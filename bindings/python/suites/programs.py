@@ -34,8 +34,7 @@ PROGRAMS = [
 
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
-    # The commands of sqlite-utils refuse a directory as a wrong argument, with the status 2.
-    "it wants a file": r"[Ii]s a directory|IsADirectoryError|assert 2 == [01]\b|SystemExit\(2\)",
+    "it wants a file": r"[Ii]s a directory|IsADirectoryError",
     "`set_authorizer`": r"set_authorizer is not supported",
     "ATTACH of a file": r"::test_attach\n(?s:.*)not authorized",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",

@@ -70,6 +70,7 @@ def run_tests(program: Program, source: Path, report: Path, is_ours: bool) -> No
         (installed := source / f"{program.package.replace('-', '_')}-{program.version}.dist-info").mkdir()
         shutil.copy(metadata, installed / "METADATA")
     options = ["-q", "-o", "addopts=", "-W", "ignore", f"--timeout={TIMEOUT}", "--tb=short", "--continue-on-collection-errors"]
+    options += ["-p", "refused_paths"] * is_ours
     with report.with_suffix(".log").open("w") as log:
         command = [sys.executable, "-m", "pytest", *options, f"--junitxml={report}", *program.tests]
         subprocess.run(command, cwd=source / program.folder, env=environment, stdout=log, stderr=log, check=False)

@@ -5,7 +5,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from quorate import sqlite3
+try:
+    from quorate import sqlite3
+except Exception as error:
+    # Python would only print an exception of this file, and the tests would pass on its own sqlite3.
+    sys.exit(f"quorate.sqlite3 cannot be imported: {error}")
 
 sys.modules["sqlite3"] = sqlite3
 

@@ -1,0 +1,32 @@
+"""A plugin of pytest that adds to a failure each path that click has refused. A test of a command often shows only its status."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import Any
+
+import click
+import pytest
+
+REFUSED: list[str] = []
+fail = click.Path.fail
+
+
+def fail_and_record(self: click.Path, message: str, *arguments: Any) -> None:
+    REFUSED.append(message)
+    fail(self, message, *arguments)
+
+
+click.Path.fail = fail_and_record  # type: ignore[method-assign, assignment]
+
+
+def pytest_runtest_logstart() -> None:
+    REFUSED.clear()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if report.failed and REFUSED:
+        report.longrepr = "\n".join([*REFUSED, report.longreprtext])
+    return report
