@@ -316,6 +316,8 @@ class Pool(Source, Closing):
 
         DataError of kind `no_rows`: the receipt has expired, after a week, or is in another database.
         """
+        if not isinstance(token, str):
+            raise TypeError(f"the token must be a str, not {shown(token)}: an error has one only if its outcome is unknown")
         text, applied, ask = token.encode(), c_bool(), library.quorate_pool_settle
         invoke_interruptible(ask, self._handle, text, len(text), milliseconds(timeout), cancel_handle(), byref(applied))
         return applied.value
