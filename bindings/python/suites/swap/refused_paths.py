@@ -27,6 +27,8 @@ def pytest_runtest_logstart() -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if report.failed and REFUSED:
-        report.longrepr = "\n".join([*REFUSED, report.longreprtext])
+    # A command in a process of its own prints its refusal.
+    refused = REFUSED + [line for line in report.capstderr.splitlines() if line.startswith("Error: Invalid value")]
+    if report.failed and refused:
+        report.longrepr = "\n".join([*refused, report.longreprtext])
     return report
