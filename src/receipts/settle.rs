@@ -26,6 +26,8 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 /// PostgreSQL's code for a write in a read-only transaction, as on a standby.
 const READ_ONLY: &str = "25006";
 
+const UNTOLD: &str = "no leader has told the outcome";
+
 /// The commit that is asked about.
 #[derive(Clone, Copy)]
 pub(super) struct Question<'a> {
@@ -99,10 +101,11 @@ pub(super) fn settle(
         }
         if let Err(end) = backoff.pause(call) {
             let reason = before.filter(|_| error.kind() == ErrorKind::Timeout);
-            break end.and(format_args!(
-                "no leader has told the outcome: {}",
-                reason.unwrap_or(error)
-            ));
+            let reason = reason.unwrap_or(error);
+            break match reason.message() == end.message() {
+                true => end.and(UNTOLD),
+                false => end.and(format_args!("{UNTOLD}: {reason}")),
+            };
         }
         before = Some(error);
     };

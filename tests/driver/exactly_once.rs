@@ -202,15 +202,40 @@ fn a_request_that_arrives_after_its_settlement_is_refused() {
         // It would be a duplicate if the old one were applied.
         other.exec(INSERT, [1]).unwrap();
         assert!(!other.settle(token).unwrap());
-        other
-            .exec("DELETE FROM quorate_receipts WHERE is_open = 0", ())
-            .unwrap();
-        assert_error(
-            &other.settle(token).unwrap_err(),
-            ErrorKind::NoRows,
-            Outcome::Unknown,
-            "expires",
-        );
+        // Neither the row of a later commit nor a missing one tells anything.
+        for change in [
+            "UPDATE quorate_receipts SET number = number + 2 WHERE is_open = 0",
+            "DELETE FROM quorate_receipts WHERE is_open = 0",
+        ] {
+            other.exec(change, ()).unwrap();
+            assert_error(
+                &other.settle(token).unwrap_err(),
+                ErrorKind::NoRows,
+                Outcome::Unknown,
+                "expires after 7 days",
+            );
+        }
+    });
+}
+
+#[test]
+fn a_commit_that_nobody_answers_names_its_deadline_once() {
+    on_both(|address, url| {
+        let proxy = Proxy::start(address);
+        let mut config = Config::parse(url).unwrap();
+        let through = proxy.address().to_owned();
+        config.set_dial(move |_, _| Ok(TcpStream::connect(&through)?.into()));
+        let pool = Pool::with_config(config).unwrap();
+        let mut connection = pool.acquire().unwrap();
+        connection.exec(INSERT, [0]).unwrap();
+        connection.exec("BEGIN", ()).unwrap();
+        connection.exec(INSERT, [1]).unwrap();
+        proxy.black_hole(true);
+        connection.set_deadline(Some(Duration::from_secs(3).into()));
+        let error = connection.exec("COMMIT", ()).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
+        let times = error.message().matches("the deadline of the call").count();
+        assert_eq!(times, 1, "{error}");
     });
 }
 

@@ -19,6 +19,8 @@ pub(super) fn for_answer<'c>(call: &Call<'c>) -> Call<'c> {
     call.at_most(half.map_or(Deadline::NONE, Deadline::after))
 }
 
+const UNANSWERED: &str = "the server has not answered";
+
 impl ReceiptSession {
     /// Commits the open transaction, with a receipt if it has written.
     pub(super) fn commit(&mut self, call: &Call<'_>) -> Result<ExecResult> {
@@ -69,15 +71,17 @@ impl ReceiptSession {
             }
             Ok(None) => Err(match error.kind() {
                 // Only the wait for the answer has ended, not the call.
-                ErrorKind::Timeout => {
-                    Error::new(ErrorKind::Disconnected, "the server has not answered")
-                }
+                ErrorKind::Timeout => Error::new(ErrorKind::Disconnected, UNANSWERED),
                 _ => error,
             }
             .with_outcome(Outcome::Rejected)
             .and("its receipt shows that the write was not applied")),
             Err(end) if matches!(end.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
-                Err(end.context(error.message()).with_token(&token))
+                let cause = match error.kind() {
+                    ErrorKind::Timeout => UNANSWERED,
+                    _ => error.message(),
+                };
+                Err(end.context(cause).with_token(&token))
             }
             Err(other) => Err(error.and(other.message()).with_token(&token)),
         }
