@@ -107,6 +107,25 @@ mod tests {
     }
 
     #[test]
+    fn only_a_later_attempt_waits_for_a_server_or_reports_the_one_before() {
+        use {ErrorKind::*, Next::*, Outcome::*};
+        for (kind, outcome, first, later) in [
+            (Busy, Rejected, Retry, Retry),
+            (NotLeader, Rejected, Retry, Retry),
+            (Disconnected, NotSent, Retry, Retry),
+            (Connect, NotSent, Stop, Retry),
+            (NoLeader, NotSent, Stop, Retry),
+            (Connect, Rejected, Stop, Stop),
+            (Timeout, NotSent, Stop, ReportPrevious),
+            (PoolTimeout, NotSent, Stop, ReportPrevious),
+            (Constraint, Rejected, Stop, Stop),
+        ] {
+            let found = [0, 1].map(|retries| next(kind, outcome, retries));
+            assert_eq!(found, [first, later], "{kind:?} {outcome:?}");
+        }
+    }
+
+    #[test]
     fn pauses_grow_to_their_limit() {
         assert!(pause(0) <= BUSY_PAUSE.0);
         for retries in [10, 31, 32, u32::MAX] {

@@ -238,6 +238,18 @@ mod tests {
     }
 
     #[test]
+    fn a_tail_that_no_text_has_stands_for_a_lock_or_a_lost_leadership() {
+        for (message, writes, kind) in [
+            (NONEMPTY_TAIL, true, ErrorKind::Busy),
+            (NONEMPTY_TAIL, false, ErrorKind::NotLeader),
+            ("no such table: t", true, ErrorKind::Database),
+        ] {
+            let error = correct_tail_error(statement_error(1, message), writes);
+            assert_eq!((error.kind(), error.outcome()), (kind, Outcome::Rejected));
+        }
+    }
+
+    #[test]
     fn a_transferred_leadership_is_recognised_for_every_statement() {
         for stale in ["no more rows available", "near \"x\": syntax error"] {
             let error = statement_error(7, stale);

@@ -184,3 +184,14 @@ fn a_storage_reference_that_cannot_be_added_is_busy() {
     let (count,): (i64,) = pool.query_row("SELECT count(*) FROM item", ()).unwrap();
     assert_eq!(count, 0);
 }
+
+/// Only the server's answers tell that a connection string for PostgreSQL leads to Picodata.
+#[test]
+fn exactly_once_is_refused() {
+    let (cluster, pool) = start(1);
+    let insert = |pool: Pool| pool.exec("INSERT INTO item VALUES (1)", ());
+    let url = format!("{}?exactly_once=on", cluster.url(0));
+    let error = Pool::open(&url).and_then(insert).unwrap_err();
+    assert!(error.message().contains("Picodata has none"), "{error}");
+    insert(pool).unwrap();
+}

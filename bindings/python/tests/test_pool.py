@@ -33,6 +33,11 @@ def test_a_pool_runs_statements(url: str, table: str) -> None:
         pool.exec("SELECT 1")
 
 
+def test_a_missing_token_is_refused_with_its_reason(url: str) -> None:
+    with quorate.Pool(url) as pool, pytest.raises(TypeError, match="only if its outcome is unknown"):
+        pool.settle(None)  # type: ignore[arg-type]
+
+
 def test_the_statistics_of_a_pool(url: str) -> None:
     with quorate.Pool(url.replace("?topology=off", "")) as pool:
         assert set(pool.stats()) == set(quorate.Stats.__annotations__)

@@ -241,7 +241,7 @@ mod tests {
         use Commits::{AtEnd, Inside, Itself};
         use Proof::*;
         #[rustfmt::skip]
-        let cases: [(_, _, &[&str], _, _); 24] = [
+        let cases: [(_, _, &[&str], _, _); 26] = [
             (Inside, 1, &[], "22P02", Some(NotBegun)),
             (Inside, 1, &["simple", "failed"], "23505 Wf()", Some(TransactionFailed)),
             (AtEnd, 1, &["bound"], "57014", Some(RolledBack)),
@@ -249,6 +249,7 @@ mod tests {
             (AtEnd, 2, &["simple", "INSERT 0 1"], "57014", Some(RolledBack)),
             (AtEnd, 1, &["bound", "INSERT 0 1"], "23503", Some(CommitRefused)),
             (AtEnd, 1, &["bound", "INSERT 0 1"], "57014 Wtrigger", Some(CommitRefused)),
+            (AtEnd, 1, &["bound"], "23505 Wremote Fconnection.c", Some(RolledBack)),
             (Itself, 1, &["simple"], "40001", Some(CommitRefused)),
             (Inside, 1, &["simple"], "42883 P6", Some(CommandRefused)),
             (Inside, 1, &["simple"], "42P04", Some(CommandRefused)),
@@ -260,6 +261,7 @@ mod tests {
             (Itself, 3, &["simple", "INSERT 0 1", "PREPARE TRANSACTION"], "22012", None),
             (AtEnd, 3, &["simple", "INSERT 0 1", "SAVEPOINT", "failed"], "22012", None),
             (Inside, 1, &["bound", "CALL"], "23505", None),
+            (Inside, 1, &["bound", "CALL"], "42P01", None),
             // In a statement that commits.
             (Itself, 1, &["simple", "failed"], "57014", None),
             (Inside, 1, &["simple"], "57014", None),
