@@ -8,6 +8,7 @@ use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::pool::driver::Session;
 use crate::postgres::error::is_transient;
+use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::{Run, Started};
 
@@ -21,6 +22,7 @@ impl PostgresSession {
         &mut self,
         started: &mut Result<Started>,
         run: &Run<'_>,
+        response: &mut Response,
         call: &Call<'_>,
     ) {
         let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
@@ -36,7 +38,7 @@ impl PostgresSession {
             (self.options.logger).debug(format_args!("{node}: {error}; reading again"));
             self.recoveries.retries = self.recoveries.retries.saturating_add(1);
             let known = self.statements.get(run.sql).map(Arc::clone);
-            *started = self.run_once(run, known, call);
+            *started = self.run_once(run, known, response, call);
         }
     }
 }

@@ -17,8 +17,9 @@ use crate::postgres::statements::{Prepared, StatementParams};
 use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
 
-/// A statement that has been sent: how it was prepared, its response, and the first row or the end of that.
-pub(crate) type Started = (Arc<Prepared>, Response, Progress);
+/// A statement that has been sent: how it was prepared, and the first row or the end of its response. That stays with the
+/// caller, since it is too large to be passed from function to function.
+pub(crate) type Started = (Arc<Prepared>, Progress);
 
 /// One statement that a call runs.
 #[derive(Clone, Copy)]
@@ -47,7 +48,8 @@ impl PostgresSession {
         known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let (prepared, mut response, first) = self.run(run, known, call)?;
+        let mut response = Response::new(&[], 0);
+        let (prepared, first) = self.run(run, known, &mut response, call)?;
         let count = match first {
             Progress::End(count) => count,
             Progress::Row(_) | Progress::Wait => {
@@ -66,7 +68,8 @@ impl PostgresSession {
         known: Option<Arc<Prepared>>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
-        let (prepared, response, first) = self.run(run, known, call)?;
+        let mut response = Response::new(&[], 0);
+        let (prepared, first) = self.run(run, known, &mut response, call)?;
         let (shape, kind) = (prepared.shape.clone(), &prepared.kind);
         if let Progress::End(count) = first {
             self.written = self.completed(kind, &response, count)?;
@@ -84,11 +87,12 @@ impl PostgresSession {
         &mut self,
         run: &Run<'_>,
         known: Option<Arc<Prepared>>,
+        response: &mut Response,
         call: &Call<'_>,
     ) -> Result<Started> {
-        let mut started = self.run_once(run, known, call);
+        let mut started = self.run_once(run, known, response, call);
         if started.as_ref().is_err_and(is_transient) {
-            self.retry_read(&mut started, run, call);
+            self.retry_read(&mut started, run, response, call);
         }
         started
     }
@@ -98,31 +102,34 @@ impl PostgresSession {
         &mut self,
         run: &Run<'_>,
         known: Option<Arc<Prepared>>,
+        response: &mut Response,
         call: &Call<'_>,
     ) -> Result<Started> {
         let Run { sql, given, .. } = *run;
-        let (prepared, was_known, sent) = match self.submitted.take() {
-            Some((prepared, response)) => (prepared, false, Some(response)),
-            None => match known {
-                Some(known) if !self.must_check_types(&known, given.values()) => {
-                    (self.serving(sql, known, given.values(), call)?, true, None)
-                }
-                _ => {
-                    self.statements.remove(sql);
-                    (self.look_up(sql, given.values(), call)?, false, None)
-                }
-            },
+        let is_sent = self.submitted.is_some();
+        let (prepared, was_known) = match (self.submitted.take(), known) {
+            (Some((prepared, sent)), _) => {
+                *response = sent;
+                (prepared, false)
+            }
+            (None, Some(known)) if !self.must_check_types(&known, given.values()) => {
+                (self.serving(sql, known, given.values(), call)?, true)
+            }
+            (None, _) => {
+                self.statements.remove(sql);
+                (self.look_up(sql, given.values(), call)?, false)
+            }
         };
-        if sent.is_none() && self.is_picodata() && self.may_lack_leader(sql, &prepared.kind) {
+        if !is_sent && self.is_picodata() && self.may_lack_leader(sql, &prepared.kind) {
             self.wait_for_leader(call)?;
         }
-        let failure = match self.start(&prepared, sent, run, call) {
-            Ok((response, first)) => return Ok((prepared, response, first)),
+        let failure = match self.start(&prepared, is_sent, run, response, call) {
+            Ok(first) => return Ok((prepared, first)),
             Err(failure) => failure,
         };
         let again = self.renew(sql, &prepared, was_known, failure, given.values(), call)?;
-        match self.start(&again, None, run, call) {
-            Ok((response, first)) => Ok((again, response, first)),
+        match self.start(&again, false, run, response, call) {
+            Ok(first) => Ok((again, first)),
             Err(failure) => Err(self.error_of(sql, &again, failure)),
         }
     }
@@ -174,47 +181,45 @@ impl PostgresSession {
         placed(failure.error, sql, (style, self.dialect))
     }
 
-    /// Sends a prepared statement, unless it was `sent` before, and waits for its first row or its end.
+    /// Sends a prepared statement, unless it `is_sent` and `response` is its own, and waits for its first row or its end.
     fn start(
         &mut self,
         prepared: &Prepared,
-        sent: Option<Response>,
+        is_sent: bool,
         run: &Run<'_>,
+        response: &mut Response,
         call: &Call<'_>,
-    ) -> Result<(Response, Progress), Failure> {
-        let mut response = match sent {
-            Some(response) => response,
-            None => {
-                // Anything received since the statement was prepared is not part of its response.
-                self.drain(call).map_err(Failure::waiting)?;
-                // In a transaction, a query runs to its end, as it does if its rows are closed.
-                let is_limited = run.wants_first_row
-                    && prepared.kind.may_stop_at_first_row()
-                    && !self.transaction.is_due()
-                    && !self.in_transaction();
-                let queued = self.queue_prepared(|requests| {
-                    let mut response = prepared.request(run.given, requests)?;
-                    if is_limited {
-                        message::limit_to_one_row(requests.messages);
-                        response.is_limited = true;
-                    }
-                    Ok(response)
-                });
-                queued.map_err(Failure::unsendable)?
-            }
-        };
+    ) -> Result<Progress, Failure> {
+        if !is_sent {
+            // Anything received since the statement was prepared is not part of its response.
+            self.drain(call).map_err(Failure::waiting)?;
+            // In a transaction, a query runs to its end, as it does if its rows are closed.
+            let is_limited = run.wants_first_row
+                && prepared.kind.may_stop_at_first_row()
+                && !self.transaction.is_due()
+                && !self.in_transaction();
+            let queued = self.queue_prepared(|requests| {
+                let mut response = prepared.request(run.given, requests)?;
+                if is_limited {
+                    message::limit_to_one_row(requests.messages);
+                    response.is_limited = true;
+                }
+                Ok(response)
+            });
+            *response = queued.map_err(Failure::unsendable)?;
+        }
         self.note_sent(&prepared.kind);
         let first = response.next(&mut self.channel, call);
-        let first = first.map_err(|failure| self.failed_request(failure, &mut response))?;
+        let first = first.map_err(|failure| self.failed_request(failure, response))?;
         if let Err(error) = prepared.check_columns(&response.columns) {
             // The statement has run, but its rows cannot be read.
-            self.finish(&mut response, call)?;
+            self.finish(response, call)?;
             return Err(Failure {
                 error: error.with_outcome(Outcome::Unknown),
                 cause: Cause::Answered,
             });
         }
-        Ok((response, first))
+        Ok(first)
     }
 
     /// Runs a text without parameters as it is, in one round trip.
