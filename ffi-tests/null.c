@@ -25,6 +25,7 @@ struct valid {
     quorate_sharding_key *sharding_key;
     quorate_endpoints *endpoints;
     quorate_notification *notification;
+    quorate_pending *pending;
     quorate_value *value;
     quorate_column *column;
     quorate_value_buffer *value_buffer;
@@ -165,7 +166,9 @@ int main(void)
     OK(quorate_connection_node(valid.connection, &valid.buffer, &error));
     OK(quorate_node_config_new(1, TEXT("127.0.0.1:1"), TEXT("/nowhere"), &valid.node_config, &error));
     OK(quorate_pool_endpoints(valid.pool, &valid.endpoints, &error));
+    OK(quorate_pending_new(&valid.pending, &error));
     null_calls(&valid);
+    quorate_pending_free(valid.pending);
     quorate_pool_free(valid.pool);
     quorate_connection_free(valid.connection);
     quorate_rows_free(valid.rows);

@@ -100,7 +100,7 @@ run() { # name, command…
 build setup "$work/setup"
 run setup env QUORATE_TEST_URL="$dqlite" "$work/setup" "$host:9201" "$host:9202" "$host:9203"
 
-both="revoke values errors misuse bulk pickle submit arrow batch raw copy transaction steps null threads unload sigpipe signals fork descriptors released random"
+both="revoke values errors misuse bulk pickle submit pending arrow batch raw copy transaction steps null threads unload sigpipe signals fork descriptors released random"
 programs=${QUORATE_PROGRAMS:-$both callbacks node app instances}
 
 # Runs a program against each database that it is about.

@@ -691,6 +691,10 @@ enum quorate_stat
      * The number of connections that were closed for being idle.
      */
     QUORATE_STAT_IDLE_CLOSES = 26,
+    /**
+     * The number of statements that have shared a connection instead of waiting for one.
+     */
+    QUORATE_STAT_MULTIPLEXED = 27,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -946,6 +950,11 @@ typedef struct quorate_notification quorate_notification;
  * not change.
  */
 typedef struct quorate_params quorate_params;
+
+/**
+ * The statements that a host has queued and not finished, of any pools. Any thread may use it, and several at once.
+ */
+typedef struct quorate_pending quorate_pending;
 
 /**
  * A pool of connections to a cluster. Any thread may use it, and several threads at once.
@@ -2143,6 +2152,7 @@ quorate_status quorate_config_new(const char *url,
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled; not for Picodata. See docs/exactly-once.md
+ * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of dqlite and Picodata; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
  * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
  * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
  *
@@ -4212,6 +4222,93 @@ quorate_status quorate_connection_exec_many(const struct quorate_connection *con
  * Since 0.2.0.
  */
 bool quorate_many_stays(const struct quorate_many *many);
+
+/* ==================================================
+ * Sharing connections without waiting in the library
+ * ==================================================
+ *
+ * The calls of a pool share connections by themselves; see the option `multiplexing`. These functions are for a host that
+ * schedules its own threads, such as Go, and keeps the callers that would wait for a connection outside of the library. It
+ * queues their statements, waits for one descriptor, and takes the results.
+ */
+
+/**
+ * Reports whether statements of the pool may share a connection at all, as far as is known yet. Returns false for NULL.
+ *
+ * Since 0.3.0.
+ */
+bool quorate_pool_multiplexes(const struct quorate_pool *pool);
+
+/**
+ * Makes a handle without statements. It takes a file descriptor.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_pending_new(struct quorate_pending **out_pending,
+                                   struct quorate_error **out_error);
+
+/**
+ * Returns a descriptor that becomes readable when `quorate_pending_ended` has tags. It does not block and belongs to
+ * `pending`: register a duplicate in an event loop. Returns -1 for NULL.
+ *
+ * Since 0.3.0.
+ */
+int32_t quorate_pending_descriptor(const struct quorate_pending *pending);
+
+/**
+ * Queues a statement that would wait for a connection of the pool, to share one. Never blocks. If `out_queued` gets
+ * false, nothing was done, and the statement is to be run as usual. Otherwise `quorate_pending_finish` must follow.
+ *
+ * `tag` is the host's number for the statement, which no other one in `pending` may have. `wants_rows` says whether the
+ * call stands for `quorate_pool_query` or for `quorate_pool_exec`. `params` may be NULL if `params_len` is 0.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_pool_queue(const struct quorate_pool *pool,
+                                  const char *sql,
+                                  size_t sql_len,
+                                  const struct quorate_value *params,
+                                  size_t params_len,
+                                  bool wants_rows,
+                                  int64_t timeout_ms,
+                                  const struct quorate_pending *pending,
+                                  uint64_t tag,
+                                  bool *out_queued,
+                                  struct quorate_error **out_error);
+
+/**
+ * Moves up to `tags_len` tags of statements that have ended into `tags`, and their number into `out_count`. Never blocks.
+ * Call it until it gives fewer than that, before you wait again. A tag may come before `quorate_pool_queue` has
+ * returned, and after its statement was finished.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_pending_ended(const struct quorate_pending *pending,
+                                     uint64_t *tags,
+                                     size_t tags_len,
+                                     size_t *out_count,
+                                     struct quorate_error **out_error);
+
+/**
+ * Returns the result of a queued statement as rows, or its error. Waits for it if it has not ended, within the timeout of
+ * `quorate_pool_queue`. The rows are in memory and hold no connection. `cancel` may be NULL.
+ *
+ * If `out_rows` gets NULL without an error, the statement was not applied, and is to be run as usual in the time that is left.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_pending_finish(const struct quorate_pending *pending,
+                                      uint64_t tag,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_rows **out_rows,
+                                      struct quorate_error **out_error);
+
+/**
+ * Frees a handle. Its statements that were not sent never are; the outcome of the others is unknown. NULL is allowed.
+ *
+ * Since 0.3.0.
+ */
+void quorate_pending_free(struct quorate_pending *pending);
 
 /* ====
  * COPY

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+import callers
 import writers
 from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX
 from run import Clock, machine
@@ -86,6 +87,21 @@ def beside_peers(language: str, works: list[str], databases: list[str], quick: b
     return table("work", cells)
 
 
+def many_callers(_: Path, quick: bool) -> str:
+    cells, tails = [], []
+    for row in callers.measure(list(LANGUAGES), 0.05 if quick else 0.25):
+        print(row, flush=True)
+        on, off, column = row.drivers["on"], row.drivers["off"], row.language.title()
+        if row.name.startswith("1 in 100"):
+            tails.append((row.name, column, f"{on.p99_ms:.0f} ms ({off.p99_ms:.0f} ms)"))
+        elif row.callers == 64 or row.name == "point SELECT, loopback":
+            rate = row.drivers[row.peer].rate
+            if row.peer != "off":
+                text = f"{on.rate / rate:.2f} ({off.rate / rate:.2f})"
+                cells.append((f"{row.callers}: {row.name}", f"{column}, beside {row.peer}", text))
+    return f"{table('callers: work', cells)}\n\n{table('99th percentile of the others, 64 callers', tails)}"
+
+
 def instructions(_: Path, __: bool) -> str:
     counts = re.findall(r"(?m)^(\w+), (.*): (\d+) instructions$", output("sh", "ffi-tests/bench.sh", "pool"))
     return table("call", ((CALLS[call], DATABASES[database], f"{int(count):,}") for database, call, count in counts))
@@ -108,6 +124,7 @@ def failover(_: Path, quick: bool) -> str:
 
 PARTS: dict[str, Callable[[Path, bool], str]] = {
     "writers": many_writers,
+    "callers": many_callers,
     "go": lambda _, quick: beside_peers("go", GO_WORKS, ["dqlite", "postgres"], quick),
     "python": lambda _, quick: beside_peers("python", PYTHON_WORKS, ["postgres"], quick),
     "instructions": instructions,
@@ -137,7 +154,8 @@ def main() -> None:
         around(page, part)
     os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
     # Everything is built before anything is measured.
-    for language in {"go" if part == "writers" else part for part in parts} & set(LANGUAGES):
+    needs = {"writers": ["go"], "callers": list(LANGUAGES)}
+    for language in {one for part in parts for one in needs.get(part, [part])} & set(LANGUAGES):
         program(language)
     clock = Clock()
     for part in [] if asked.build else parts:

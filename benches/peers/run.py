@@ -1,12 +1,12 @@
 """Compare this driver with the fastest drivers of each language, on the same servers, and print a table of ratios.
 
-    python3 benches/peers/run.py [--quick] [--built] [go|python|rust|alone …]
+    python3 benches/peers/run.py [--quick] [--built] [go|python|rust|callers|alone …]
 
 A figure is the cost of one operation, or one row, with this driver, divided by the cost with the peer. It is the
 median of the rounds, in which both have their turns right after each other, with the range that contains the median
 with a probability of 95 %. Below 1, this driver is ahead. `wall` is the elapsed time, and `CPU` the user and system
 time of the client's process. Figures without a peer or without rounds come last, and are called `alone`: see
-figures.py.
+figures.py. `callers` are many callers on few connections, in all three languages: see callers.py.
 
 --quick, or QUICK=1, takes a rough measurement of the languages, with a library that is not optimised as a whole.
 --built uses the library and the Rust program of the last run. All results are also written to target/peers.json.
@@ -26,12 +26,13 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
 
+import callers
 import figures
 from build import ENVIRONMENT, LANGUAGES, TARGET, build_library, build_topology
 from servers import running
 from table import compare, show
 
-ALONE = "alone"
+ALONE, CALLERS = "alone", "callers"
 # Whole-program optimisation takes most of a build, and makes reading rows a fifth cheaper. The C code is SQLite's,
 # which no driver of a server runs.
 QUICKLY_BUILT = {
@@ -84,14 +85,14 @@ class Clock:
 
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("parts", nargs="*", metavar="PART", help="go, python, rust, alone; all without one")
+    parser.add_argument("parts", nargs="*", metavar="PART", help="go, python, rust, callers, alone; all without one")
     parser.add_argument("--quick", action="store_true", default=os.environ.get("QUICK", "") not in ("", "0"))
     parser.add_argument("--built", action="store_true", help="compile no Rust: take what the last run has built")
     asked = parser.parse_args()
-    unknown = set(asked.parts) - {*LANGUAGES, ALONE}
+    unknown = set(asked.parts) - {*LANGUAGES, CALLERS, ALONE}
     if unknown:
         parser.error(f"unknown part {', '.join(sorted(unknown))}")
-    asked.parts = asked.parts or [*LANGUAGES] + [ALONE] * (not asked.quick)
+    asked.parts = asked.parts or [*LANGUAGES] + [CALLERS, ALONE] * (not asked.quick)
     return asked
 
 
@@ -99,6 +100,7 @@ def build(asked):
     """Build the library, and meanwhile the programs of the selected languages. Return the command of each."""
     # The programs of Go and Rust measure the figures without a peer.
     wanted = [name for name in LANGUAGES if name in asked.parts or (ALONE in asked.parts and name != "python")]
+    wanted = list(LANGUAGES) if CALLERS in asked.parts else wanted
     commands = {}
     with ThreadPoolExecutor() as builders:
         library = builders.submit(lambda: None if asked.built else build_library())
@@ -132,10 +134,13 @@ def main():
     found = list(figures.across_languages(results))
     if ALONE in asked.parts:
         found += figures.measure(commands, asked.quick, clock)
-    if not rows and not found:
+    loads = list(callers.measure(list(commands), 0.05 if asked.quick else 0.25)) if CALLERS in asked.parts else []
+    if not rows and not found and not loads:
         sys.exit("nothing was measured")
     print(machine())
     show(rows)
+    if loads:
+        print("", callers.HEADING, *loads, sep="\n")
     figures.show(found)
     answer = {
         "machine": machine(),
@@ -143,6 +148,7 @@ def main():
         "seconds": clock.total(),
         "parts": clock.parts,
         "rows": rows,
+        "callers": loads,
         "alone": found,
     }
     (TARGET / "peers.json").write_text(json.dumps(answer, indent=1, ensure_ascii=False) + "\n")

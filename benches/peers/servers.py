@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -20,6 +21,7 @@ class Postgres(PicodataServers):
 
     # A server with these tables may run at the same time.
     first_port = 5532
+    offers_tls = False
 
     def start(self):
         data = self.directory / "0"
@@ -34,12 +36,23 @@ class Postgres(PicodataServers):
             "max_connections": 200,
             "shared_buffers": "256MB",
             "autovacuum": "off",
+            "ssl": "on" if self.offers_tls else "off",
         }
+        if self.offers_tls:
+            new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost"]
+            subprocess.run([*new, "-keyout", data / "server.key", "-out", data / "server.crt"], check=True, capture_output=True)
         lines = "".join(f"{name} = '{value}'\n" for name, value in settings.items())
         (data / "postgresql.auto.conf").write_text(lines)
         self.give_away(data)
         data.chmod(0o700)
         self.restart(0)
+
+
+class PostgresWithTls(Postgres):
+    offers_tls = True
+
+
+KINDS = {"dqlite": DqliteNodes, "postgres": Postgres, "postgres with TLS": PostgresWithTls, "picodata": PicodataServers}
 
 
 @contextlib.contextmanager
@@ -49,7 +62,7 @@ def running_servers(kind, count):
     # PostgreSQL runs as another user if this one is root.
     directory.chmod(0o755)
     os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/release/quorate"))
-    servers = {"dqlite": DqliteNodes, "postgres": Postgres, "picodata": PicodataServers}[kind](directory, loopback(), count)
+    servers = KINDS[kind](directory, loopback(), count)
     try:
         servers.start()
         yield servers

@@ -52,7 +52,7 @@ def figure_text(figure):
 
 
 def show(rows):
-    width = max(len(row["work"]) for row in rows) + 2
+    width = max((len(row["work"]) for row in rows), default=0) + 2
     title = None
     for row in rows:
         if title != (title := f"{row['language']}, {row['database']}"):

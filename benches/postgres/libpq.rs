@@ -84,6 +84,9 @@ pub(crate) struct Client {
     connection: *mut PgConn,
 }
 
+// SAFETY: libpq lets any thread use a connection, one at a time.
+unsafe impl Send for Client {}
+
 /// A prepared statement with one integer parameter.
 pub(crate) struct Prepared(CString);
 
@@ -95,10 +98,16 @@ struct Answer<'c> {
 
 impl Client {
     pub(crate) fn open(host: &str, port: u16) -> Client {
+        Client::connect(&format!(
+            "host={host} port={port} user=postgres dbname=postgres sslmode=disable"
+        ))
+    }
+
+    /// Opens a connection with libpq's own connection string.
+    pub(crate) fn connect(info: &str) -> Client {
         // SAFETY: the code that runs when libpq is loaded needs nothing of this process.
         let library = unsafe { Library::new("libpq.so.5") };
         let functions = Functions::load(library.expect("install Debian's package libpq5"));
-        let info = format!("host={host} port={port} user=postgres dbname=postgres sslmode=disable");
         let info = CString::new(info).unwrap();
         // SAFETY: the text ends with a NUL, and libpq copies it.
         let connection = unsafe { (functions.connect)(info.as_ptr()) };
@@ -164,6 +173,16 @@ impl Client {
 
     /// Runs a query of one row. Returns its integer, its float and the length of its text.
     pub(crate) fn point(&mut self, prepared: &Prepared, id: i64) -> (i64, f64, usize) {
+        self.run(prepared, id, TUPLES_OK).row()
+    }
+
+    /// Runs a statement without rows.
+    #[allow(dead_code, reason = "only the program of benches/peers writes")]
+    pub(crate) fn write(&mut self, prepared: &Prepared, id: i64) {
+        self.run(prepared, id, COMMAND_OK);
+    }
+
+    fn run(&self, prepared: &Prepared, id: i64, status: c_int) -> Answer<'_> {
         let bytes = id.to_be_bytes();
         let (value, length) = (bytes.as_ptr().cast(), bytes.len() as c_int);
         // SAFETY: each array has one element, as the count says; they outlive the call.
@@ -180,8 +199,8 @@ impl Client {
             )
         };
         let answer = self.answer(result).expect("a result");
-        answer.expect_status(TUPLES_OK, self);
-        answer.row()
+        answer.expect_status(status, self);
+        answer
     }
 
     /// Reads all rows of a query in single-row mode, and touches each value.
@@ -212,7 +231,8 @@ impl Client {
         assert_eq!(entered, 1, "{}", self.error());
     }
 
-    /// Sends a point query for each id, then one Sync, and passes the results to `check`.
+    /// Sends a point query for each id, and passes the results to `check`. Each has a Sync, as in a batch of the driver, so
+    /// that no error undoes another statement.
     pub(crate) fn pipeline(
         &mut self,
         prepared: &Prepared,
@@ -221,19 +241,19 @@ impl Client {
     ) {
         for id in ids {
             self.send(prepared, *id);
+            // SAFETY: the connection is in pipeline mode.
+            let synced = unsafe { (self.functions.pipeline_sync)(self.connection) };
+            assert_eq!(synced, 1, "{}", self.error());
         }
-        // SAFETY: the connection is in pipeline mode.
-        let synced = unsafe { (self.functions.pipeline_sync)(self.connection) };
-        assert_eq!(synced, 1, "{}", self.error());
         for id in ids {
             let answer = self.next().expect("a result");
             answer.expect_status(TUPLES_OK, self);
             check(*id, answer.row());
             drop(answer);
             assert!(self.next().is_none());
+            let end = self.next().expect("the end of a statement");
+            end.expect_status(PIPELINE_SYNC, self);
         }
-        let end = self.next().expect("the end of the pipeline");
-        end.expect_status(PIPELINE_SYNC, self);
     }
 }
 

@@ -18,6 +18,7 @@ use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
+use crate::pool::capabilities::Wanted;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{Backend, ExecResult, RoutingHint};
 use crate::pool::inner::PoolInner;
@@ -30,7 +31,7 @@ use crate::receipts::token::Token;
 use crate::sql::TransactionMode;
 use crate::topology::Instance;
 use crate::value::convert::FromRow;
-use crate::value::params::Params;
+use crate::value::params::{Params, ParamsRef};
 
 /// A pool of connections to a cluster.
 ///
@@ -49,6 +50,8 @@ use crate::value::params::Params;
 ///
 /// With Picodata, calls are spread over the instances of the cluster, each of which has up to `pool_max_conns`
 /// connections. An instance that cannot be reached gets no calls while there are others.
+///
+/// Statements that would wait for a connection may share one, and a round trip; see the option `multiplexing`.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -161,6 +164,21 @@ impl Pool {
         self.acquire_for_call_within(hint, self.deadline, self.cancel.as_ref())
     }
 
+    fn acquire_for_query(
+        &self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        wanted: Wanted,
+    ) -> Result<Connection> {
+        Connection::for_query(
+            self.inner(),
+            (sql, params),
+            wanted,
+            self.deadline,
+            self.cancel.as_ref(),
+        )
+    }
+
     /// Runs statements that return no rows, and returns how many rows they changed.
     ///
     /// Several statements in one text run in order, up to the first that fails. With dqlite each takes its share of
@@ -198,7 +216,7 @@ impl Pool {
     pub fn query(&self, sql: impl AsRef<str>, params: impl Params) -> Result<Rows<'static>> {
         let sql = sql.as_ref();
         params.with_values(|params| {
-            let mut connection = self.acquire_for_call(RoutingHint::Statement(sql, params))?;
+            let mut connection = self.acquire_for_query(sql, params, Wanted::Rows)?;
             connection.start_query(sql, params)?;
             Ok(Rows::new(Held::Owned(Box::new(connection))))
         })
@@ -216,7 +234,7 @@ impl Pool {
     {
         let sql = sql.as_ref();
         params.with_values(|params| {
-            let mut connection = self.acquire_for_call(RoutingHint::Statement(sql, params))?;
+            let mut connection = self.acquire_for_query(sql, params, Wanted::FirstRow)?;
             connection.query_row(sql, params)
         })
     }

@@ -87,6 +87,7 @@ setters! {
     on_connect: &str,
     session_reset: &str,
     exactly_once: bool,
+    multiplexing: &str,
     log_slow: Duration,
     report_values: bool,
     busy_timeout: Duration,

@@ -99,6 +99,17 @@ pub(crate) struct PoolConfig {
     pub(crate) on_connect: OnConnect,
     pub(crate) session_reset: SessionReset,
     pub(crate) exactly_once: bool,
+    pub(crate) multiplexing: Multiplexing,
+}
+
+/// Which statements share a connection instead of waiting for one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Multiplexing {
+    Off,
+    /// Those that are proven to write nothing.
+    Reads,
+    /// Also those that may write, whose outcome a lost connection leaves unknown.
+    On,
 }
 
 /// Which writes of dqlite share a commit with those that wait at the same time.
@@ -197,6 +208,7 @@ impl Config {
                 on_connect: OnConnect::default(),
                 session_reset: SessionReset::Auto,
                 exactly_once: false,
+                multiplexing: Multiplexing::Reads,
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,
@@ -470,8 +482,24 @@ impl Config {
         self.database.dialect()
     }
 
+    /// Returns the option with which no statement can share a connection, and the reason.
+    pub(crate) fn rules_out_multiplexing(&self) -> Option<&'static str> {
+        if self.statement_cache == 0 {
+            return Some("statement_cache=0, since only prepared statements share a connection");
+        }
+        (self.pool.session_reset == SessionReset::Always)
+            .then_some("session_reset=always, since statements that share a connection have no reset between them")
+    }
+
     /// Checks the options against each other.
     pub(crate) fn validate(&self) -> Result<()> {
+        if let (Multiplexing::On, Some(other)) =
+            (self.pool.multiplexing, self.rules_out_multiplexing())
+        {
+            return Err(bad(format!(
+                "multiplexing=on cannot be combined with {other}; leave one of them out"
+            )));
+        }
         if self.pool.min_conns > self.pool.max_conns {
             return Err(bad(format!(
                 "pool_min_conns is {} and pool_max_conns {}: the minimum cannot exceed the maximum",

@@ -12,7 +12,7 @@ use crate::config::entry::{
     positive_count, switch, text, word, words,
 };
 use crate::config::postgres::Scheme;
-use crate::config::{Config, Database, SessionReset, bad, dqlite, node, postgres};
+use crate::config::{Config, Database, Multiplexing, SessionReset, bad, dqlite, node, postgres};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
 use crate::sql::Placeholders;
@@ -141,6 +141,7 @@ const SHARED: &[OptionEntry] = &[
         "explicit" => SessionReset::Explicit
     ]),
     field!("exactly_once", pool.exactly_once, switch),
+    field!("multiplexing", pool.multiplexing, multiplexing),
     field!("log_slow", hook.slow, limit),
     field!("report_values", hook.has_values, switch),
 ];
@@ -148,6 +149,24 @@ const SHARED: &[OptionEntry] = &[
 /// The largest values that Linux accepts (`MAX_TCP_KEEPCNT` and `MAX_TCP_KEEPIDLE` in its `include/net/tcp.h`).
 const MAX_PROBES: u32 = 127;
 const MAX_PROBE_TIME: Duration = Duration::from_secs(32_767);
+
+fn multiplexing(value: &str) -> Result<Multiplexing, Fault> {
+    match crate::config::parse_switch(value) {
+        Some(true) => Ok(Multiplexing::On),
+        Some(false) => Ok(Multiplexing::Off),
+        None if word(value) == "reads" => Ok(Multiplexing::Reads),
+        None => Err(Fault::Expected("reads, on or off")),
+    }
+}
+
+impl OptionText for Multiplexing {
+    fn text(&self) -> String {
+        match self {
+            Multiplexing::Reads => "reads".to_owned(),
+            other => (*other == Multiplexing::On).text(),
+        }
+    }
+}
 
 fn probe_count(value: &str) -> Result<u32, Fault> {
     let count = count(value).ok().filter(|count| *count <= MAX_PROBES);

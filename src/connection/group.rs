@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
-use crate::pool::capabilities::{Shared, SingleWriter};
+use crate::pool::capabilities::{Shared, SingleWriter, Wanted};
 use crate::pool::driver::{ExecResult, RoutingHint, Session, read_rows, schema_version};
 use crate::pool::groups::{Alone, Runner};
 use crate::pool::inner::PoolInner;
@@ -76,7 +76,13 @@ pub(crate) fn exec(
             Turn::Alone(alone, time) => (turn, waited) = (alone, time),
         }
     }
-    let mut connection = Connection::check_out_with(pool, hint, deadline, cancel, reporter)?;
+    let mut connection = Connection::check_out_with(
+        pool,
+        (hint, Some(Wanted::Count)),
+        deadline,
+        cancel,
+        reporter,
+    )?;
     connection.session.group = LastGroup::has_left(waited);
     let result = connection.reported(sql, Some(params), |connection| {
         connection.run(sql, |session, call| session.exec(sql, params, call))
@@ -156,7 +162,7 @@ fn join(
     ];
     let halves = limits.into_iter().flatten().map(|limit| limit / 2);
     let wait = halves.fold(MAX_WAIT, Duration::min);
-    let is_small = sql.len().saturating_add(size(params)) < MAX_SIZE;
+    let is_small = sql.len().saturating_add(params.size()) < MAX_SIZE;
     let may_share = || groups.may_share(&pool.backend.texts().get(sql));
     if wait.is_zero() || !is_small || call.check().is_err() || !may_share() {
         return Turn::Alone(None, Duration::ZERO);
@@ -176,18 +182,6 @@ fn join(
     match result {
         Some(result) => Turn::Done(result),
         None => Turn::Alone(None, system::elapsed(began).min(wait)),
-    }
-}
-
-fn size(params: ParamsRef<'_>) -> usize {
-    let size = |value: &ValueRef<'_>| match value {
-        ValueRef::Text(text) | ValueRef::Json(text) | ValueRef::Decimal(text) => text.len(),
-        ValueRef::Blob(bytes) => bytes.len(),
-        _ => size_of::<u64>(),
-    };
-    match params {
-        ParamsRef::Positional(values) => values.iter().map(size).sum(),
-        ParamsRef::Named(named) => named.iter().map(|(_, value)| size(value)).sum(),
     }
 }
 
@@ -217,7 +211,7 @@ fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
         let deadline = Some(Deadline::after(MAX_WAIT));
         // Each write is reported by its own caller.
         let mut connection =
-            Connection::check_out_with(pool, RoutingHint::Any, deadline, None, None)?;
+            Connection::check_out_with(pool, (RoutingHint::Any, None), deadline, None, None)?;
         // By this text the runner takes its turn among the calls that wait for the write lock.
         last = connection.run(&Text::begin_immediate(), |session, _| {
             let Ran { size, waiting } = std::mem::take(&mut last);

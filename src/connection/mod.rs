@@ -50,10 +50,12 @@ use crate::net::cancel::{CancelHandle, Running};
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Socket;
 use crate::net::stream::Submission;
+use crate::pool::capabilities::Wanted;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
 use crate::sql::{Dialect, Text};
+use crate::system;
 use crate::value::convert::FromRow;
 use crate::value::params::{Params, ParamsRef};
 
@@ -97,14 +99,70 @@ impl Connection {
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
     ) -> Result<Connection> {
-        Connection::check_out_with(pool, hint, deadline, cancel, Reporter::of(pool, cancel))
+        Connection::check_out_with(
+            pool,
+            (hint, None),
+            deadline,
+            cancel,
+            Reporter::of(pool, cancel),
+        )
+    }
+
+    /// Like [`check_out`](Connection::check_out), for a connection that runs this query and nothing else. It may have the
+    /// result already, from a connection that the query has shared.
+    #[inline]
+    pub(crate) fn for_query(
+        pool: &Arc<PoolInner>,
+        (sql, params): (&str, ParamsRef<'_>),
+        wanted: Wanted,
+        deadline: Option<Deadline>,
+        cancel: Option<&CancelHandle>,
+    ) -> Result<Connection> {
+        let purpose = (RoutingHint::Statement(sql, params), Some(wanted));
+        Connection::check_out_with(pool, purpose, deadline, cancel, Reporter::of(pool, cancel))
+    }
+
+    /// Returns the connection that has the result of a statement which a host has queued at `began`.
+    pub(crate) fn of_answer(pool: &Arc<PoolInner>, answer: Lease, began: Moment) -> Connection {
+        let mut reporter = Reporter::since(pool, began);
+        if let Some(reporter) = &mut reporter {
+            reporter.leased(system::now(), Some(&answer));
+        }
+        let cancel = Cancel {
+            own: OnceCell::new(),
+            lent: None,
+        };
+        Connection::new(
+            RecoveringSession::new(pool, answer, reporter),
+            cancel,
+            None,
+            Deadline::NONE,
+        )
+    }
+
+    #[inline(always)]
+    fn new(
+        session: RecoveringSession,
+        cancel: Cancel,
+        deadline: Option<Deadline>,
+        begun: Deadline,
+    ) -> Self {
+        Connection {
+            session,
+            cancel,
+            deadline,
+            timeout: None,
+            reading: None,
+            next_call: Some(begun),
+            copy: None,
+        }
     }
 
     /// Like [`check_out`](Connection::check_out), for a call that `reporter` follows already, or that has no report.
     #[inline]
     fn check_out_with(
         pool: &Arc<PoolInner>,
-        hint: RoutingHint<'_>,
+        (hint, wanted): (RoutingHint<'_>, Option<Wanted>),
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
         mut reporter: Option<Box<Reporter>>,
@@ -120,22 +178,18 @@ impl Connection {
             let (_running, call) = cancel.enter(begun);
             let checked = call.check_at(now);
             checked.inspect_err(|_| pool.counters.count_cancelled_acquire())?;
-            pool.lease(hint, &call, now)
+            pool.lease_for(hint, wanted, &call, now)
         });
-        let lease = lease.inspect_err(|error| {
+        let mut lease = lease.inspect_err(|error| {
             if let Some(reporter) = &mut reporter {
                 reporter.report_alone(hint, Err(error));
             }
         })?;
-        Ok(Connection {
-            session: RecoveringSession::new(pool, lease, reporter),
-            cancel,
-            deadline,
-            timeout: None,
-            reading: None,
-            next_call: Some(begun),
-            copy: None,
-        })
+        if pool.timings.wants_trials() {
+            pool.begin_trial(hint, &mut lease);
+        }
+        let session = RecoveringSession::new(pool, lease, reporter);
+        Ok(Connection::new(session, cancel, deadline, begun))
     }
 
     /// Ends the call that has checked the connection out, so that its first statement has a timeout of its own.

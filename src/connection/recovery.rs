@@ -71,6 +71,7 @@ impl RecoveringSession {
         RecoveringSession {
             pool: Arc::clone(pool),
             inbox: None,
+            is_submitted: lease.shared_since().is_some(),
             lease: Some(lease),
             transaction: TransactionState::Sound,
             begun: Begun::No,
@@ -78,7 +79,6 @@ impl RecoveringSession {
             last_error: None,
             by_savepoint: false,
             lost_session_state: false,
-            is_submitted: false,
             group: LastGroup::default(),
             reporter,
         }
@@ -152,7 +152,8 @@ impl RecoveringSession {
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
             let was_marked = session.has_session_state();
-            let began = self.pool.cluster.measures_latency().then(system::now);
+            // The response time of a statement that was sent before is not that of this call.
+            let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
             let error = match operation(session, call) {
                 Ok(result) => {
                     if let Some(began) = began {

@@ -22,6 +22,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::hook::Receiver;
 use crate::hook::report::{FailedAttempt, Report};
 use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Moment;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::groups::Sendings;
 use crate::pool::inner::PoolInner;
@@ -103,6 +104,11 @@ impl Reporter {
         })
     }
 
+    /// Like [`of`](Reporter::of), for a call that has begun earlier.
+    pub(super) fn since(pool: &Arc<PoolInner>, began: Moment) -> Option<Box<Self>> {
+        (pool.config.hook.is_on()).then(|| Reporter::new(pool, Moment::now().since(began)))
+    }
+
     /// `waited` is how long the host has waited for a connection before it made the call.
     #[inline(never)]
     fn new(pool: &Arc<PoolInner>, waited: Duration) -> Box<Self> {
@@ -134,8 +140,11 @@ impl Reporter {
     }
 
     #[inline(never)]
-    fn leased(&mut self, began: Instant, lease: Option<&Lease>) {
+    pub(super) fn leased(&mut self, began: Instant, lease: Option<&Lease>) {
         self.running.wait += system::elapsed(began);
+        if let Some(sent) = lease.and_then(Lease::shared_since) {
+            self.running.wait = self.running.wait.saturating_sub(Moment::now().since(sent));
+        }
         lease.map_or("", Lease::node).clone_into(&mut self.node);
         if let Some(session) = lease.and_then(Lease::peek) {
             self.is_picodata = !session.has_transactions();

@@ -167,6 +167,10 @@ impl Backend for DqliteBackend {
         self.leader(target.ask, call).map(Some)
     }
 
+    fn knows_route(&self) -> bool {
+        self.leader.lock().is_some()
+    }
+
     fn connect(
         &self,
         endpoint: &str,

@@ -63,7 +63,7 @@ pub(crate) struct Channel {
     /// The bytes. Only the channel itself queues and consumes any.
     pub(super) stream: Stream,
     context: Context,
-    max_message: u32,
+    pub(super) max_message: u32,
     header: Header,
     body_len: usize,
     /// The end position of each request that is not completely answered. All parts of a result set are one answer.

@@ -22,6 +22,7 @@ mod name;
 mod operands;
 mod own;
 mod pending;
+mod pipeline;
 mod pragmas;
 mod rollback;
 mod rows;
@@ -63,7 +64,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
-use crate::pool::capabilities::SingleWriter;
+use crate::pool::capabilities::{Pipeline, SingleWriter};
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Keyword, Text, Texts, Writes};
@@ -399,6 +400,10 @@ impl Session for DqliteSession {
     }
 
     fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
+        Some(self)
+    }
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
         Some(self)
     }
 

@@ -27,7 +27,7 @@ use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::transaction::quorate_transaction;
 use crate::ffi::value::{quorate_value, value_or_bytes, with_params};
 use crate::ffi::view::{slice_mut, text};
-use crate::pool::driver::RoutingHint;
+use crate::pool::capabilities::Wanted;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
@@ -309,7 +309,7 @@ pub unsafe extern "C" fn quorate_pool_query_row(
         let buffer = buffer.as_mut().ok_or_else(|| Failure::null("buffer"))?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
+            let mut connection = pool.acquire_for((sql, params), Wanted::FirstRow, &bounds)?;
             let row = first_row(&mut connection, sql, params, buffer, values_len);
             drop(connection);
             row

@@ -72,6 +72,7 @@ mod nodes;
 mod notice;
 mod notification;
 mod params;
+mod pending;
 pub(crate) mod pickle;
 mod pool;
 mod raw;

@@ -21,8 +21,10 @@ use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::transaction::{mode_of, quorate_transaction};
 use crate::ffi::value::{quorate_bytes, quorate_value, with_params};
 use crate::ffi::view::text;
+use crate::pool::capabilities::Wanted;
 use crate::pool::driver::RoutingHint;
 use crate::pool::stats::EndpointStats;
+use crate::value::params::ParamsRef;
 
 /// A pool of connections to a cluster. Any thread may use it, and several threads at once.
 pub struct quorate_pool {
@@ -38,6 +40,23 @@ impl quorate_pool {
     #[inline(always)]
     pub(super) fn acquire(&self, hint: RoutingHint<'_>, bounds: &Bounds<'_>) -> Result<Connection> {
         (self.pool).acquire_for_call_within(hint, bounds.deadline, bounds.cancel)
+    }
+
+    /// Checks out a connection for one query, or gets its result from one that it shares.
+    #[inline(always)]
+    pub(super) fn acquire_for(
+        &self,
+        (sql, params): (&str, ParamsRef<'_>),
+        wanted: Wanted,
+        bounds: &Bounds<'_>,
+    ) -> Result<Connection> {
+        Connection::for_query(
+            self.pool.inner(),
+            (sql, params),
+            wanted,
+            bounds.deadline,
+            bounds.cancel,
+        )
     }
 
     /// Returns the pool with the bounds of one call.
@@ -144,7 +163,7 @@ pub unsafe extern "C" fn quorate_pool_query(
         let sql = text(sql, sql_len, "sql")?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
+            let mut connection = pool.acquire_for((sql, params), Wanted::Rows, &bounds)?;
             connection.start_query(sql, params)?;
             let shared = SharedConnection::new(&pool.pool, connection);
             quorate_rows::of(&mut shared.enter()?)
@@ -356,6 +375,8 @@ pub enum quorate_stat {
     LifetimeCloses = 25,
     /// The number of connections that were closed for being idle.
     IdleCloses = 26,
+    /// The number of statements that have shared a connection instead of waiting for one.
+    Multiplexed = 27,
 }
 
 /// Gets a statistic of the pool; `stat` is a `quorate_stat`. Never blocks on the network.
@@ -406,6 +427,7 @@ fn statistic(pool: &Pool, stat: i32) -> FfiResult<u64> {
         24 => stats.cancelled_acquires,
         25 => stats.lifetime_closes,
         26 => stats.idle_closes,
+        27 => stats.multiplexed,
         _ => return Err(Failure::misuse(format!("{stat} is not a quorate_stat"))),
     })
 }

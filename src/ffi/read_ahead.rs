@@ -17,7 +17,7 @@ use crate::ffi::rows::quorate_rows;
 use crate::ffi::status::{FfiResult, quorate_outcome, quorate_status};
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::text;
-use crate::pool::driver::RoutingHint;
+use crate::pool::capabilities::Wanted;
 
 /// Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
 /// fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn quorate_pool_query_first(
         let sql = text(sql, sql_len, "sql")?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
+            let mut connection = pool.acquire_for((sql, params), Wanted::FirstRow, &bounds)?;
             let first = match connection.query_first(sql, params) {
                 Err(error) if error.kind() == ErrorKind::NoRows => return Ok(null_mut()),
                 first => first?,

@@ -263,6 +263,12 @@ impl Stream {
         Ok(())
     }
 
+    /// Receives at least one more byte, and sends what is still queued meanwhile.
+    pub(crate) fn fill_more(&mut self, call: &Call<'_>) -> Result<()> {
+        self.make_room(2 * (self.end - self.start));
+        self.fill_some(call)
+    }
+
     fn make_room(&mut self, len: usize) {
         if self.end == self.input.len() {
             // The last read has filled the buffer, or is the first one.

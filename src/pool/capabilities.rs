@@ -334,3 +334,55 @@ pub(crate) fn without_postgres_protocol() -> Error {
         "this is only for Picodata and PostgreSQL, without the option exactly_once",
     )
 }
+
+/// How much of a result its caller reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wanted {
+    /// As [`Session::exec`].
+    Count,
+    /// As [`Session::query_first`].
+    FirstRow,
+    Rows,
+}
+
+/// A statement that shares a connection with those of other callers.
+pub(crate) struct Request {
+    pub(crate) statement: BatchItem,
+    pub(crate) wanted: Wanted,
+    /// Whether it is proven to write nothing, so that it can run again.
+    pub(crate) is_read: bool,
+}
+
+/// A session that can send the statements of several callers at once, each as it would send that one alone.
+pub(crate) trait Pipeline: Session {
+    /// Reports whether a query that names nothing which writes cannot write on this server.
+    fn proves_reads(&self) -> bool;
+
+    /// Sends those that take one request, and returns for each whether it was sent. [`Session::next_step`] has their answers.
+    ///
+    /// # Errors
+    ///
+    /// None was applied.
+    fn send_each(&mut self, requests: &[&Request], call: &Call<'_>) -> Result<Vec<bool>>;
+
+    /// Reports whether the next step, or more rows of this one, can be taken without waiting.
+    fn has_answer(&self) -> bool;
+
+    /// Receives more of the `answers` that are to come. An error leaves the session as it is.
+    fn receive_more(&mut self, answers: usize, call: &Call<'_>) -> Result<()>;
+
+    /// Asks the server to cancel whichever statement it runs. Returns false if it cannot be asked.
+    fn cancel_running(&mut self, _call: &Call<'_>) -> bool {
+        false
+    }
+
+    /// Returns the number of notices that the server has sent.
+    fn notices(&self) -> u64 {
+        0
+    }
+
+    /// Reports whether the error that has broken the session proves that the statements behind its own were not run.
+    fn has_ended_before_next(&self, _error: &Error) -> bool {
+        false
+    }
+}

@@ -12,6 +12,7 @@ use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
+use crate::pool::capabilities::Wanted;
 use crate::pool::driver::{Route, RoutingHint, Session, Target, UNUSED};
 use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff};
 use crate::pool::limit;
@@ -87,16 +88,37 @@ impl PoolInner {
         call: &Call<'_>,
         now: Moment,
     ) -> Result<Lease> {
+        self.lease_for(hint, None, call, now)
+    }
+
+    /// Like [`lease`](PoolInner::lease). With `wanted`, the lease is for the statement of `hint` alone, and may be its result,
+    /// from a connection that it has shared.
+    pub(crate) fn lease_for(
+        self: &Arc<Self>,
+        hint: RoutingHint<'_>,
+        wanted: Option<Wanted>,
+        whole: &Call<'_>,
+        now: Moment,
+    ) -> Result<Lease> {
         let own = Deadline::begin_at(now, self.config.pool.acquire_timeout);
         let call = Call {
             closing: Some(&self.closing),
-            ..call.at_most(own)
+            ..whole.at_most(own)
         };
-        let route = match self.first(hint, &call, now) {
+        let mut route = match self.first(hint, wanted.is_some(), &call, now) {
             Ok(Ok(lease)) => return Ok(lease),
             Ok(Err(route)) => Ok(route),
             Err(error) => Err(error),
         };
+        if let (Ok(Some(first)), RoutingHint::Statement(sql, params), Some(wanted)) =
+            (&route, hint, wanted)
+            && let Some(ticket) = self.queue_at(first, (sql, params, wanted), &call)
+        {
+            if let Some(answer) = ticket.wait(&call, whole) {
+                return Ok(answer);
+            }
+            route = Ok(None);
+        }
         self.lease_after_search(hint, &call, now, route)
             .map_err(|error| error.with_outcome(Outcome::NotSent))
     }
@@ -175,6 +197,7 @@ impl PoolInner {
     fn first(
         &self,
         hint: RoutingHint<'_>,
+        may_share: bool,
         call: &Call<'_>,
         now: Moment,
     ) -> Result<Result<Lease, Option<Route>>> {
@@ -183,7 +206,9 @@ impl PoolInner {
             && route.session.is_none()
         {
             let endpoint = self.endpoint(&route.endpoint, route.exclusive)?;
-            if let Some(slot) = endpoint.take_idle(call, now) {
+            if !(may_share && endpoint.shared.is_crowded())
+                && let Some(slot) = endpoint.take_idle(call, now)
+            {
                 self.counters.acquires.add(1);
                 return Ok(Ok(Lease::new(endpoint, slot)));
             }
@@ -191,7 +216,7 @@ impl PoolInner {
         Ok(Err(route))
     }
 
-    fn route(
+    pub(super) fn route(
         &self,
         hint: RoutingHint<'_>,
         avoid: &[Arc<str>],

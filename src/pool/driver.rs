@@ -9,8 +9,8 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PostgresProtocol,
-    SingleWriter, TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, Pipeline,
+    PostgresProtocol, SingleWriter, TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::sql::{Facts, Text, Texts};
@@ -26,6 +26,11 @@ pub(crate) trait Backend: Send + Sync + 'static {
     /// Chooses the endpoint for the next call. Returns `None` if only endpoints to avoid are left. May block until
     /// `call` ends: dqlite looks up its leader, Picodata reads the topology if it never was read.
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>>;
+
+    /// Reports whether [`route`](Backend::route) has nothing to look up, once a statement has run.
+    fn knows_route(&self) -> bool {
+        true
+    }
 
     /// Opens a session on `endpoint`. Blocks until `call` ends at the latest.
     fn connect(
@@ -360,6 +365,10 @@ pub(crate) trait Session: Send {
     }
 
     fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
+        None
+    }
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
         None
     }
 

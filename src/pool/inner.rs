@@ -15,6 +15,7 @@ use crate::net::waker::Waker;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
 use crate::pool::groups::Groups;
+use crate::pool::multiplex::timings::Timings;
 use crate::pool::node_pool::{NodePool, Unavailable};
 use crate::pool::queue::Queue;
 use crate::pool::stats::Counters;
@@ -32,6 +33,7 @@ pub(crate) struct PoolInner {
     pub(crate) counters: Arc<Counters>,
     pub(crate) signal: Signal,
     pub(crate) groups: Arc<Groups>,
+    pub(crate) timings: Arc<Timings>,
     pub(super) endpoints: Mutex<Endpoints>,
     /// The threads that open connections or run groups.
     pub(super) connect_threads: Arc<Queue<()>>,
@@ -51,6 +53,7 @@ pub(super) struct Endpoints {
 impl PoolInner {
     pub(crate) fn new(config: Config, cluster: Arc<Cluster>, backend: Box<dyn Backend>) -> Self {
         PoolInner {
+            timings: Arc::new(Timings::new(&config)),
             config,
             cluster,
             backend,
@@ -146,13 +149,15 @@ impl PoolInner {
         others
     }
 
-    /// Returns the number of connections to an endpoint that are in use.
+    /// Returns the number of connections to an endpoint that are in use, and of the calls that share some.
     pub(super) fn in_use(&self, endpoint: &str) -> u32 {
         let endpoints = self.endpoints.lock();
-        endpoints
-            .active
-            .get(endpoint)
-            .map_or(0, |endpoint| endpoint.queue.in_use())
+        endpoints.active.get(endpoint).map_or(0, |endpoint| {
+            endpoint
+                .queue
+                .in_use()
+                .saturating_add(endpoint.shared.callers())
+        })
     }
 
     /// Makes an attempt to reach the servers, and retries it until the call ends if all of them may be restarting.

@@ -17,6 +17,7 @@
 //! | `limit` | the limit of the server, where it is below that of the pool |
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
 //! | `groups` | the writes that wait to share a commit there |
+//! | `multiplex` | the calls that share a connection instead of waiting for one |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
 //! | `timer` | the one thread that waits for the workers of all pools |
 //! | `stats` | the statistics |
@@ -30,6 +31,7 @@ pub(crate) mod groups;
 pub(crate) mod inbox;
 pub(crate) mod inner;
 mod limit;
+pub(crate) mod multiplex;
 pub(crate) mod node_pool;
 pub(crate) mod opening;
 pub(crate) mod queue;

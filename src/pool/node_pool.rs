@@ -20,6 +20,9 @@ use crate::net::socket::Idle;
 use crate::pool::capabilities::SingleWriter;
 use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
+use crate::pool::multiplex::answer::Answer;
+use crate::pool::multiplex::timings::Trial;
+use crate::pool::multiplex::waiting::Waiting;
 use crate::pool::opening::Openings;
 use crate::pool::queue;
 use crate::pool::queue::{Queue, Refusal};
@@ -45,6 +48,15 @@ pub(crate) struct PooledSession {
     generation: u64,
     /// When it was last checked out, or has last answered a ping.
     used: Moment,
+    special: Option<Special>,
+}
+
+/// What a lease has to do with multiplexing.
+enum Special {
+    /// The time until the connection is returned is measured.
+    Trial(#[expect(dead_code, reason = "dropping it ends the trial")] Box<Trial>),
+    /// The session is no connection, but the result of a statement that was sent at this time.
+    Answer(Moment),
 }
 
 /// Boxed, because it is moved often.
@@ -78,6 +90,36 @@ impl Lease {
         Lease {
             endpoint,
             slot: Some(slot),
+        }
+    }
+
+    /// Creates a lease of the result of a statement that has shared a connection of the endpoint.
+    pub(super) fn of_answer(endpoint: Arc<NodePool>, answer: Box<Answer>) -> Self {
+        let slot = Box::new(PooledSession {
+            special: Some(Special::Answer(answer.sent)),
+            session: Some(answer),
+            expires: None,
+            generation: 0,
+            used: Moment::LONG_AGO,
+        });
+        Lease {
+            endpoint,
+            slot: Some(slot),
+        }
+    }
+
+    /// Returns when the statement was sent, if this is the result of one that has shared a connection.
+    #[inline]
+    pub(crate) fn shared_since(&self) -> Option<Moment> {
+        match self.slot.as_ref()?.special {
+            Some(Special::Answer(sent)) => Some(sent),
+            _ => None,
+        }
+    }
+
+    pub(super) fn set_trial(&mut self, trial: Box<Trial>) {
+        if let Some(slot) = &mut self.slot {
+            slot.special = Some(Special::Trial(trial));
         }
     }
 
@@ -164,12 +206,15 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        let Some(slot) = self.slot.take() else {
+        let Some(mut slot) = self.slot.take() else {
             return;
         };
         if process::id() != self.endpoint.process {
             // In a forked child, threads that do not exist there may hold the locks, and the socket is the parent's.
             std::mem::forget(slot);
+            return;
+        }
+        if slot.special.is_some() && matches!(slot.special.take(), Some(Special::Answer(_))) {
             return;
         }
         self.endpoint.take_back(slot);
@@ -186,6 +231,7 @@ pub(crate) struct NodePool {
     counters: Arc<Counters>,
     pub(super) openings: Openings,
     writers: Arc<Writers>,
+    pub(super) shared: Waiting,
     /// The process that opened the pool: the only one that can check out a connection.
     process: u32,
 }
@@ -212,6 +258,7 @@ impl OpeningPermit {
                 .map(|lifetime| now.after(lifetime + jitter)),
             generation: self.generation,
             used: now,
+            special: None,
         });
         Lease::new(Arc::clone(&self.endpoint), slot)
     }
@@ -239,6 +286,9 @@ pub(crate) enum Unavailable {
     Unfinished(Error),
 }
 
+/// All connections have stayed in use.
+pub(super) struct NoneFree;
+
 impl NodePool {
     pub(super) fn new(address: Arc<str>, pool: &PoolInner) -> Self {
         let config = &pool.config.pool;
@@ -250,6 +300,7 @@ impl NodePool {
             counters: Arc::clone(&pool.counters),
             openings: Openings::default(),
             writers: Arc::default(),
+            shared: Waiting::new(config.max_conns.max(1)),
             process: pool.process,
         }
     }
@@ -263,6 +314,32 @@ impl NodePool {
         }
         permit.keep();
         Some(slot)
+    }
+
+    /// Checks out a connection that is open, in turn with the callers that wait for one. Returns `None` if one would have
+    /// to be opened, or the endpoint does not serve. `ping` limits the check of one that was idle for long.
+    pub(super) fn take_open(
+        self: &Arc<Self>,
+        wait: &Call<'_>,
+        ping: &Call<'_>,
+    ) -> Result<Option<Lease>, NoneFree> {
+        let mut permit = match self
+            .queue
+            .try_enter()
+            .map_or_else(|| self.queue.enter_as(wait, false), Ok)
+        {
+            Ok(permit) => permit,
+            Err(Refusal::Ended(error)) if error.kind() == ErrorKind::PoolTimeout => {
+                return Err(NoneFree);
+            }
+            Err(_) => return Ok(None),
+        };
+        let mut slot = permit.item.take();
+        slot.take_if(|slot| !self.is_usable(slot, ping, Moment::recent()));
+        Ok(slot.map(|slot| {
+            permit.keep();
+            Lease::new(Arc::clone(self), slot)
+        }))
     }
 
     /// Waits for a permit.

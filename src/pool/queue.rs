@@ -53,6 +53,8 @@ struct Waiter {
     waker: Arc<Waker>,
     granted: AtomicBool,
     turned_away: AtomicBool,
+    /// False for a thread of the pool, whose callers are counted elsewhere.
+    is_caller: bool,
 }
 
 /// Why a caller got no permit.
@@ -120,11 +122,21 @@ impl<T> Queue<T> {
 
     /// Waits for a permit, until the call ends at the latest.
     pub(crate) fn enter(&self, call: &Call<'_>) -> Result<Permit<'_, T>, Refusal> {
+        self.enter_as(call, true)
+    }
+
+    /// Like [`enter`](Queue::enter). Only a caller counts as [`waiting`](Queue::waiting).
+    pub(super) fn enter_as(
+        &self,
+        call: &Call<'_>,
+        is_caller: bool,
+    ) -> Result<Permit<'_, T>, Refusal> {
         let waker = Waker::current();
         let waiter = Arc::new(Waiter {
             waker: Arc::clone(&waker),
             granted: AtomicBool::new(false),
             turned_away: AtomicBool::new(false),
+            is_caller,
         });
         let mut next_try = {
             let mut state = self.state.lock();
@@ -308,6 +320,12 @@ impl<T> Queue<T> {
         self.watchers.wait(&Call::until(deadline), is_empty).is_ok()
     }
 
+    /// Reports whether a caller would have to wait for a permit.
+    pub(crate) fn is_full(&self) -> bool {
+        let state = self.state.lock();
+        state.inside >= self.permits(&state) || !state.waiting.is_empty()
+    }
+
     /// Returns the number of permits in use.
     pub(crate) fn in_use(&self) -> u32 {
         self.state.lock().inside
@@ -315,7 +333,14 @@ impl<T> Queue<T> {
 
     /// Returns the number of waiters.
     pub(crate) fn waiting(&self) -> u32 {
-        count(self.state.lock().waiting.len())
+        count(
+            self.state
+                .lock()
+                .waiting
+                .iter()
+                .filter(|one| one.is_caller)
+                .count(),
+        )
     }
 }
 

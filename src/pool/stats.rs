@@ -70,6 +70,8 @@ pub struct Stats {
     pub lifetime_closes: u64,
     /// The total number of connections that were closed for being idle; see the option `pool_max_conn_idle_time`.
     pub idle_closes: u64,
+    /// The total number of statements that have shared a connection instead of waiting for one; see the option `multiplexing`.
+    pub multiplexed: u64,
 }
 
 /// The state of a pool's connections to one node or instance.
@@ -122,6 +124,7 @@ pub(crate) struct Counters {
     cancelled_acquires: Counter,
     pub(super) lifetime_closes: Counter,
     pub(super) idle_closes: Counter,
+    multiplexed: Counter,
     refreshes: Counter,
     groups: Counter,
     grouped_writes: Counter,
@@ -153,6 +156,10 @@ impl Counters {
         self.groups.add(u64::from(writes > 0));
         self.grouped_writes.add(writes);
         self.largest_group.0.fetch_max(writes, Ordering::Relaxed);
+    }
+
+    pub(super) fn count_multiplexed(&self) {
+        self.multiplexed.add(1);
     }
 
     pub(crate) fn refreshed(&self, ok: bool) {
@@ -188,6 +195,7 @@ impl Counters {
             cancelled_acquires: self.cancelled_acquires.get(),
             lifetime_closes: self.lifetime_closes.get(),
             idle_closes: self.idle_closes.get(),
+            multiplexed: self.multiplexed.get(),
             topology_age: topology.read.map(system::elapsed),
             topology_failing: topology.is_failing,
             ..Stats::default()
@@ -211,7 +219,8 @@ impl PoolInner {
                 connections,
                 idle,
                 in_use: queue.map_or(0, Queue::in_use),
-                waiting: queue.map_or(0, Queue::waiting),
+                waiting: (active.get(&address))
+                    .map_or(0, |one| one.queue.waiting() + one.shared.len()),
                 left_out: self.cluster.is_left_out(&address),
                 latency: self.cluster.latency(&address),
                 address,
@@ -239,7 +248,7 @@ impl PoolInner {
             stats.connections += connections;
             stats.idle += idle;
             stats.in_use += endpoint.queue.in_use();
-            stats.waiting += endpoint.queue.waiting();
+            stats.waiting += endpoint.queue.waiting() + endpoint.shared.len();
         }
         stats
     }

@@ -71,6 +71,7 @@ pub(crate) struct Channel {
     /// The settings that the server has reported for the session.
     pub(crate) settings: Settings,
     pub(crate) unasked: Unasked,
+    pub(crate) notices: u64,
 }
 
 /// A reset of the session whose response has not arrived in full.
@@ -160,6 +161,7 @@ impl Channel {
             end: None,
             settings: Settings::default(),
             unasked: Unasked::new(options),
+            notices: 0,
         }
     }
 
@@ -383,6 +385,21 @@ impl Channel {
         Ok(Some(Head { tag, len }))
     }
 
+    /// Reports whether a row or the end of a response has been received in full, or something that no server may send.
+    pub(crate) fn has_row_or_end(&self) -> bool {
+        let mut rest = self.stream.unread();
+        loop {
+            let Ok(len) = self.announced(rest) else {
+                return true;
+            };
+            match rest.split_at_checked(len) {
+                None => return false,
+                Some(([DATA_ROW_TAG | READY_FOR_QUERY_TAG, ..], _)) => return true,
+                Some((_, after)) => rest = after,
+            }
+        }
+    }
+
     /// Marks a message as read. Its body can be read until more is received.
     pub(crate) fn take(&mut self, head: Head) {
         self.stream.consume(head.len);
@@ -403,7 +420,10 @@ impl Channel {
                 let body = self.stream.consumed(head.len - HEADER);
                 self.settings.report(body);
             }
-            NOTICE_RESPONSE_TAG => self.unasked.notice(self.body(head)),
+            NOTICE_RESPONSE_TAG => {
+                self.notices += 1;
+                self.unasked.notice(self.body(head));
+            }
             _ => {}
         }
     }

@@ -6,6 +6,7 @@
 //! | `declared` | prepares a text again for values that need their own types |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
+//! | `pipeline` | the statements of several callers in one round trip |
 //! | `commit` | a COMMIT behind statements of the driver |
 //! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
@@ -19,6 +20,7 @@ mod commit;
 mod copy;
 mod declared;
 mod listen;
+mod pipeline;
 mod prepare;
 mod reset;
 pub(super) mod run;
@@ -39,7 +41,8 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, PostgresProtocol, TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, Pipeline, PostgresProtocol,
+    TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
@@ -552,6 +555,10 @@ impl Session for PostgresSession {
     }
 
     fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
+        Some(self)
+    }
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
         Some(self)
     }
 

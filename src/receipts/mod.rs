@@ -55,6 +55,10 @@ impl Backend for ReceiptBackend {
         Ok(route)
     }
 
+    fn knows_route(&self) -> bool {
+        self.0.backend.knows_route()
+    }
+
     fn connect(
         &self,
         endpoint: &str,

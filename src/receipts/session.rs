@@ -29,7 +29,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
-use crate::pool::capabilities::{Asynchronous, DeferredBegin, SingleWriter, TypedParams};
+use crate::pool::capabilities::{Asynchronous, DeferredBegin, Pipeline, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
 use crate::receipts::activity::{Activity, Need};
@@ -437,6 +437,11 @@ impl Session for ReceiptSession {
                 || self.has_receipt()
                 || !self.store.lacks_second_session());
         is_ready.then_some(self)
+    }
+
+    /// Only queries are sent that way, which need no receipt.
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        self.inner().ok()?.pipeline()
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {

@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Instant;
 
-use crate::simulation::run::{Database, GROUPED, Plan, Report, SETTLED};
+use crate::simulation::run::{Database, GROUPED, MULTIPLEXED, Plan, Report, SETTLED};
 use crate::simulation::timeline::SECOND;
 
 /// Returns a value that `make simulation` sets, if it is set.
@@ -22,7 +22,10 @@ pub(super) fn run(database: Database, few: u64) {
     let start = Instant::now();
     let (mut calls, mut time, mut digest) = (0, 0, 0_u64);
     for seed in first..first + runs {
-        let mut plan = Plan::new(seed, database);
+        let mut plan = match seed % 8 {
+            0 => Plan::of_crowd(seed, database),
+            _ => Plan::new(seed, database),
+        };
         if let Some(parts) = given("SIMULATION_KEEP") {
             let parts = parts.split(',').filter_map(|part| part.parse().ok());
             plan.keep(&parts.collect::<Vec<usize>>());
@@ -36,11 +39,13 @@ pub(super) fn run(database: Database, few: u64) {
         digest = digest.rotate_left(1) ^ report.digest;
     }
     println!(
-        "{database:?}: {runs} runs from seed {first} on, {calls} calls, {} in groups, {} tokens, {time} s simulated in {:.1} s, digest {digest:016x}",
+        "{database:?}: {runs} runs from seed {first} on, {calls} calls, {} in groups, {} multiplexed, {} tokens, {time} s simulated in {:.1} s, digest {digest:016x}",
         GROUPED.get(),
+        MULTIPLEXED.get(),
         SETTLED.get(),
         start.elapsed().as_secs_f64()
     );
+    assert!(runs < few || MULTIPLEXED.get() > 0);
 }
 
 /// Describes a failed run.

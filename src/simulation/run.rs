@@ -32,6 +32,8 @@ const ENOUGH: Duration = Duration::from_secs(10);
 thread_local! {
     /// The writes that groups have committed in the runs of this thread.
     pub(super) static GROUPED: Cell<u64> = const { Cell::new(0) };
+    /// The statements that have shared a connection.
+    pub(super) static MULTIPLEXED: Cell<u64> = const { Cell::new(0) };
     /// The tokens that they have settled.
     pub(super) static SETTLED: Cell<u64> = const { Cell::new(0) };
 
@@ -86,6 +88,8 @@ pub(super) struct Plan {
     pub(super) exactly_once: bool,
     /// Whether held connections join groups too.
     all_share: bool,
+    /// Whether statements of PostgreSQL share connections, as dqlite's reads always do.
+    multiplexes: bool,
     by_name: bool,
     /// See [`Program::repeats`].
     pub(super) repeats: bool,
@@ -135,6 +139,7 @@ impl Plan {
             by_name: random.u32(..4) == 0,
             exactly_once: random.u32(..5) < 2,
             all_share: random.bool(),
+            multiplexes: random.bool(),
             repeats: false,
         }
     }
@@ -161,6 +166,33 @@ impl Plan {
             pools: 1,
             ..Plan::new(seed, database)
         }
+    }
+
+    /// Returns a plan in which many threads run single statements on few connections, without a pause.
+    pub(super) fn of_crowd(seed: u64, database: Database) -> Plan {
+        let mut plan = Plan::new(seed, database);
+        let mut random = Rng::with_seed(!seed);
+        let mut parts = plan.faults.len()..;
+        let mut step = || {
+            let step = Step::draw(&mut random);
+            let kind = match step.kind {
+                Kind::Held(_) | Kind::Transfer(..) => Kind::Insert,
+                Kind::Transaction { .. } => Kind::Read,
+                kind => kind,
+            };
+            let pause = 0;
+            (
+                parts.next().unwrap_or(0),
+                Step {
+                    pause,
+                    kind,
+                    ..step
+                },
+            )
+        };
+        plan.programs = (0..8).map(|_| (0..12).map(|_| step()).collect()).collect();
+        (plan.max_conns, plan.pools, plan.multiplexes) = (plan.max_conns.div_ceil(2), 1, true);
+        plan
     }
 
     /// Returns a plan with `exactly_once` in which many threads write, and what they send is held up for
@@ -211,10 +243,14 @@ impl Plan {
             self.max_conns, self.exactly_once, self.options
         );
         let groups = if self.all_share { "on" } else { "pool" };
+        let multiplexing = match self.multiplexes && !options.contains("statement_cache=0") {
+            true => "&multiplexing=on",
+            false => "",
+        };
         match self.database {
             Database::Dqlite => format!("dqlite://{hosts}/app?{options}&group_commit={groups}"),
             Database::Postgres => format!(
-                "postgres://app{:04}:secret@{hosts}/app?{options}&placeholders=question&target_session_attrs=read-write",
+                "postgres://app{:04}:secret@{hosts}/app?{options}{multiplexing}&placeholders=question&target_session_attrs=read-write",
                 USER.with(|user| *user)
             ),
         }
@@ -302,6 +338,7 @@ impl Plan {
         }
         for pool in pools {
             GROUPED.set(GROUPED.get() + pool.stats().grouped_writes);
+            MULTIPLEXED.set(MULTIPLEXED.get() + pool.stats().multiplexed);
             self.check_pool(&pool, &mut faults);
         }
         faults

@@ -218,6 +218,22 @@ impl ParamsRef<'_> {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
+    /// Returns roughly the bytes that a copy of the values takes.
+    pub(crate) fn size(&self) -> usize {
+        let size = |value: &ValueRef<'_>| match value {
+            ValueRef::Typed(_, text)
+            | ValueRef::Text(text)
+            | ValueRef::Json(text)
+            | ValueRef::Decimal(text) => text.len(),
+            ValueRef::Blob(bytes) => bytes.len(),
+            _ => size_of::<u64>(),
+        };
+        match self {
+            ParamsRef::Positional(values) => values.iter().map(size).sum(),
+            ParamsRef::Named(named) => named.iter().map(|(_, value)| size(value)).sum(),
+        }
+    }
 }
 
 /// The parameters of a call: `()` for none, a tuple of up to sixteen values, an array or slice of values of one type

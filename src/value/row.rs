@@ -398,6 +398,26 @@ impl<'a> Row<'a> {
             .unwrap_or_default()
     }
 
+    /// Appends the cells, and the bytes that they refer to. Their spans count from where `data` has ended.
+    pub(crate) fn copy_to(&self, cells: &mut Vec<Cell>, data: &mut Vec<u8>) {
+        let start = data.len();
+        for mut cell in self.cells.iter().copied() {
+            if let Cell::Text(span)
+            | Cell::Blob(span)
+            | Cell::TimeText(span)
+            | Cell::Uuid(span)
+            | Cell::Decimal(span)
+            | Cell::Json(span) = &mut cell
+            {
+                // No row is longer than a span, with its 32 bits, can address.
+                let at = (data.len() - start) as u32;
+                data.extend_from_slice(self.span(*span));
+                span.start = at;
+            }
+            cells.push(cell);
+        }
+    }
+
     /// Returns the bytes of a text or a blob as they were sent.
     #[inline]
     fn bytes(&self, index: usize) -> Option<&'a [u8]> {

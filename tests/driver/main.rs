@@ -12,6 +12,7 @@ mod lost_transaction;
 #[cfg(feature = "postgres")]
 mod moving_from_postgres;
 mod moving_from_rusqlite;
+mod multiplexing;
 mod new_connections;
 #[cfg(feature = "r2d2")]
 mod r2d2;

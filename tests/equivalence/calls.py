@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import quorate
+from crowd import in_crowd
 from databases import Place, State, dqlite_state
 from features import MANY, Features, value_of
 from program import (
@@ -87,6 +88,7 @@ class Calls:
         self.other = quorate.Pool(place.url, **self.options)
         if program.database == "dqlite":
             self.options["group_commit"] = "off"
+        self.options["multiplexing"] = "off"
         self.options |= dict(one.split("=") for one in features if not one.startswith(("rows", "pgbouncer")))
         self.pool = self.open()
         self.held: dict[str, quorate.Connection] = {}
@@ -118,7 +120,8 @@ class Calls:
         if isinstance(step, Retried):
             return (answer(self.pool.run_transaction, lambda connection: self.all_of(step.writes, connection)),)
         if isinstance(step, Statement):
-            return (answer(self.statement, step),)
+            is_crowded = step.on == POOL and step.loses is None and self.options["multiplexing"] != "off"
+            return (answer(self.crowded if is_crowded else self.statement, step),)
         if isinstance(step, Call):
             return (answer(self.call, step),)
         if isinstance(step, Batch):
@@ -143,6 +146,13 @@ class Calls:
             return self.counted(step, *pool.exec(sql, step.values))
         cursor = (connection or self.connection(step.on)).execute(sql, step.values)
         return cursor.fetchall() if cursor.description else self.counted(step, cursor.rowcount, cursor.lastrowid)
+
+    def crowded(self, step: Statement) -> object:
+        limit = int(self.options.get("pool_max_conns", 0))
+        free = limit - sum(name != STRANGER for name in self.held)
+        if free < 1:
+            return self.statement(step)
+        return in_crowd(self.pool, limit, free, lambda: self.statement(step), self.counts)
 
     def all_of(self, statements: tuple[Statement, ...], connection: quorate.Connection) -> list[object]:
         return [self.statement(statement, connection) for statement in statements]

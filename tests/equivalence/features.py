@@ -11,7 +11,15 @@ MANY = "rows=many"
 SHARED_SESSIONS = "pgbouncer=transaction"
 # A feature is `subject=value`. All subjects but `rows` and `pgbouncer` are options of the pool.
 FEATURES = {
-    "dqlite": ("group_commit=pool", "group_commit=on", RECEIPTS, "session_reset=auto", "session_reset=always", MANY),
+    "dqlite": (
+        "group_commit=pool",
+        "group_commit=on",
+        RECEIPTS,
+        "session_reset=auto",
+        "session_reset=always",
+        MANY,
+        "multiplexing=reads",
+    ),
     "postgres": (
         RECEIPTS,
         "session_reset=explicit",
@@ -22,8 +30,11 @@ FEATURES = {
         "rows=copy-binary",
         "pgbouncer=session",
         SHARED_SESSIONS,
+        "multiplexing=on",
     ),
 }
+# The driver refuses these.
+EXCLUDED = {("session_reset=always", "multiplexing=on")}
 # These act in the program's place at every write, and get this many more turns alone.
 EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2}, "postgres": {RECEIPTS: 6}}
 
@@ -39,5 +50,6 @@ def turns() -> list[tuple[str, Features]]:
     for database, features in FEATURES.items():
         for feature in features:
             found += [(database, (feature,))] * (1 + EXTRA_TURNS[database].get(feature, 0))
-        found += [(database, pair) for pair in combinations(features, 2) if pair[0].split("=")[0] != pair[1].split("=")[0]]
+        pairs = [pair for pair in combinations(features, 2) if pair not in EXCLUDED]
+        found += [(database, pair) for pair in pairs if pair[0].split("=")[0] != pair[1].split("=")[0]]
     return found

@@ -79,6 +79,10 @@ class Grammar:
 
     def program(self) -> Program:
         self.make_schema()
+        if self.has("multiplexing"):
+            self.options["pool_max_conns"] = "10" if self.has("group_commit") else "4"
+            if self.options.get("statement_cache") == "0":
+                del self.options["statement_cache"]
         if RECEIPTS in self.features and self.chance(0.25):
             self.setup.append(self.table_of_receipts.format(RECEIPTS_TABLE))
         steps: list[Step] = []
@@ -97,6 +101,8 @@ class Grammar:
                 (0.7, lambda: [Batch(tuple(self.pick(self.write, self.write, self.read)() for _ in self.times(2, 4)))]),
                 (0.5, lambda: [self.change_of_schema()]),
                 (8 * self.has("rows"), lambda: self.held("a", [replace(self.rows("a"), loses=self.lost_request(0, 4))])),
+                # A text shares a connection only after it has run alone.
+                (20 * self.has("multiplexing"), lambda: [self.on_pool(self.pick(self.write, self.read)())] * 4),
                 *self.own_rules(),
             )
         steps += [Call("a", "close"), *self.last_steps()]

@@ -19,6 +19,7 @@ os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"
 sys.path += [str(ROOT / folder) for folder in ("bindings/python/src", "bindings/testing", "tests/conformance")]
 
 from calls import SHARED  # noqa: E402
+from crowd import MULTIPLEXED  # noqa: E402
 from databases import Dqlite, Postgres  # noqa: E402
 from dqlite_grammar import DqliteGrammar  # noqa: E402
 from execution import LOST, Executor  # noqa: E402
@@ -108,7 +109,7 @@ def main() -> int:
     for name, count in sorted(judge.counts.items()):
         print(f"{count:6} {name}")
     # A run in which the features were not at work has shown nothing.
-    for name in (SHARED, LOST):
+    for name in (SHARED, LOST, MULTIPLEXED):
         if given.programs >= len(TURNS) and judge.counts.get(name) == 0:
             print(f"FAILED: there were no {name}")
             seeds[name] = [given.seed]

@@ -11,6 +11,8 @@ use quorate::{Batch, Outcome, Pool, Result, TransactionMode};
 const INSERT: &str = "INSERT INTO written (client, n) VALUES (?, ?)";
 /// Further threads only insert, so that writes meet and share commits.
 const WRITERS: usize = 3;
+/// With `multiplexing=on`, so many more also read, and wait for connections.
+const CROWD: usize = 8;
 const WRITER_PAUSE: Duration = Duration::from_millis(20);
 
 struct Client {
@@ -170,6 +172,7 @@ fn main() -> Result<()> {
         panic!("URL NAME SECONDS JOURNAL");
     };
     let pool = Pool::open(url)?;
+    let is_crowded = url.contains("multiplexing=on");
     let work = [
         Client::insert,
         Client::count,
@@ -199,7 +202,16 @@ fn main() -> Result<()> {
         for number in 0..WRITERS {
             scope.spawn(move || run(format!("-{number}"), &[Client::insert], WRITER_PAUSE));
         }
+        for number in (0..CROWD).filter(|_| is_crowded) {
+            let work = [Client::insert, Client::sum, Client::sum];
+            scope.spawn(move || run(format!("-crowd-{number}"), &work, WRITER_PAUSE));
+        }
         run(String::new(), &work, Duration::from_millis(2));
     });
+    if is_crowded {
+        let count = pool.stats().multiplexed;
+        println!("{count} statements have shared a connection");
+        assert!(count > 0);
+    }
     pool.close()
 }

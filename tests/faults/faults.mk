@@ -22,7 +22,7 @@ faults-operator: faults-judge
 	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
 
 # For make test: short runs, where this user may make a network. They mostly wait, so two run at a time.
-QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables
+QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
 # Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
 QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit \
 	$(if $(if $(QUORATE_LIBDQLITE),,$(wildcard target/engine)),,--readers linearizable)

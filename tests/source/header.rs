@@ -30,6 +30,7 @@ const SOURCES: &[&str] = &[
     "capsule",
     "batch",
     "steps",
+    "pending",
     "copy",
     "notice",
     "notification",
@@ -418,6 +419,18 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_config_set_binary_types",
         "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_pending_",
+        "whether a statement shares depends on time: pending.c",
+    ),
+    (
+        "quorate_pool_queue",
+        "whether a statement shares depends on time: pending.c",
+    ),
+    (
+        "quorate_pool_multiplexes",
+        "whether a statement shares depends on time: pending.c",
     ),
     (
         "quorate_config_set_tls_",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 
 	original "example.org/original"
 	"github.com/jackc/pgx/v5"
@@ -142,6 +143,9 @@ func poolWorks(url, peer string, open, replace func(url string) (peerPool, error
 					return nil
 				}
 			}, func(pool peerPool) func(int, int) error {
+				if pgxPool, isPgx := pool.(*pgxpool.Pool); isPgx {
+					return func(caller, number int) error { return batchOfCommits(pgxPool, point, caller, number, check) }
+				}
 				return func(caller, number int) error {
 					var batch pgx.Batch
 					for i := 0; i < 100; i++ {
@@ -177,6 +181,38 @@ func poolWorks(url, peer string, open, replace func(url string) (peerPool, error
 					}
 				})},
 	}
+}
+
+// batchOfCommits sends 100 queries with the guarantee that a batch of package picodata has, and pgx's has not: each has a Sync,
+// so that no error undoes another statement.
+func batchOfCommits(pool *pgxpool.Pool, sql string, caller, number int, check func(interface{ Scan(...any) error }, int64) error) error {
+	ctx := context.Background()
+	return pool.AcquireFunc(ctx, func(held *pgxpool.Conn) error {
+		conn := held.Conn()
+		prepared, err := conn.Prepare(ctx, sql, sql)
+		if err != nil {
+			return err
+		}
+		var query pgx.ExtendedQueryBuilder
+		pipeline := conn.PgConn().StartPipeline(ctx)
+		for i := 0; i < batch; i++ {
+			must(query.Build(conn.TypeMap(), prepared, []any{id(caller, number+i)}))
+			pipeline.SendQueryStatement(prepared, query.ParamValues, query.ParamFormats, slices.Clone(query.ResultFormats))
+			pipeline.SendPipelineSync()
+		}
+		must(pipeline.Flush())
+		for i := 0; i < batch; i++ {
+			result, err := pipeline.GetResults()
+			must(err)
+			rows := pgx.RowsFromResultReader(conn.TypeMap(), result.(*pgconn.ResultReader))
+			rows.Next()
+			must(check(rows, id(caller, number+i)))
+			rows.Close()
+			_, err = pipeline.GetResults()
+			must(err)
+		}
+		return pipeline.Close()
+	})
 }
 
 // readAll reads the rows of either package.

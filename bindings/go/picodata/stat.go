@@ -73,6 +73,10 @@ func (s *Stat) MaxLifetimeDestroyCount() int64 { return s.figures().LifetimeDest
 // MaxIdleDestroyCount returns how many connections were closed because of MaxConnIdleTime.
 func (s *Stat) MaxIdleDestroyCount() int64 { return s.figures().IdleTimeDestroyed }
 
+// MultiplexedCount returns how many statements have shared a connection instead of waiting for one; see the option
+// multiplexing.
+func (s *Stat) MultiplexedCount() int64 { return s.figures().Multiplexed }
+
 // EndpointStats holds a pool's statistics for one instance.
 type EndpointStats = capi.EndpointStats
 

@@ -245,6 +245,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("transaction_mode", "exclusive"),
     ("group_commit", "on"),
     ("exactly_once", "on"),
+    ("multiplexing", "off"),
     ("consistency", "linearizable"),
     ("convert_types", "off"),
     ("max_message", "8192"),

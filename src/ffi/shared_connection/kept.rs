@@ -1,6 +1,6 @@
 //! Copies of rows: the first ones, which the caller may read again in another form, and those that were read ahead.
 
-use crate::value::row::{Cell, Columns, Row, Span};
+use crate::value::row::{Cell, Columns, Row};
 
 /// The capacity that is kept for the next result set, in bytes and in cells.
 const KEEP_SIZE: usize = 64 * 1024;
@@ -60,27 +60,8 @@ impl KeptRows {
 
     /// Copies a row to the end, where it has yet to be read.
     pub(super) fn push(&mut self, row: &Row<'_>) {
-        let start = self.data.len();
-        self.starts.push(start);
-        for index in 0..row.len() {
-            let mut cell = row.cell(index).unwrap_or(Cell::Null);
-            if let Cell::Text(span)
-            | Cell::Blob(span)
-            | Cell::TimeText(span)
-            | Cell::Uuid(span)
-            | Cell::Decimal(span)
-            | Cell::Json(span) = &mut cell
-            {
-                // No row is longer than a span, with its 32 bits, can address.
-                let at = (self.data.len() - start) as u32;
-                self.data.extend_from_slice(row.span(*span));
-                *span = Span {
-                    start: at,
-                    len: span.len,
-                };
-            }
-            self.cells.push(cell);
-        }
+        self.starts.push(self.data.len());
+        row.copy_to(&mut self.cells, &mut self.data);
     }
 
     /// Starts reading again at the first row. Returns false if these are not all of the first `passed` rows.

@@ -303,13 +303,7 @@ impl PostgresSession {
         if !self.in_transaction() && self.was_closed() {
             return None;
         }
-        let prepared = self.statements.get(sql).map(Arc::clone)?;
-        if !prepared.serves(params)
-            || self.must_check_types(&prepared, params)
-            || self.is_picodata() && self.may_lack_leader(sql, &prepared.kind)
-        {
-            return None;
-        }
+        let prepared = self.ready_statement(sql, params)?;
         self.channel.command_tag.clear();
         self.keep_status();
         self.channel.stream.expect(ResponsePattern::One);
@@ -322,6 +316,19 @@ impl PostgresSession {
         };
         self.submitted = Some((prepared, response));
         Some(self.channel.submit())
+    }
+
+    /// Returns the prepared statement of a text, if one request runs it with these values, and nothing must come before.
+    pub(super) fn ready_statement(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+    ) -> Option<Arc<Prepared>> {
+        let prepared = self.statements.get(sql).map(Arc::clone)?;
+        let must_wait = !prepared.serves(params)
+            || self.must_check_types(&prepared, params)
+            || self.is_picodata() && self.may_lack_leader(sql, &prepared.kind);
+        (!must_wait).then_some(prepared)
     }
 
     /// Reports whether a text is the statement that was sent ahead.

@@ -3,6 +3,7 @@
 //!
 //! `quorate-peers --postgres URL --dqlite URL [--quick] [--only WORD]` prints one JSON object per line, for each
 //! round and driver. `--idle DRIVER` and `--growth all` measure what has no rounds: see `idle` and `growth`.
+//! `--loads` is for `benches/peers/callers.py`.
 //! `benches/peers/run.py` starts the program.
 
 #[path = "../../../dqlite/client.rs"]
@@ -16,6 +17,7 @@ mod beside_dqlite;
 mod beside_postgres;
 mod growth;
 mod idle;
+mod loads;
 mod measure;
 mod memory;
 mod ours;
@@ -51,6 +53,7 @@ struct Arguments {
     postgres: Option<String>,
     dqlite: Option<String>,
     quick: bool,
+    loads: bool,
     only: String,
     idle: Option<String>,
     /// A work, or `all`.
@@ -67,6 +70,7 @@ impl Arguments {
                 "--postgres" => found.postgres = words.next(),
                 "--dqlite" => found.dqlite = words.next(),
                 "--quick" => found.quick = true,
+                "--loads" => found.loads = true,
                 "--only" => found.only = words.next().unwrap_or_default(),
                 "--idle" => found.idle = words.next(),
                 "--growth" => found.growth = words.next(),
@@ -86,6 +90,9 @@ fn main() {
         std::process::exit(1);
     }));
     let arguments = Arguments::read();
+    if arguments.loads {
+        return loads::measure_all();
+    }
     let servers = [
         ("postgres", &arguments.postgres),
         ("dqlite", &arguments.dqlite),

@@ -33,6 +33,8 @@ type Figures struct {
 	Acquires, EmptyAcquires, CanceledAcquires      int64
 	NewConns, LifetimeDestroyed, IdleTimeDestroyed int64
 	EmptyAcquireTime                               time.Duration
+	// Multiplexed is not one of pgxpool's.
+	Multiplexed int64
 }
 
 // Figures returns the current figures, which are zeros after the pool was closed.
@@ -54,6 +56,7 @@ func (p *Pool) Figures() Figures {
 		NewConns:          stat(StatConnects),
 		LifetimeDestroyed: stat(C.QUORATE_STAT_LIFETIME_CLOSES),
 		IdleTimeDestroyed: stat(C.QUORATE_STAT_IDLE_CLOSES),
+		Multiplexed:       stat(C.QUORATE_STAT_MULTIPLEXED),
 	}
 	// The figures are read one after the other, and an attempt to connect may have failed in between.
 	if f.Constructing > f.Acquired {

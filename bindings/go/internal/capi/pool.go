@@ -66,7 +66,7 @@ func OpenPool(config *Config) (*Pool, error) {
 		return nil, err
 	}
 	p.queue.limit, p.queue.timeout = limit, timeout
-	p.queue.capacity = p.poolHandle.capacity
+	p.queue.capacity, p.queue.multiplexes = p.poolHandle.capacity, p.poolHandle.multiplexes
 	runtime.SetFinalizer(p, (*Pool).leaked)
 	return p, nil
 }
@@ -108,24 +108,36 @@ func (p *poolHandle) isFree() bool {
 // begin waits for room and returns the bounds of ctx, for a call that is complete when it returns. The caller
 // releases the bounds and leaves the queue.
 func (p *Pool) begin(ctx context.Context) (bounds, error) {
-	b, waited, err := p.beginReading(ctx)
-	if err == nil && waited > 0 && p.queue.timeout > 0 && b.timeout == C.QUORATE_TIMEOUT_DEFAULT {
-		// The time spent waiting counts towards the timeout of the call.
-		b.timeout = 0
-		if left := p.queue.timeout - waited; left > 0 {
-			b.timeout = milliseconds(left)
-		}
-	}
+	b, err := p.beginReading(ctx)
+	p.countWait(&b)
 	return b, err
 }
 
-// beginReading is begin for a call whose result is read by further calls, each of which has the configured timeout.
-func (p *Pool) beginReading(ctx context.Context) (b bounds, waited time.Duration, err error) {
-	waited, err = p.queue.enter(ctx)
-	if err != nil {
-		return bounds{waited: waited}, waited, err
+// countWait makes the time spent waiting count towards the timeout of a call that is complete when it returns.
+func (p *Pool) countWait(b *bounds) {
+	if b.waited > 0 && p.queue.timeout > 0 && b.timeout == C.QUORATE_TIMEOUT_DEFAULT {
+		b.timeout = 0
+		if left := p.queue.timeout - b.waited; left > 0 {
+			b.timeout = milliseconds(left)
+		}
 	}
-	b, err = bound(ctx)
+}
+
+// beginReading is begin for a call whose result is read by further calls, each of which has the configured timeout.
+func (p *Pool) beginReading(ctx context.Context) (bounds, error) { return p.beginAfter(ctx, 0) }
+
+// beginAfter is beginReading for a call that has waited before.
+func (p *Pool) beginAfter(ctx context.Context, before time.Duration) (bounds, error) {
+	waited, err := p.queue.enter(ctx, before)
+	if err != nil {
+		return bounds{waited: waited}, err
+	}
+	return p.boundInside(ctx, waited)
+}
+
+// boundInside returns the bounds of a goroutine that was admitted. After an error, it has left the queue.
+func (p *Pool) boundInside(ctx context.Context, waited time.Duration) (bounds, error) {
+	b, err := bound(ctx)
 	b.timeLimit, b.waited = p.queue.timeout, waited
 	if err == nil {
 		err = p.reporting.describe(&b)
@@ -134,7 +146,28 @@ func (p *Pool) beginReading(ctx context.Context) (b bounds, waited time.Duration
 		p.queue.counters.cancelled.Add(1)
 		p.queue.leave()
 	}
-	return b, waited, err
+	return b, err
+}
+
+// beginStatement is beginReading for one statement. If that has shared a connection instead of waiting for one, it
+// returns the rows or the error of the statement, and there is nothing to release or to leave.
+func (p *Pool) beginStatement(ctx context.Context, s Statement, wantsRows bool) (b bounds, shared *Rows, err error) {
+	var waited time.Duration
+	isInside, mayShare := p.queue.arrive()
+	if mayShare {
+		if shared, waited, err = p.share(ctx, s, wantsRows); shared != nil || err != nil {
+			return b, shared, err
+		}
+	}
+	if isInside {
+		b, err = p.boundInside(ctx, 0)
+	} else {
+		b, err = p.beginAfter(ctx, waited)
+	}
+	if err != nil {
+		p.reportUnsent(ctx, b.waited, Statement{SQL: s.SQL})
+	}
+	return b, nil, err
 }
 
 // use calls f with the handle, which stays valid until f returns.
@@ -160,11 +193,14 @@ func (p *Pool) Exec(ctx context.Context, sql string, args []value.Value) (Result
 	if err != nil {
 		return Result{}, err
 	}
-	b, err := p.begin(ctx)
+	b, shared, err := p.beginStatement(ctx, Statement{SQL: sql, Args: args}, false)
 	if err != nil {
-		p.reportUnsent(ctx, b.waited, Statement{SQL: sql})
 		return Result{}, err
 	}
+	if shared != nil {
+		return shared.Result(), shared.Close()
+	}
+	p.countWait(&b)
 	defer p.queue.leave()
 	defer b.release()
 	var result Result
@@ -226,10 +262,9 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	if err != nil {
 		return nil, err
 	}
-	b, _, err := p.beginReading(ctx)
-	if err != nil {
-		p.reportUnsent(ctx, b.waited, Statement{SQL: sql})
-		return nil, err
+	b, shared, err := p.beginStatement(ctx, Statement{SQL: sql, Args: args}, true)
+	if shared != nil || err != nil {
+		return shared, err
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -250,7 +285,7 @@ func (p *Pool) SendBatch(ctx context.Context, statements []Statement) (*Results,
 	if err != nil {
 		return nil, err
 	}
-	b, _, err := p.beginReading(ctx)
+	b, err := p.beginReading(ctx)
 	if err != nil {
 		p.reportUnsent(ctx, b.waited, statements...)
 		return nil, err

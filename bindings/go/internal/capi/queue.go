@@ -3,6 +3,7 @@ package capi
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,15 +18,20 @@ type queue struct {
 	emptied func()
 	// capacity returns how many connections there can be. This changes as a cluster grows and shrinks.
 	capacity func() int
-	// known is the last result of capacity, and asked the time of that call.
-	known int
-	asked time.Time
+	// multiplexes reports whether statements may share a connection instead of waiting for one.
+	multiplexes func() bool
+	// known and mayShare are the last results of these functions, and asked the time of those calls.
+	known    int
+	mayShare bool
+	asked    time.Time
 	// recheckScheduled reports whether a timer is running that checks the capacity again for the waiters.
 	recheckScheduled bool
 	// limit is how long a goroutine waits at most. timeout is that of a call whose context has no deadline. 0 means
 	// no limit.
 	limit, timeout time.Duration
 	counters       queueCounters
+	// sharing is the number of goroutines whose statements share connections. They are not inside.
+	sharing atomic.Int64
 }
 
 // capacityMaxAge is the maximum age of the known capacity.
@@ -37,22 +43,59 @@ type waiter struct {
 	settled bool
 	// timer is nil until a wait has had a time limit. It is stopped between waits, and its channel is empty.
 	timer *time.Timer
+	// params has room for the parameters of most statements that are queued to share a connection.
+	params *[16]param
+}
+
+// startTimer returns a channel that receives after limit, or nil if that is 0. stopTimer must follow.
+func (t *waiter) startTimer(limit time.Duration) <-chan time.Time {
+	if limit <= 0 {
+		t.timer = nil
+		return nil
+	}
+	if t.timer == nil {
+		t.timer = time.NewTimer(limit)
+	} else {
+		t.timer.Reset(limit)
+	}
+	return t.timer.C
+}
+
+func (t *waiter) stopTimer() {
+	// It may have fired, or be about to.
+	if t.timer != nil && !t.timer.Stop() {
+		t.timer = nil
+	}
 }
 
 // waiters has waiters to use again: while a pool is full, every call needs one.
 var waiters = sync.Pool{New: func() interface{} { return &waiter{ready: make(chan error, 1)} }}
 
-// enter waits until there is room, and returns how long that took.
-func (q *queue) enter(ctx context.Context) (waited time.Duration, err error) {
+// arrive admits a goroutine that has one statement, if there is room. If not, it reports whether the statement should be
+// offered to share a connection.
+func (q *queue) arrive() (isInside, mayShare bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	room := q.room()
+	// While many share, the connections that are free for a moment are left to them.
+	if !q.closed && len(q.waiting) == 0 && q.inside < room && q.sharing.Load() < 2*int64(room) {
+		q.inside++
+		return true, false
+	}
+	return false, q.mayShare && !q.closed
+}
+
+// enter waits until there is room. It returns how long the call has waited, including the time before.
+func (q *queue) enter(ctx context.Context, before time.Duration) (waited time.Duration, err error) {
 	q.mu.Lock()
 	if q.closed {
 		q.mu.Unlock()
-		return 0, closedPool()
+		return before, closedPool()
 	}
 	if len(q.waiting) == 0 && q.inside < q.room() {
 		q.inside++
 		q.mu.Unlock()
-		return 0, nil
+		return before, nil
 	}
 	t := waiters.Get().(*waiter)
 	defer waiters.Put(t)
@@ -61,8 +104,8 @@ func (q *queue) enter(ctx context.Context) (waited time.Duration, err error) {
 	q.scheduleRecheck()
 	q.mu.Unlock()
 	begun := time.Now()
-	err = q.wait(ctx, t)
-	waited = time.Since(begun)
+	err = q.wait(ctx, t, before)
+	waited = before + time.Since(begun)
 	q.count(waited, err)
 	return waited, err
 }
@@ -75,23 +118,14 @@ func (q *queue) timeLimit(ctx context.Context) (limit time.Duration, option stri
 	return q.limit, "acquire_timeout"
 }
 
-func (q *queue) wait(ctx context.Context, t *waiter) error {
+func (q *queue) wait(ctx context.Context, t *waiter, before time.Duration) error {
 	limit, option := q.timeLimit(ctx)
-	var expired <-chan time.Time
-	if limit > 0 {
-		if t.timer == nil {
-			t.timer = time.NewTimer(limit)
-		} else {
-			t.timer.Reset(limit)
-		}
-		defer func() {
-			// It may have fired, or be about to.
-			if !t.timer.Stop() {
-				t.timer = nil
-			}
-		}()
-		expired = t.timer.C
+	left := limit - before
+	if limit > 0 && left <= 0 {
+		left = time.Nanosecond
 	}
+	expired := t.startTimer(left)
+	defer t.stopTimer()
 	var failure error
 	select {
 	case err := <-t.ready:
@@ -154,7 +188,7 @@ func (q *queue) admit() {
 func (q *queue) room() int {
 	// Since reads one clock, and Now two.
 	if time.Since(q.asked) >= capacityMaxAge {
-		q.known, q.asked = q.capacity(), time.Now()
+		q.known, q.mayShare, q.asked = q.capacity(), q.multiplexes(), time.Now()
 	}
 	return q.known
 }

@@ -131,7 +131,7 @@ func giveMemory(memory *rowsMemory) {
 }
 
 // startRows returns the rows of the query that begin runs. begin has already read the first of them. mu is nil if no
-// one else uses their connection.
+// one else uses their connection. If begin has run nothing, there are no rows and no error.
 func startRows(b bounds, mu *sync.Mutex, queue *queue, warn func(string),
 	begin func(memory *rowsMemory) C.qg_answer) (*Rows, error) {
 	r := &Rows{mu: mu, bounds: b, queue: queue, warn: warn, row: -1, wanted: firstRows}
@@ -151,6 +151,11 @@ func startRows(b bounds, mu *sync.Mutex, queue *queue, warn func(string),
 		r.finish()
 		r.recycleMemory()
 		return nil, err
+	}
+	if answer.is_unrun {
+		r.finish()
+		r.recycleMemory()
+		return nil, nil
 	}
 	r.heading, r.outcome = memory.readHeading(), Outcome(memory.native.outcome)
 	r.result = Result{int64(answer.result.last_insert_id), uint64(answer.result.rows_affected)}

@@ -101,6 +101,8 @@ typedef struct {
     quorate_result result;
     // The data of the socket of a leased connection.
     uintptr_t socket;
+    // Whether a statement that was to share a connection has not been applied, and is to be run as usual.
+    bool is_unrun;
 } qg_answer;
 
 // The object that a statement is for. A leased connection serves one statement, and then returns to its pool.
@@ -168,7 +170,7 @@ static inline const quorate_cancel *qg_cancel(qg_call call)
 
 static inline qg_answer qg_no_memory(void)
 {
-    qg_answer answer = {QUORATE_STATUS_INTERNAL, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_INTERNAL, NULL, NULL, {0, 0}, 0, false};
     return answer;
 }
 
@@ -181,7 +183,7 @@ static inline void qg_end_lease(qg_call call)
 // Leases a connection for a statement, whose object is the pool.
 static inline qg_answer qg_lease(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
@@ -212,7 +214,7 @@ static inline quorate_socket qg_submit(qg_call call, const char *sql, const char
 
 static inline qg_answer qg_exec(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) {
@@ -236,7 +238,7 @@ static inline qg_answer qg_exec(qg_call call, const char *sql, const char *packe
 // with all that they hold, and the answer has no handle.
 static inline qg_answer qg_fetch(quorate_rows *rows, qg_rows_buffer *memory, size_t max_rows)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, rows, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, rows, {0, 0}, 0, false};
     if (memory->columns == 0) {
         // The statement returns no rows, or rows without columns (SELECT FROM t), which can only be counted.
         quorate_rows_result(rows, &answer.result, NULL);
@@ -353,7 +355,7 @@ static inline qg_answer qg_begin_rows(quorate_rows *rows, qg_rows_buffer *memory
 
 static inline qg_answer qg_query(qg_call call, const char *sql, const char *packed, uintptr_t memory, size_t max_rows)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) {
@@ -374,10 +376,46 @@ static inline qg_answer qg_query(qg_call call, const char *sql, const char *pack
     return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows, call.raw);
 }
 
+// Queues a statement to share a connection of its pool, and reports whether it has. Running it as usual reports an error.
+static inline bool qg_share(qg_call call, const char *sql, const char *packed, bool wants_rows, uintptr_t pending, uint64_t tag)
+{
+    bool is_queued = false;
+    quorate_value stack[QG_ON_STACK];
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
+    if (params == NULL) return false;
+    quorate_pool_queue((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len, wants_rows,
+                       call.timeout_ms, (const quorate_pending *)pending, tag, &is_queued, NULL);
+    if (params != stack) free(params);
+    return is_queued;
+}
+
+QG_WITHIN(pending_finish,
+          (const quorate_pending *pending, uint64_t tag, const quorate_cancel *cancel, quorate_rows **out,
+           quorate_error **error),
+          (pending, tag, cancel, out, error))
+
+// Returns the rows of a statement that was queued.
+static inline qg_answer qg_finish(uintptr_t pending, uint64_t tag, uintptr_t cancel, uintptr_t memory, size_t max_rows, bool raw)
+{
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
+    quorate_rows *rows = NULL;
+    answer.status = qg_pending_finish((const quorate_pending *)pending, tag, (const quorate_cancel *)cancel, &rows, &answer.error);
+    answer.is_unrun = answer.status == QUORATE_STATUS_OK && rows == NULL;
+    return rows == NULL ? answer : qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows, raw);
+}
+
+// Returns the number of tags that were stored.
+static inline size_t qg_ended(uintptr_t pending, uint64_t *tags, size_t len)
+{
+    size_t count = 0;
+    quorate_pending_ended((const quorate_pending *)pending, tags, len, &count, NULL);
+    return count;
+}
+
 // Returns the rows of the next statement of a batch.
 static inline qg_answer qg_results_query(const quorate_results *results, uintptr_t memory, size_t max_rows, bool raw)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_rows *rows = NULL;
     answer.status = quorate_results_query(results, &rows, &answer.error);
     if (answer.status != QUORATE_STATUS_OK) return answer;
@@ -387,7 +425,7 @@ static inline qg_answer qg_results_query(const quorate_results *results, uintptr
 // Adds a statement to the batch that is the object of the call.
 static inline qg_answer qg_queue(qg_call call, const char *sql, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
@@ -400,7 +438,7 @@ static inline qg_answer qg_queue(qg_call call, const char *sql, const char *pack
 static inline qg_answer qg_send_batch(int32_t where, const void *object, const quorate_batch *batch,
                                       int64_t timeout_ms, const quorate_cancel *cancel)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_results *results = NULL;
     if (where == QG_POOL) {
         answer.status = qg_pool_send_batch((const quorate_pool *)object, batch, timeout_ms, cancel, &results,
@@ -416,7 +454,7 @@ static inline qg_answer qg_send_batch(int32_t where, const void *object, const q
 // Returns the bucket of a row with these values in the columns of a sharding key, which is the statement's object.
 static inline qg_answer qg_bucket(qg_call call, const char *packed, uint64_t *bucket)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);
     if (params == NULL) return qg_no_memory();
@@ -429,7 +467,7 @@ static inline qg_answer qg_bucket(qg_call call, const char *packed, uint64_t *bu
 // Checks out a connection to the master of the bucket that qg_bucket returns.
 static inline qg_answer qg_acquire_by_key(qg_call call, const char *packed)
 {
-    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0};
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
     quorate_connection *connection = NULL;
     quorate_value stack[QG_ON_STACK];
     quorate_value *params = qg_resolve(packed, call.params_len, stack);

@@ -83,7 +83,7 @@ func runtimeParams(native wire.Config, field any) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		switch name {
-		case "application_name", "options", "client_encoding":
+		case "application_name", "options", "client_encoding", "multiplexing":
 			errs = append(errs, native.Set(name, params[name]))
 		default:
 			others = append(others, escape(name)+"="+escape(params[name]))

@@ -96,6 +96,7 @@ STAT_EMPTY_ACQUIRE_NANOSECONDS = 23
 STAT_CANCELLED_ACQUIRES = 24
 STAT_LIFETIME_CLOSES = 25
 STAT_IDLE_CLOSES = 26
+STAT_MULTIPLEXED = 27
 
 STATUS_OK = 0
 STATUS_CONFIG = 1
@@ -615,6 +616,13 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_can_roll_back": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_connection_exec_many": (c_int32, [c_void_p, c_void_p, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
+    "quorate_pool_multiplexes": (c_bool, [c_void_p]),
+    "quorate_pending_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_pending_descriptor": (c_int32, [c_void_p]),
+    "quorate_pool_queue": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_bool, c_int64, c_void_p, c_uint64, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_pending_ended": (c_int32, [c_void_p, POINTER(c_uint64), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
+    "quorate_pending_finish": (c_int32, [c_void_p, c_uint64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_pending_free": (None, [c_void_p]),
     "quorate_connection_copy": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_int64, c_void_p, POINTER(c_bool), POINTER(c_bool), POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_rows": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_column_type": (c_uint32, [c_void_p, c_size_t]),

@@ -57,6 +57,7 @@ class Options(TypedDict, total=False):
     max_message: int | str
     max_protocol_version: Value
     min_protocol_version: Value
+    multiplexing: Value
     network_latency: Duration
     node_busy_timeout: Duration
     node_linger: Duration

@@ -72,6 +72,8 @@ class Stats(TypedDict):
     """Connections that were closed for their age."""
     idle_closes: int
     """Connections that were closed for being idle."""
+    multiplexed: int
+    """Statements that have shared a connection instead of waiting for one."""
 
 
 @dataclass(frozen=True)

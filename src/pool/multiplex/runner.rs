@@ -1,0 +1,190 @@
+//! How a call comes to share a connection, and the threads that run the rounds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::net::call::Call;
+use crate::net::deadline::{Deadline, Moment};
+use crate::pool::capabilities::{Request, Wanted};
+use crate::pool::driver::{Route, RoutingHint};
+use crate::pool::inner::PoolInner;
+use crate::pool::multiplex::round;
+use crate::pool::multiplex::ticket::{Caller, Member, send_back};
+use crate::pool::multiplex::waiting::Start;
+use crate::pool::node_pool::{Lease, NodePool, NoneFree};
+use crate::thread;
+use crate::value::params::ParamsRef;
+
+/// How long a runner without work waits for more.
+const IDLE_TIME: Duration = Duration::from_millis(50);
+
+/// The time for the ping of a connection that was idle for long.
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A statement that is queued for a round. Dropping it keeps the statement from being sent, if it has not been.
+pub(crate) struct Ticket {
+    member: Arc<Member>,
+    endpoint: Arc<NodePool>,
+}
+
+impl Ticket {
+    pub(crate) fn request(&self) -> &Request {
+        &self.member.request
+    }
+
+    /// Waits for the result, and returns it as the session for this one statement. Returns `None` if the statement was not
+    /// applied, and is to run alone. `queued` limits the wait until it is sent, and `call` the rest.
+    pub(crate) fn wait(&self, queued: &Call<'_>, call: &Call<'_>) -> Option<Lease> {
+        let answer = self.member.wait(queued, call)?;
+        Some(Lease::of_answer(Arc::clone(&self.endpoint), answer))
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.member.leave();
+        self.endpoint.shared.leave();
+    }
+}
+
+impl PoolInner {
+    /// Queues a statement whose caller would wait for a connection to the endpoint of `route`, if it may share one.
+    pub(in crate::pool) fn queue_at(
+        self: &Arc<Self>,
+        route: &Route,
+        (sql, params, wanted): (&str, ParamsRef<'_>, Wanted),
+        queued: &Call<'_>,
+    ) -> Option<Ticket> {
+        if !self.timings.is_on() || route.session.is_some() {
+            return None;
+        }
+        let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
+        if !endpoint.shared.is_crowded() && !endpoint.queue.is_full() {
+            return None;
+        }
+        let request = self.admit(sql, params, wanted, queued.deadline)?;
+        self.enqueue(endpoint, Member::new(request, queued.deadline, None))
+    }
+
+    /// Queues a statement for a host program, which has found that it would wait for a connection. Never blocks.
+    pub(crate) fn queue_for_host(
+        self: &Arc<Self>,
+        (sql, params, wanted): (&str, ParamsRef<'_>, Wanted),
+        send_by: Deadline,
+        caller: Caller,
+    ) -> Option<Ticket> {
+        let request = self.admit(sql, params, wanted, send_by)?;
+        if !self.backend.knows_route() {
+            return None;
+        }
+        let at_once = Call::until(Deadline::at(Moment::LONG_AGO, Duration::ZERO));
+        let route = self.route(RoutingHint::Statement(sql, params), &[], &at_once);
+        // The call that runs the statement alone gets the same error.
+        let route = route.ok()??;
+        let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
+        self.enqueue(endpoint, Member::new(request, send_by, Some(caller)))
+    }
+
+    fn admit(
+        &self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        wanted: Wanted,
+        send_by: Deadline,
+    ) -> Option<Request> {
+        let (request, limit) = self.timings.admit(sql, params, wanted, Moment::recent())?;
+        // It may wait that long for a round, and as long behind a slow statement, and must still have time to run alone.
+        send_by.leaves(4 * limit).then_some(request)
+    }
+
+    fn enqueue(self: &Arc<Self>, endpoint: Arc<NodePool>, member: Member) -> Option<Ticket> {
+        let member = Arc::new(member);
+        let start = endpoint.shared.enter(&member, Moment::recent())?;
+        Runner::start(start, self, &endpoint);
+        Some(Ticket { member, endpoint })
+    }
+
+    /// Measures how long a statement holds the connection that was checked out for it, if its text is to be tried.
+    #[cold]
+    pub(crate) fn begin_trial(&self, hint: RoutingHint<'_>, lease: &mut Lease) {
+        if let RoutingHint::Statement(sql, _) = hint
+            && let Some(session) = lease.session().ok().and_then(|one| one.pipeline())
+        {
+            let facts = || self.backend.texts().facts_of(sql);
+            if let Some(trial) = self.timings.trial(sql, facts, session.proves_reads()) {
+                lease.set_trial(trial);
+            }
+        }
+    }
+}
+
+/// A thread that runs rounds. It counts at its endpoint until it is dropped.
+struct Runner {
+    pool: Arc<PoolInner>,
+    endpoint: Arc<NodePool>,
+    /// `None` once the endpoint has forgotten it.
+    is_seeking: Option<bool>,
+}
+
+impl Runner {
+    fn start(Start(is_due): Start, pool: &Arc<PoolInner>, endpoint: &Arc<NodePool>) {
+        if !is_due {
+            return;
+        }
+        let running = pool.enter_thread();
+        let runner = Runner {
+            pool: Arc::clone(pool),
+            endpoint: Arc::clone(endpoint),
+            is_seeking: Some(true),
+        };
+        let started = thread::start("quorate-share", move || {
+            // This releases the user's objects in the pool, before the thread counts as ended.
+            runner.run();
+            drop(running);
+        });
+        if let Err(error) = started {
+            let logger = &pool.config.logger;
+            logger.debug(format_args!(
+                "statements run alone, for want of a thread: {error}"
+            ));
+        }
+    }
+
+    fn run(mut self) {
+        let (pool, endpoint) = (&self.pool, &self.endpoint);
+        let until = |time| Call {
+            closing: Some(&pool.closing),
+            ..Call::until(Deadline::after(time))
+        };
+        loop {
+            let limit = pool.timings.limit();
+            let found = endpoint.take_open(&until(limit), &until(PING_TIMEOUT));
+            self.is_seeking = Some(false);
+            match found {
+                Ok(lease) => {
+                    let (members, start) = endpoint.shared.take();
+                    Runner::start(start, pool, endpoint);
+                    match lease {
+                        Some(lease) => round::run(pool, lease, members),
+                        // Callers open connections, and so learn why there is none.
+                        None => send_back(members),
+                    }
+                }
+                Err(NoneFree) => endpoint.shared.give_up(limit),
+            }
+            if !endpoint.shared.wait_for_work(&until(IDLE_TIME)) {
+                self.is_seeking = None;
+                return;
+            }
+            self.is_seeking = Some(true);
+        }
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        if let Some(was_seeking) = self.is_seeking {
+            self.endpoint.shared.lose_runner(was_seeking);
+        }
+    }
+}
