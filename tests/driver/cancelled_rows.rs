@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -68,7 +68,10 @@ fn postgres() {
     check(&pool, ENDLESS_POSTGRES, "INSERT INTO t VALUES ($1)");
 }
 
-/// Cancels a call as soon as the server has sent the first part of its response.
+/// The parameter by which a relay knows the query to cancel.
+const MARK: &str = "cancel this one";
+
+/// Cancels the query with [`MARK`] as soon as the server has sent the first part of its response.
 #[derive(Clone, Default)]
 struct CancelOnResponse(Arc<Mutex<Option<CancelHandle>>>);
 
@@ -77,20 +80,31 @@ impl CancelOnResponse {
         let mut server = TcpStream::connect(address)?;
         let (mut client, ours) = UnixStream::pair()?;
         let (mut from_client, mut to_server) = (client.try_clone()?, server.try_clone()?);
+        // Only this connection's relay gets the handle. That of an earlier one may still be passing on rows.
+        let (arm, armed) = mpsc::channel();
+        let offered = Arc::clone(&self.0);
         thread::spawn(move || {
-            let _ = io::copy(&mut from_client, &mut to_server);
+            let mut part = vec![0; 16_384];
+            while let Ok(length @ 1..) = from_client.read(&mut part) {
+                let request = &part[..length];
+                if request.windows(MARK.len()).any(|w| w == MARK.as_bytes()) {
+                    let _ = arm.send(offered.lock().unwrap().take().unwrap());
+                }
+                if to_server.write_all(request).is_err() {
+                    break;
+                }
+            }
             let _ = to_server.shutdown(Shutdown::Both);
         });
-        let armed = Arc::clone(&self.0);
         thread::spawn(move || {
             let mut part = vec![0; 16_384];
             while let Ok(length @ 1..) = server.read(&mut part) {
-                // Taken first: once the client has this part, it may arm the handle for its next call.
-                let handle = armed.lock().unwrap().take();
+                // Taken first: once the client has this part, it may send its next call.
+                let handle = armed.try_recv();
                 if client.write_all(&part[..length]).is_err() {
                     break;
                 }
-                if let Some(handle) = handle {
+                if let Ok(handle) = handle {
                     handle.cancel();
                 }
             }
@@ -114,7 +128,7 @@ fn check_cancelled_on_return(url: &str, endless: &str) {
         connection.set_deadline(Some(Deadline::after(Duration::from_secs(10))));
         connection.prepare(endless).unwrap();
         *response.0.lock().unwrap() = Some(connection.cancel_handle());
-        let ended = connection.query(endless, ()).and_then(|mut rows| {
+        let ended = connection.query(endless, [MARK]).and_then(|mut rows| {
             while rows.next()?.is_some() {}
             Ok(())
         });
@@ -126,12 +140,13 @@ fn check_cancelled_on_return(url: &str, endless: &str) {
 #[test]
 fn as_the_first_rows_arrive_on_dqlite() {
     let db = TestDatabase::new("");
-    check_cancelled_on_return(&format!("dqlite://{}/rows", db.address()), ENDLESS_SQLITE);
+    let url = format!("dqlite://{}/rows", db.address());
+    check_cancelled_on_return(&url, &format!("{ENDLESS_SQLITE} WHERE ? IS NOT NULL"));
 }
 
 #[test]
 fn as_the_first_rows_arrive_on_postgres() {
     let cluster = PostgresCluster::start(&PostgresOptions::new().user("app", "", Auth::Trust));
     let url = format!("postgres://app@{}/postgres", cluster.address());
-    check_cancelled_on_return(&url, ENDLESS_POSTGRES);
+    check_cancelled_on_return(&url, &format!("{ENDLESS_POSTGRES} WHERE $1::text <> ''"));
 }
