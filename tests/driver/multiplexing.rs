@@ -115,7 +115,9 @@ impl Postgres {
     fn new() -> Postgres {
         let options = PostgresOptions::new().user("app", "", Auth::Trust);
         let cluster = PostgresCluster::start(&options);
-        cluster.sql("CREATE TABLE t (id bigint PRIMARY KEY); GRANT ALL ON t TO app");
+        cluster.sql(
+            "CREATE TABLE t (id bigint PRIMARY KEY, process bigint DEFAULT pg_backend_pid()); GRANT ALL ON t TO app",
+        );
         let proxy = distant(&cluster.address());
         let pool = Pool::open(&Self::url(
             proxy.address(),
@@ -201,11 +203,16 @@ fn a_caller_leaves_behind_a_slow_statement_without_cancelling_it() {
 #[test]
 fn a_lost_connection_leaves_its_writes_unknown_and_repeats_none() {
     let postgres = Postgres::new();
-    postgres.while_blocked(|callers, _| {
+    postgres.while_blocked(|callers, process| {
         postgres.proxy.reset();
         let lost = (ErrorKind::Disconnected, Outcome::Unknown);
         assert_eq!(callers.map(Caller::failure), [lost; 3]);
-        assert_eq!(postgres.ids(), [1]);
+        // The process has the other two requests, and may run them once the first is cancelled.
+        let elsewhere = "SELECT id FROM t WHERE process <> $1";
+        assert_eq!(
+            run(&postgres.direct, (elsewhere, process)).unwrap(),
+            [0_i64; 0]
+        );
     });
 }
 
