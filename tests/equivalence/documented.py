@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -33,9 +34,16 @@ def no_right_to_receipts(program: Program, step: Step, ours: Answer, plain: Answ
     return RECEIPTS in program.features and ours.kind == "config" and ours.is_refusal and not only_reads
 
 
+def number_as_text(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
+    """COPY takes a number for a column of texts, which an INSERT refuses (docs/copy.md)."""
+    refusal = r"expects (text|varchar|bpchar), but a value of type (int|float|decimal) was"
+    return isinstance(step, Rows) and bool(step.target) and not ours.kind and bool(re.search(refusal, plain.message))
+
+
 RULES = (
     Rule("the error of many rows", error_of_rows, ends_comparison=False),
     Rule("no right to the table of receipts", no_right_to_receipts, ends_comparison=True),
+    Rule("a number for a text by COPY", number_as_text, ends_comparison=True),
 )
 
 
