@@ -105,30 +105,36 @@ def places() -> Iterator[Place]:
         yield Place("by COPY", f"COPY written ({name}) FROM STDIN", kind)
 
 
+def row_of(cursor: Any) -> tuple[Any, ...]:
+    """Return the row of a cursor. psycopg's `real` gets all the digits of its binary value, as ours has."""
+    row = tuple(cursor.fetchone())
+    if not isinstance(cursor, psycopg.Cursor):
+        return row
+    are_real = (column.type_display == "float4" for column in cursor.description or ())
+    return tuple(c_float(value).value if is_real and value else value for value, is_real in zip(row, are_real))
+
+
 def result(connection: Any, place: Place, values: list[Any]) -> tuple[Any, ...] | None:
     """Return the row of a statement, or None if it is refused."""
     try:
         if place.group != "by COPY":
-            return tuple(connection.execute(place.sql, values[: place.sql.count("%s")]).fetchone())
+            return row_of(connection.execute(place.sql, values[: place.sql.count("%s")]))
         with connection.cursor().copy(place.sql) as copy:
             copy.write_row(values[:1])
-        return tuple(connection.execute(f"SELECT {NAMES[place.column]} FROM written WHERE id = lastval()").fetchone())
+        return row_of(connection.execute(f"SELECT {NAMES[place.column]} FROM written WHERE id = lastval()"))
     except (quorate.Error, psycopg.Error):
         return None
 
 
-def is_same(first: Any, second: Any, place: Place, is_element: bool = False) -> bool:
-    """Compare our result with psycopg's. Two forms of results differ whatever was sent: the times in an array are texts here,
-    and a `real` has all the digits of its binary value."""
+def is_same(first: Any, second: Any, is_element: bool = False) -> bool:
+    """Compare our result with psycopg's. The times in an array are texts here, whatever was sent."""
     if is_element and isinstance(first, str) and isinstance(second, date):
         first = type(second).fromisoformat(first)
     if type(first) is not type(second):
         return False
     if isinstance(first, (tuple, list)):
         pairs = zip(first, second)
-        return len(first) == len(second) and all(is_same(*pair, place, isinstance(first, list)) for pair in pairs)
-    if isinstance(first, float) and place.column == "real" and place.group in ("into a column", "by COPY"):
-        second = c_float(second).value
+        return len(first) == len(second) and all(is_same(*pair, isinstance(first, list)) for pair in pairs)
     return bool(first == second or (first != first and second != second))
 
 
@@ -155,7 +161,7 @@ def differences(url: str, **options: Any) -> list[tuple[str, Place, str]]:
                     values = [make(random) for _ in range(3)]
                     wanted = result(theirs, place, [Jsonb(one.value) if name == "JSON" else one for one in values])
                     came = result(ours, place, values)
-                    if is_same(came, wanted, place):
+                    if is_same(came, wanted):
                         verdict = "equal" if came else "refused by both"
                     elif came is None or wanted is None:
                         verdict = "accepted by us alone" if came else "refused by us alone"
@@ -187,7 +193,9 @@ def cause(name: str, place: Place) -> str | None:
     is_number = name.endswith(("int", "float", "Decimal")) and "list" not in name
     if not is_number and (place.column in ("text", "text[]", "bytea") or "::text" in place.sql):
         return "another spelling as a text"
-    if "datetime" in name and place.column.startswith("time"):
+    if is_number and place.group == "by COPY" and place.column in ("text", "jsonb"):
+        return "another spelling of the same number by COPY"
+    if name.endswith(("datetime", "aware time")) and place.column.startswith("time"):
         return "a time zone that the value or the column lacks"
     if name in ("bytes", "JSON") or name.startswith("list"):
         return None if place.column else "bytes, lists and JSON without a column are texts"

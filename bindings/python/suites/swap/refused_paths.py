@@ -1,4 +1,4 @@
-"""A plugin of pytest that adds to a failure each path that click has refused. A test of a command often shows only its status."""
+"""A plugin of pytest that adds to a failure each path that click has refused. A test of a command may show only its status."""
 
 from __future__ import annotations
 
