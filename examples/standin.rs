@@ -1,9 +1,9 @@
 //! The stand-in for a Picodata cluster (tests/common/picodata) as a program, for the tests of the bindings.
 //!
-//!     standin COUNT [FACTOR [26]]
+//!     standin COUNT [FACTOR [26 | 26.2]]
 //!
-//! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25 or 26. Prints `ready` and the connection
-//! string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
+//! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25, 26.1 or 26.2. Prints `ready` and the
+//! connection string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
 
 use std::io::BufRead;
 
@@ -14,10 +14,10 @@ fn main() {
     let cluster = PicodataCluster::builder()
         .instances(number(1).expect("the number of instances"))
         .replication_factor(number(2).unwrap_or(1))
-        .release(if number(3) == Some(26) {
-            Release::V26
-        } else {
-            Release::V25
+        .release(match std::env::args().nth(3).as_deref() {
+            Some("26") => Release::V26,
+            Some("26.2") => Release::V26_2,
+            _ => Release::V25,
         })
         .start();
     let hosts = cluster.addresses().join(",");

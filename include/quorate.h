@@ -2151,7 +2151,7 @@ quorate_status quorate_config_new(const char *url,
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
- * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled; not for Picodata. See docs/exactly-once.md
+ * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled. See docs/exactly-once.md
  * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of dqlite and Picodata; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
  * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
  * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
@@ -2472,6 +2472,27 @@ quorate_status quorate_pool_query(const struct quorate_pool *pool,
                                   struct quorate_error **out_error);
 
 /**
+ * Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
+ * with or without `WHERE`. The rest is as for `quorate_pool_query`; `cancel` may be NULL.
+ *
+ * The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
+ * again, also on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each has the configured timeout, or else two minutes.
+ * A row that exists for the whole time is returned once, as it was when its page was read. One that is inserted or deleted
+ * meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and PostgreSQL.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_pool_scan(const struct quorate_pool *pool,
+                                 const char *sql,
+                                 size_t sql_len,
+                                 const struct quorate_value *params,
+                                 size_t params_len,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_rows **out_rows,
+                                 struct quorate_error **out_error);
+
+/**
  * Sends all statements of a batch at once. The results hold a connection of the pool until they are freed.
  *
  * A batch is not a transaction: each statement has its own result or error, and a statement that fails does not
@@ -2657,6 +2678,23 @@ quorate_status quorate_connection_query(const struct quorate_connection *connect
                                         const struct quorate_cancel *cancel,
                                         struct quorate_rows **out_rows,
                                         struct quorate_error **out_error);
+
+/**
+ * Reads any number of rows of a Picodata table on the connection; see `quorate_pool_scan`.
+ *
+ * The rows are valid until the connection is used for something else. `cancel` may be NULL.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_connection_scan(const struct quorate_connection *connection,
+                                       const char *sql,
+                                       size_t sql_len,
+                                       const struct quorate_value *params,
+                                       size_t params_len,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_rows **out_rows,
+                                       struct quorate_error **out_error);
 
 /**
  * Sends all statements of a batch at once on the connection; see `quorate_pool_send_batch`.

@@ -176,6 +176,26 @@ pub fn statements(data: &[u8]) {
     if let Some(cast) = sql::with_cast_doubles(text, |_| true) {
         assert!(cast.len() > text.len());
     }
+    let numbered = sql::with_numbered_marks(text);
+    assert_eq!(sql::with_numbered_marks(&numbered), numbered);
+    if let Some(table) = sql::written_table(text).filter(|_| text.is_ascii()) {
+        assert!(
+            sql::may_name_table(text, &table) || text.contains('$'),
+            "{text:?}"
+        );
+    }
+    if let Some(query) = sql::TableQuery::of(text) {
+        let mut parts = [&query.columns, &query.source, &query.options]
+            .into_iter()
+            .chain(&query.condition);
+        assert!(parts.all(|part| text.contains(part)), "{text:?}");
+    }
+    if let Some(write) = sql::BlockWrite::of(text) {
+        assert!(
+            text.contains(write.statements.trim_end_matches(';')),
+            "{text:?}"
+        );
+    }
     if let Some(insert) = sql::RowInsert::of(text) {
         assert!(sql::inserts_one_row(text, Dialect::Postgres), "{text:?}");
         assert!(!sql::inserts_one_row(&insert.text(2), Dialect::Postgres));

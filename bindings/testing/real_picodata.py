@@ -159,6 +159,15 @@ class RealPicodata(Processes):
         ((name,),) = self.wait_for("a leader", lambda: self.ask(self.alive()[0], sql) or None)
         return [self.name(index) for index in range(self.count)].index(name)
 
+    def make_master(self, index: int) -> None:
+        """Ask for an instance to become the master of its replicaset."""
+        tier, replicaset, _ = self.places[index]
+        self.rows(f"UPDATE _pico_replicaset SET target_master_name = '{self.name(index)}' WHERE name = '{tier}_{replicaset}'")
+
+    def masters(self) -> list[int]:
+        names = [name for (name,) in self.rows("SELECT current_master_name FROM _pico_replicaset")]
+        return [index for index in range(self.count) if self.name(index) in names]
+
     def wait_until_serving(self, index: int) -> None:
         sql = f"SELECT current_state, target_state FROM _pico_instance WHERE name = '{self.name(index)}'"
         self.wait_for(f"instance {index}", lambda: str(self.ask(index, sql)).count("Online") == 2 or None)

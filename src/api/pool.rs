@@ -26,6 +26,8 @@ use crate::pool::running::RunningPool;
 use crate::pool::stats::{EndpointStats, Stats};
 use crate::process::Own;
 use crate::receipts::ReceiptBackend;
+use crate::receipts::blocks;
+use crate::receipts::blocks::token::BlockToken;
 use crate::receipts::settle::is_applied;
 use crate::receipts::token::Token;
 use crate::sql::TransactionMode;
@@ -222,6 +224,37 @@ impl Pool {
         })
     }
 
+    /// Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
+    /// with or without `WHERE`.
+    ///
+    /// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
+    /// again, also on another instance. Each has the configured timeout, or else two minutes, which is enough for a failover.
+    ///
+    /// The rows are no snapshot. One that exists for the whole time is returned once, as it was when its page was read. One
+    /// that is inserted or deleted meanwhile is returned once or not at all.
+    ///
+    /// ```no_run
+    /// # fn total(pool: &quorate::Pool) -> quorate::Result<i64> {
+    /// let rows = pool.scan("SELECT amount FROM payment WHERE year = ?", [2026])?;
+    /// rows.typed::<(i64,)>().map(|row| Ok(row?.0)).sum()
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) for a statement of another form.
+    /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) with dqlite and PostgreSQL, whose queries have no such limit.
+    /// [`ErrorKind::Busy`](crate::ErrorKind::Busy) if a replicaset stays offline, whose rows a query would leave out.
+    /// Otherwise the same as [`exec`](Pool::exec).
+    pub fn scan(&self, sql: impl AsRef<str>, params: impl Params) -> Result<Rows<'static>> {
+        let sql = sql.as_ref();
+        params.with_values(|params| {
+            let mut connection = self.acquire_for_call(RoutingHint::Statement(sql, params))?;
+            connection.start_scan(sql, params)?;
+            Ok(Rows::new(Held::Owned(Box::new(connection))))
+        })
+    }
+
     /// Runs one statement and returns its first row, converted to `T`. Further rows are discarded.
     ///
     /// # Errors
@@ -349,10 +382,12 @@ impl Pool {
     /// [`ErrorKind::NoRows`](crate::ErrorKind::NoRows) if its receipt has expired, after a week, or is in another
     /// database. [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) if no leader answers. The outcome is still unknown then.
     pub fn settle(&self, token: &str) -> Result<bool> {
-        let token = Token::parse(token)?;
         self.on_all(|pool, call| {
             let backend = pool.backend.without_receipts().unwrap_or(&*pool.backend);
-            is_applied(backend, &pool.config, token, call)
+            match BlockToken::parse(token) {
+                Some(token) => blocks::settle::is_applied(backend, &pool.config, &token, call),
+                None => is_applied(backend, &pool.config, Token::parse(token)?, call),
+            }
         })
     }
 

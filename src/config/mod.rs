@@ -24,7 +24,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::postgres::{Balance, Credentials, CredentialsFn, PostgresConfig, Scheme};
+use crate::config::postgres::{Balance, Credentials, CredentialsFn, PostgresConfig};
 use crate::error::{Error, ErrorKind, Result};
 use crate::hook::Hook;
 use crate::hook::report::Report;
@@ -470,13 +470,6 @@ impl Config {
         }
     }
 
-    pub(crate) fn no_receipts_in_picodata() -> Error {
-        bad(
-            "the option exactly_once needs a transaction that holds a write and its receipt, and Picodata has none that \
-             spans replicasets; leave the option out, and give each row a key by which a second INSERT fails",
-        )
-    }
-
     /// Returns the SQL dialect of the database.
     pub(crate) fn dialect(&self) -> Dialect {
         self.database.dialect()
@@ -513,11 +506,6 @@ impl Config {
             Database::Dqlite => {
                 dqlite::check_name(&self.name)?;
                 self.dqlite.check_node()
-            }
-            Database::Picodata
-                if self.pool.exactly_once && self.postgres.scheme == Scheme::Picodata =>
-            {
-                Err(Config::no_receipts_in_picodata())
             }
             Database::Picodata => self.postgres.validate(&self.hosts),
         }

@@ -3,7 +3,8 @@
 //!
 //! An instance runs a statement itself only if all its rows are there, and then in one transaction. So the error of a
 //! master proves that none of the rows was written (`postgres/outcome`), and they can be sent again one by one to find
-//! the row that is at fault. If the map of the buckets was wrong, the error is another one, and the rows are unknown.
+//! the row that is at fault. From 26.2 on the statement is confined to one replicaset, so the same holds for an instance that
+//! passes it on, as a replica does, or a master that has just been replaced. Before that, such rows are unknown.
 //!
 //! A master has one statement at a time, so that the rows of a key are written in their order whatever fails.
 
@@ -13,12 +14,13 @@ use crate::connection::Connection;
 use crate::connection::drain::CLEAN_UP_GRACE;
 use crate::connection::trip::Trip;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::logging::LogLevel;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::{GatheredInserts, InsertPlan, MasterRows};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
-use crate::sql::Text;
+use crate::sql::{Keyword, Text};
 use crate::value::Value;
 use crate::value::params::BatchItem;
 
@@ -29,6 +31,28 @@ const FEWEST_ROWS: usize = 16;
 const MAX_ROWS: usize = 256;
 const MAX_PARAMETERS: usize = 4096;
 const MAX_BYTES: usize = 1 << 20;
+
+const BY_OPTION: &str = "the pool has sharding=off, topology=off or exactly_once=on";
+const OTHER_FORM: &str =
+    "the statement is not INSERT INTO … VALUES with one row, or has a subquery or DO UPDATE";
+const NO_MASTER: &str = "a master has failed, has no free connection, or is excluded by role or tier; before 26.2, the user also \
+                         needs GRANT READ ON TABLE _pico_replicaset";
+
+/// Logs why rows are not gathered, once for each reason.
+fn explain_single_rows(pool: &PoolInner, reason: &'static str) {
+    let is_new = pool.explained.lock().insert(reason);
+    if is_new {
+        let level = if reason == BY_OPTION {
+            LogLevel::Info
+        } else {
+            LogLevel::Warn
+        };
+        (pool.config.logger).write(
+            level,
+            format_args!("many rows are sent one by one, which is slow: {reason}"),
+        );
+    }
+}
 
 impl Connection {
     /// Writes the rows of a batch that can be gathered, and records their results. Returns the rows that remain to be
@@ -75,7 +99,10 @@ impl Connection {
                     rows: &part.rows,
                     sent: 0,
                 }),
-                None => remaining.add(&part.rows, false),
+                None => {
+                    explain_single_rows(pool, NO_MASTER);
+                    remaining.add(&part.rows, false);
+                }
             }
         }
         let mut writing = Writing {
@@ -115,21 +142,32 @@ impl Connection {
         let (Some(instances), Some(first)) = (pool.backend.instances(), rows.first()) else {
             return Ok(None);
         };
-        if !instances.gathers_rows() {
+        // Nobody expects other statements to be gathered.
+        if pool.backend.texts().facts(&Text::new(&first.sql)).verb != Keyword::Insert {
+            return Ok(None);
+        }
+        let own = &pool.config.postgres;
+        if !own.sharding || !own.topology || pool.config.pool.exactly_once {
+            explain_single_rows(&pool, BY_OPTION);
             return Ok(None);
         }
         let planned = self.run(&Text::none(), |session, call| {
             let inserts = session.gathered_inserts();
             let planned = inserts.map(|inserts| inserts.plan_insert(rows, is_first, call));
-            let plan = match planned {
+            let mut plan = match planned {
                 Some(Ok(Some(plan))) => plan,
                 Some(Err(error)) if session.is_broken() => return Err(error),
+                Some(Ok(None)) => {
+                    explain_single_rows(&pool, OTHER_FORM);
+                    return Ok(None);
+                }
                 _ => return Ok(None),
             };
             let refresh = || pool.signal.wake();
-            let parts = instances.masters_of((&first.sql, &plan), &refresh, session, call);
+            let parts = instances.masters_of((&first.sql, &mut plan), &refresh, session, call);
             let parts = parts.map_err(|error| error.with_outcome(Outcome::NotSent))?;
-            Ok(parts.map(|parts| (plan, parts)))
+            let parts = parts.inspect_err(|reason| explain_single_rows(&pool, reason));
+            Ok(parts.ok().map(|parts| (plan, parts)))
         });
         planned.map_err(|error| error.with_outcome(Outcome::NotSent))
     }

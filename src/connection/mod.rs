@@ -11,6 +11,7 @@
 //! | `group` | writes of several callers that share a commit; `last_group`: what a connection keeps of one |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
+//! | `scan` | the rows of a Picodata table, page by page |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `reporter` | the report of each statement, for the hook |
@@ -30,6 +31,7 @@ mod recovery;
 mod reporter;
 pub(crate) mod retry;
 pub(crate) mod rows;
+mod scan;
 mod skipped;
 pub(crate) mod transaction;
 mod transaction_state;
@@ -80,6 +82,8 @@ pub struct Connection {
     next_call: Option<Deadline>,
     /// The COPY that runs, or has ended with the last call.
     copy: Option<Box<copy::CopyState>>,
+    /// The scan whose rows are read in place of those of the session, until the next call.
+    scan: Option<Box<scan::Scan>>,
 }
 
 /// The handles that can cancel the calls of a connection.
@@ -155,6 +159,7 @@ impl Connection {
             reading: None,
             next_call: Some(begun),
             copy: None,
+            scan: None,
         }
     }
 
@@ -440,6 +445,7 @@ impl Connection {
                 return Err(lost.error());
             }
         }
+        self.scan = None;
         self.session.batch_may_end = None;
         self.session.last_error = None;
         let (_running, call) = self.cancel.enter(deadline);

@@ -255,6 +255,14 @@ impl Connection {
         if self.session.group.result().is_some() {
             return Ok(false);
         }
+        if self.scan.is_some() {
+            while self.advance()? {
+                if !take(&self.row()) {
+                    return Ok(true);
+                }
+            }
+            return Ok(false);
+        }
         let mut rows = 0;
         let advanced = self.read(|session, call| {
             loop {
@@ -284,7 +292,7 @@ impl Connection {
 
     /// Advances to the next row if it has been received. Never blocks.
     pub(crate) fn next_received(&mut self) -> Result<NextRow> {
-        let next = self.session.next_row();
+        let next = self.received_row();
         match next {
             Ok(NextRow::Row) => self.session.report_returned(1),
             Ok(NextRow::End) => self.report_rows_end(Ok(true)),
@@ -297,7 +305,7 @@ impl Connection {
     /// waited for pays for that.
     fn next_row(&mut self) -> Result<bool> {
         loop {
-            match self.session.next_row()? {
+            match self.received_row()? {
                 NextRow::Row => {
                     self.session.report_returned(1);
                     return Ok(true);
@@ -307,12 +315,24 @@ impl Connection {
                     self.report_rows_end(Ok(true));
                     return Ok(false);
                 }
+                NextRow::Wait if self.scan.is_some() => self.next_page()?,
                 NextRow::Wait => self.read(|session, call| session.receive_rows(call))?,
             }
         }
     }
 
+    #[inline]
+    fn received_row(&mut self) -> Result<NextRow> {
+        match &mut self.scan {
+            Some(scan) => Ok(scan.next_row()),
+            None => self.session.next_row(),
+        }
+    }
+
     pub(crate) fn columns(&self) -> &Columns {
+        if let Some(scan) = &self.scan {
+            return scan.columns();
+        }
         match self.session.peek() {
             Some(session) => session.columns(),
             None => Columns::none(),
@@ -327,6 +347,9 @@ impl Connection {
 
     #[inline]
     pub(crate) fn row(&self) -> Row<'_> {
+        if let Some(scan) = &self.scan {
+            return scan.row();
+        }
         match self.session.peek() {
             Some(session) => Row::new(session.columns(), session.cells(), session.data()),
             None => Row::new(Columns::none(), &[], &[]),
@@ -342,7 +365,8 @@ impl Connection {
     }
 
     fn try_close_rows(&mut self) -> Result<()> {
-        if self.session.group.result().is_some()
+        if self.scan.take().is_some()
+            || self.session.group.result().is_some()
             || self.session.read(|session| Ok(session.try_close_rows()))?
         {
             return Ok(());

@@ -125,6 +125,32 @@ pub unsafe extern "C" fn quorate_connection_query(
     })
 }
 
+/// Reads any number of rows of a Picodata table on the connection; see `quorate_pool_scan`.
+///
+/// The rows are valid until the connection is used for something else. `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_scan(
+    connection: *const quorate_connection,
+    sql: *const c_char,
+    sql_len: usize,
+    params: *const quorate_value,
+    params_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let sql = text(sql, sql_len, "sql")?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        with_params(params, params_len, |params| {
+            inside.begin(&bounds)?.start_scan(sql, params)?;
+            quorate_rows::of(&mut inside)
+        })
+    })
+}
+
 /// Sends all statements of a batch at once on the connection; see `quorate_pool_send_batch`.
 ///
 /// The results are valid until the connection is used for something else. `cancel` may be NULL.

@@ -171,6 +171,38 @@ pub unsafe extern "C" fn quorate_pool_query(
     })
 }
 
+/// Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
+/// with or without `WHERE`. The rest is as for `quorate_pool_query`; `cancel` may be NULL.
+///
+/// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
+/// again, also on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each has the configured timeout, or else two minutes.
+/// A row that exists for the whole time is returned once, as it was when its page was read. One that is inserted or deleted
+/// meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and PostgreSQL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pool_scan(
+    pool: *const quorate_pool,
+    sql: *const c_char,
+    sql_len: usize,
+    params: *const quorate_value,
+    params_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        let pool = borrow(pool, "pool")?;
+        let sql = text(sql, sql_len, "sql")?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        with_params(params, params_len, |params| {
+            let mut connection = pool.acquire(RoutingHint::Statement(sql, params), &bounds)?;
+            connection.start_scan(sql, params)?;
+            let shared = SharedConnection::new(&pool.pool, connection);
+            quorate_rows::of(&mut shared.enter()?)
+        })
+    })
+}
+
 /// Sends all statements of a batch at once. The results hold a connection of the pool until they are freed.
 ///
 /// A batch is not a transaction: each statement has its own result or error, and a statement that fails does not

@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::config::Config;
@@ -17,20 +17,25 @@ use crate::logging::{Event, Logger};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
-use crate::picodata::discovery::{discover, has_topology, unknown_roles};
+use crate::picodata::discovery::{discover, has_topology, release, unknown_roles};
+use crate::picodata::masters::MasterSessions;
 use crate::picodata::nearest::{nearest, no_master};
 use crate::picodata::refusals::{is_final, is_permanent_refusal, may_be_restarting};
+use crate::picodata::scan::TablePages;
 use crate::picodata::sharding::Sharding;
-use crate::pool::capabilities::{InsertPlan, Instances, MasterRows, ShardingSource};
+use crate::pool::capabilities::{Gathered, InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::pages::Pages;
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
 use crate::postgres::picodata::outcome::is_misdirected;
+use crate::postgres::picodata::own_writes::Masters;
 use crate::postgres::server::Server;
-use crate::sql::Texts;
+use crate::sql::{Text, Texts};
 use crate::topology::{InstanceState, Snapshot};
+use crate::value::params::ParamsRef;
 
 /// The time limit for one instance to return the topology, before another one is asked.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,6 +50,9 @@ const COMPARED: usize = 64;
 pub(crate) struct PicodataBackend {
     cluster: Arc<Cluster>,
     sharding: Sharding,
+    masters: Arc<MasterSessions>,
+    /// Whether the options of the sessions let an instance pass a statement on.
+    forwards: bool,
     pub(crate) postgres: PostgresBackend,
     /// The servers from which the topology is read, if not from the instances themselves.
     service: Option<(Login, Vec<String>)>,
@@ -69,9 +77,11 @@ impl PicodataBackend {
     pub(crate) fn new(config: &Config, cluster: Arc<Cluster>) -> Result<Self> {
         let own = &config.postgres;
         let sharding = Sharding::new(own.sharding, own.sharding_delay);
-        let keys = sharding.statement_keys().cloned();
-        let postgres =
-            PostgresBackend::new(config, keys.map(|keys| keys as Arc<dyn PrepareObserver>))?;
+        // Even if nothing is routed, sessions have to learn which statements write to global tables.
+        let keys = sharding.statement_keys().cloned().unwrap_or_default();
+        let postgres = PostgresBackend::new(config, Some(keys as Arc<dyn PrepareObserver>))?;
+        let (login, logger) = (Arc::clone(&postgres.login), config.logger.clone());
+        let masters = Arc::new(MasterSessions::new(login, Arc::clone(&cluster), logger));
         let service = match &own.service_url {
             Some(service) => {
                 let mut of_service = Login::new(service, None)?;
@@ -88,7 +98,17 @@ impl PicodataBackend {
             postgres.choose();
             cluster.apply(Cluster::of_hosts(&[postgres.hosts.name().to_string()]));
         }
+        if !is_only {
+            let own_writes = postgres.login.own_writes();
+            (own_writes.masters).get_or_init(|| Arc::downgrade(&masters) as Weak<dyn Masters>);
+        }
+        let options = own.options.as_deref().unwrap_or_default();
         Ok(PicodataBackend {
+            masters,
+            forwards: !options
+                .replace(' ', "")
+                .to_lowercase()
+                .contains("forward=off"),
             cluster,
             postgres,
             sharding,
@@ -122,7 +142,7 @@ impl PicodataBackend {
     fn source_login(&self) -> &Login {
         self.service
             .as_ref()
-            .map_or(&self.postgres.login, |(login, _)| login)
+            .map_or(&*self.postgres.login, |(login, _)| login)
     }
 
     /// Makes sure that there is a snapshot: one thread reads it, the others wait.
@@ -297,6 +317,9 @@ impl PicodataBackend {
             self.logger.event(Event::Leader(&leader.address));
         }
         let has_changed = !changes.is_empty();
+        if has_changed {
+            self.masters.reset();
+        }
         match self
             .sharding
             .refresh(&mut *reader.session, has_changed, call)
@@ -462,6 +485,7 @@ impl Backend for PicodataBackend {
         }
         *self.reader.lock() = None;
         self.comparing.lock().clear();
+        self.masters.reset();
     }
 
     fn wait_for_threads(&self, deadline: Deadline) {
@@ -526,20 +550,43 @@ impl Instances for PicodataBackend {
         &self.sharding
     }
 
-    fn gathers_rows(&self) -> bool {
-        self.topology && self.sharding.statement_keys().is_some()
+    fn pages(
+        &self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Box<dyn Pages>> {
+        Ok(Box::new(TablePages::new(
+            sql,
+            params,
+            self.texts(),
+            session,
+            call,
+        )?))
     }
 
     fn masters_of(
         &self,
-        statement: (&str, &InsertPlan),
+        (sql, plan): (&str, &mut InsertPlan),
         refresh: &dyn Fn(),
         session: &mut dyn Session,
         call: &Call<'_>,
-    ) -> Result<Option<Vec<MasterRows>>> {
-        let parts = self.sharding.divide(statement, refresh, session, call)?;
+    ) -> Result<Gathered<Vec<MasterRows>>> {
+        let parts = self.sharding.divide((sql, plan), refresh, session, call)?;
+        let instances = self.cluster.snapshot();
+        let mut online = instances.iter().filter(|one| one.is_online());
+        // With `forward=off` no statement leaves its instance, and the option of a statement would override that.
+        plan.is_confined = self.forwards
+            && online.all(|one| release(&one.version) >= (26, 2))
+            && plan.insert.confine();
+        let passes_on = plan.is_confined;
         let with_master = |(replicaset, rows): (Arc<str>, _)| MasterRows {
-            master: self.cluster.usable_master(&replicaset),
+            master: (self.cluster.usable_master(&replicaset)).or_else(|| {
+                self.cluster
+                    .usable_member(&replicaset)
+                    .filter(|_| passes_on)
+            }),
             rows,
         };
         Ok(parts.map(|parts| parts.into_iter().map(with_master).collect()))

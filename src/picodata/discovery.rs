@@ -87,6 +87,13 @@ pub(crate) fn table(name: &str) -> String {
     format!("SELECT distribution, format FROM _pico_table WHERE name = {name}")
 }
 
+/// Returns the year and the number of a release such as `26.2.1-rc2`; zeros for what has another form.
+pub(super) fn release(version: &str) -> (u32, u32) {
+    let mut numbers = version.split('.').map(|part| part.parse().ok());
+    let (year, number) = (numbers.next().flatten(), numbers.next().flatten());
+    year.zip(number).unwrap_or_default()
+}
+
 pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
@@ -256,7 +263,7 @@ fn raft_id(value: &ValueRef<'_>) -> Option<u64> {
 
 /// Decodes a state, which comes with a number that counts how often the instance has entered it: `["Online",1]`, or
 /// `{"Online":1}` in some versions.
-fn decode_state(value: &ValueRef<'_>) -> Option<InstanceState> {
+pub(super) fn decode_state(value: &ValueRef<'_>) -> Option<InstanceState> {
     let text = text(value)?;
     let name = match serde_json::from_str::<Json>(&text) {
         Ok(Json::Array(parts)) => parts.first()?.as_str()?.to_owned(),

@@ -8,6 +8,7 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::pool::driver::{ExecResult, Session};
 use crate::pool::inbox::Inbox;
+use crate::pool::pages::Pages;
 use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};
@@ -34,23 +35,32 @@ pub(crate) trait Instances {
     /// Returns the sharding of the tables.
     fn sharding(&self) -> &dyn ShardingSource;
 
-    /// Reports whether [`masters_of`](Instances::masters_of) may find masters. Never blocks.
-    fn gathers_rows(&self) -> bool;
+    /// Checks a query for the rows of one table, and returns its pages. None is read yet.
+    fn pages(
+        &self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Box<dyn Pages>>;
 
-    /// Divides the rows of a statement among the replicasets that have them. Returns `None` if they must be sent one by
-    /// one. Calls `refresh` for what is not known yet, and may ask `session` about the table.
+    /// Divides the rows of a statement among the replicasets that have them, and confines it to one if the servers can. Calls
+    /// `refresh` for what is not known yet, and may ask `session` about the table.
     fn masters_of(
         &self,
-        statement: (&str, &InsertPlan),
+        statement: (&str, &mut InsertPlan),
         refresh: &dyn Fn(),
         session: &mut dyn Session,
         call: &Call<'_>,
-    ) -> Result<Option<Vec<MasterRows>>>;
+    ) -> Result<Gathered<Vec<MasterRows>>>;
 }
+
+/// What it takes to gather rows, or the reason why they are sent one by one, with its cure if there is one.
+pub(crate) type Gathered<T> = std::result::Result<T, &'static str>;
 
 /// The rows that belong to one replicaset.
 pub(crate) struct MasterRows {
-    /// The address of its master; `None` if calls cannot go there.
+    /// The address of its master, or of an instance that passes them on as one transaction; `None` if calls can go to neither.
     pub(crate) master: Option<Arc<str>>,
     /// Their indexes, in ascending order.
     pub(crate) rows: Vec<usize>,
@@ -65,6 +75,8 @@ pub(crate) struct InsertPlan {
     pub(crate) rows: Vec<Vec<Value>>,
     /// Whether they are the first rows of their call.
     pub(crate) is_first: bool,
+    /// Whether the server refuses the statement unless all its rows are of one replicaset.
+    pub(crate) is_confined: bool,
 }
 
 /// A session that can send many rows of an INSERT as one statement, as Picodata's can.
@@ -86,6 +98,29 @@ pub(crate) trait GatheredInserts {
     fn finish_insert(&mut self, call: &Call<'_>) -> Result<ExecResult>;
 }
 
+/// A session with Picodata, for which the driver puts texts of the program into its own.
+pub(crate) trait PicodataTexts {
+    /// Returns the text with `$n` for its parameters, and the values in that order. Never blocks.
+    fn numbered(&self, sql: &Text<'_>, params: ParamsRef<'_>) -> Result<(String, Vec<Value>)>;
+
+    /// Returns the error that the text and its values would get before they run, or else the tier of its sharded tables if it
+    /// names any. Runs nothing.
+    fn check(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Option<Arc<str>>>;
+
+    /// Returns the only bucket of a write, as the server computes it (26.2). Runs nothing of it.
+    fn bucket(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Option<usize>>;
+}
+
 /// What a database reports about where the rows of its tables are stored.
 pub(crate) trait ShardingSource: Send + Sync {
     /// Returns the single flight that lets one thread read at a time.
@@ -93,6 +128,14 @@ pub(crate) trait ShardingSource: Send + Sync {
 
     /// Returns the sharding of a table if it has been read. Never blocks.
     fn known(&self, table: &str) -> Option<Arc<dyn TableSharding>>;
+
+    /// Returns for each bucket of a tier, from the first on, an integer that is a key of that bucket. May ask `session`.
+    fn integer_keys(
+        &self,
+        tier: &Arc<str>,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Vec<i64>>;
 
     /// Reads the sharding of a table. Blocks until `call` ends at the latest.
     fn read_table(

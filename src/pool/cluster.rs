@@ -196,6 +196,28 @@ impl Cluster {
         })
     }
 
+    /// Like [`possible_masters`](Cluster::possible_masters), also if calls go only to replicas.
+    pub(crate) fn masters_in_any_role(&self) -> Vec<Arc<str>> {
+        self.view().map_or_else(Vec::new, |view| {
+            let instances = view.snapshot.instances().iter().filter(|one| {
+                self.filter.admits_in_any_role(one) && !one.is_replica && !view.is_left_out(one)
+            });
+            instances.map(|one| Arc::clone(&one.address)).collect()
+        })
+    }
+
+    /// Returns the address of any instance of a replicaset that calls may go to, unless its master is known to have failed.
+    pub(crate) fn usable_member(&self, replicaset: &str) -> Option<Arc<str>> {
+        let view = self.view()?;
+        let master = view.snapshot.master(replicaset);
+        if master.is_some_and(|master| !master.is_online() || view.is_left_out(master)) {
+            return None;
+        }
+        let mut instances = self.admitted(&view);
+        let member = instances.find(|one| *one.replicaset == *replicaset && !view.is_left_out(one));
+        member.map(|one| Arc::clone(&one.address))
+    }
+
     /// Returns the addresses that a pool may have connections to.
     pub(crate) fn addresses(&self) -> Vec<Arc<str>> {
         self.view().map_or_else(Vec::new, |view| {

@@ -9,7 +9,7 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, Pipeline,
+    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PicodataTexts, Pipeline,
     PostgresProtocol, SingleWriter, TypedParams,
 };
 use crate::pool::copying::Copying;
@@ -388,6 +388,10 @@ pub(crate) trait Session: Send {
         None
     }
 
+    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
+        None
+    }
+
     /// Checks whether the server responds.
     fn ping(&mut self, call: &Call<'_>) -> Result<()>;
 
@@ -427,9 +431,29 @@ fn read_text(
     session: &mut dyn Session,
     query: &Text<'_>,
     call: &Call<'_>,
+    take: impl FnMut(&[ValueRef<'_>]),
+) -> Result<()> {
+    read_with(session, query, &[], call, take)
+}
+
+/// Passes every row of a statement with these parameters to `take`.
+pub(crate) fn read_with(
+    session: &mut dyn Session,
+    query: &Text<'_>,
+    params: &[ValueRef<'_>],
+    call: &Call<'_>,
+    take: impl FnMut(&[ValueRef<'_>]),
+) -> Result<()> {
+    session.query(query, ParamsRef::Positional(params), call)?;
+    take_rows(session, call, take)
+}
+
+/// Passes on the values of each row of the query that has begun.
+pub(crate) fn take_rows(
+    session: &mut dyn Session,
+    call: &Call<'_>,
     mut take: impl FnMut(&[ValueRef<'_>]),
 ) -> Result<()> {
-    session.query(query, ParamsRef::Positional(&[]), call)?;
     loop {
         match session.next_row()? {
             NextRow::Row => {}

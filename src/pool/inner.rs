@@ -1,6 +1,6 @@
 //! The state that the handles of a pool share: its backend, the pools of its endpoints, and its worker's signal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(crate) struct PoolInner {
     pub(crate) signal: Signal,
     pub(crate) groups: Arc<Groups>,
     pub(crate) timings: Arc<Timings>,
+    /// The reasons for a slow or less safe way that were logged, which each is once.
+    pub(crate) explained: Mutex<BTreeSet<&'static str>>,
     pub(super) endpoints: Mutex<Endpoints>,
     /// The threads that open connections or run groups.
     pub(super) connect_threads: Arc<Queue<()>>,
@@ -60,6 +62,7 @@ impl PoolInner {
             counters: Arc::default(),
             signal: Signal::default(),
             groups: Arc::default(),
+            explained: Mutex::default(),
             endpoints: Mutex::default(),
             connect_threads: Arc::new(Queue::new(u32::MAX)),
             closing: CancelHandle::for_pool(),

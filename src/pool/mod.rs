@@ -34,6 +34,7 @@ mod limit;
 pub(crate) mod multiplex;
 pub(crate) mod node_pool;
 pub(crate) mod opening;
+pub(crate) mod pages;
 pub(crate) mod queue;
 pub(crate) mod running;
 pub(crate) mod stats;

@@ -14,7 +14,7 @@ use crate::postgres::options::PrepareObserver;
 use crate::sql::Texts;
 
 pub(crate) struct PostgresBackend {
-    pub(crate) login: Login,
+    pub(crate) login: Arc<Login>,
     pub(crate) hosts: Hosts,
     is_chosen: AtomicBool,
 }
@@ -22,7 +22,7 @@ pub(crate) struct PostgresBackend {
 impl PostgresBackend {
     pub(crate) fn new(config: &Config, observer: Option<Arc<dyn PrepareObserver>>) -> Result<Self> {
         Ok(PostgresBackend {
-            login: Login::new(config, observer)?,
+            login: Arc::new(Login::new(config, observer)?),
             hosts: Hosts::new(config),
             is_chosen: AtomicBool::new(false),
         })

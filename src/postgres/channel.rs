@@ -422,7 +422,7 @@ impl Channel {
             }
             NOTICE_RESPONSE_TAG => {
                 self.notices += 1;
-                self.unasked.notice(self.body(head));
+                self.unasked.notice(self.stream.consumed(head.len - HEADER));
             }
             _ => {}
         }

@@ -75,7 +75,11 @@ impl Failure {
             _ if is_stale(answer, evidence) => Cause::Stale,
             _ => Cause::Answered,
         };
-        Failure::new(statement_error(answer, evidence.outcome(answer)), cause)
+        let mut error = statement_error(answer, evidence.outcome(answer));
+        if evidence.cannot_write() && picodata::is_over_limit(&error) {
+            error = error.and("the call `scan` reads any number of rows of a table, page by page");
+        }
+        Failure::new(error, cause)
     }
 
     /// Reports whether the server has returned the error, and the session can go on.

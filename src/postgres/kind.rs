@@ -4,6 +4,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::picodata::hazards::UuidGuard;
 use crate::postgres::picodata::outcome::Reach;
+use crate::postgres::picodata::own_writes::{GlobalWrite, Tables};
 use crate::sql::{self, Dialect, Facts, Keyword, Writes};
 
 /// The facts of a text, and what they mean for its server.
@@ -16,6 +17,8 @@ pub(crate) struct Kind {
     pub(crate) preparable: bool,
     /// Which of its values are checked for UUIDs that damage Picodata.
     pub(crate) uuids: Option<UuidGuard>,
+    /// Whether it writes to a global table of Picodata, as far as that is known yet.
+    pub(crate) global_write: GlobalWrite,
 }
 
 impl Kind {
@@ -38,7 +41,18 @@ impl Kind {
             atomicity: Atomicity::Postgres(facts.commits),
             preparable: facts.count == 1 && (facts.verb.is_dml() || is_query),
             uuids: None,
+            global_write: GlobalWrite::No,
         })
+    }
+
+    /// Adds what Picodata has told of the tables of the text `sql`.
+    pub(crate) fn learn(&mut self, sql: &str, tables: &Tables) {
+        self.global_write = match tables {
+            _ if self.facts.writes != Writes::Rows => return,
+            Tables::Global => GlobalWrite::Yes,
+            Tables::OfTier(_) if sql::may_name_several_tables(sql) => GlobalWrite::Perhaps,
+            Tables::OfTier(_) | Tables::Untold => GlobalWrite::No,
+        };
     }
 
     /// Reports whether it is a query on PostgreSQL whose caller cannot rely on the work for rows that it does not read.

@@ -11,6 +11,7 @@ use crate::net::dial::Dialer;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::scram::SaltedPasswords;
+use crate::postgres::picodata::own_writes::{OwnWrites, Tables};
 use crate::postgres::pooler::Pooler;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
@@ -69,6 +70,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) texts: Arc<Texts>,
     /// The observer of what the server reports about the statements it prepares.
     pub(crate) observer: Option<Arc<dyn PrepareObserver>>,
+    /// What the pool has written to global tables of Picodata.
+    pub(crate) own_writes: Arc<OwnWrites>,
     /// What is undone when a session returns to its pool.
     pub(crate) reset: Arc<ResetRule>,
     pub(crate) cancellations: Arc<Cancellations>,
@@ -79,8 +82,8 @@ pub(crate) struct ConnectOptions {
 /// Observes the notices that arrive while a statement is prepared. Every session of a pool
 /// calls it, from any thread.
 pub(crate) trait PrepareObserver: Send + Sync {
-    /// Processes a notice. Returns false if it is not about a statement.
-    fn notice(&self, message: &str) -> bool;
+    /// Processes a notice. Returns `None` if it is not about a statement.
+    fn notice(&self, message: &str) -> Option<Tables>;
 
     /// Called when a text was prepared. `sent` is the text as the server received it, `names` are those of its
     /// parameters, if it has any.
@@ -126,6 +129,7 @@ impl ConnectOptions {
             statement_cache: 128,
             texts: Arc::new(Texts::new(Dialect::Postgres)),
             observer: None,
+            own_writes: Arc::default(),
             reset: Arc::default(),
             cancellations: Arc::default(),
             pooler: Arc::default(),

@@ -14,13 +14,14 @@ use postgres_protocol::message::backend::{
     PORTAL_SUSPENDED_TAG, READY_FOR_QUERY_TAG, ROW_DESCRIPTION_TAG,
 };
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::postgres::channel::{Channel, Head, unexpected};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::message;
 use crate::postgres::message::{CopyFormat, Described};
 use crate::postgres::outcome::Evidence;
+use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::server_error::ServerError;
 
 /// The command tags of a commit and of a rollback, whichever of them was requested.
@@ -95,6 +96,8 @@ pub(crate) struct Response {
     /// The types of the parameters, and the columns, if the response describes them.
     pub(crate) params: Vec<u32>,
     pub(crate) columns: Vec<Described>,
+    /// What Picodata has told with them.
+    pub(crate) tables: Tables,
     /// `Some` once a COPY has begun.
     pub(crate) copy_format: Option<CopyFormat>,
     /// The row count in the last command tag, or the sum of all for `Part::Runs`; `None` before the first.
@@ -134,6 +137,7 @@ impl Response {
             takes_rows: false,
             params: Vec::new(),
             columns: Vec::new(),
+            tables: Tables::Untold,
             copy_format: None,
             count: None,
             was_rolled_back: false,
@@ -155,6 +159,14 @@ impl Response {
             ..evidence
         };
         self
+    }
+
+    /// Returns the outcome of the request if its response never ends.
+    pub(crate) fn lost_outcome(&self, channel: &Channel) -> Outcome {
+        match channel.outcome(self.request_end) {
+            Outcome::Unknown if self.evidence.cannot_write() => Outcome::Rejected,
+            outcome => outcome,
+        }
     }
 
     /// Reports whether the server has sent an error, and is not ready yet.

@@ -26,7 +26,7 @@ mod reset;
 pub(super) mod run;
 mod shared_sync;
 mod state;
-mod steps;
+pub(super) mod steps;
 mod stop;
 mod typed_params;
 mod types;
@@ -41,8 +41,8 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, Pipeline, PostgresProtocol,
-    TypedParams,
+    Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, PicodataTexts, Pipeline,
+    PostgresProtocol, TypedParams,
 };
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
@@ -56,6 +56,7 @@ use crate::postgres::login::startup::Greeting;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::picodata::guard;
+use crate::postgres::picodata::own_writes::Applied;
 use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
@@ -96,6 +97,8 @@ pub(crate) struct PostgresSession {
     /// Set for a batch on Picodata.
     pub(super) resumption: Option<Box<Resumption>>,
     pub(super) recoveries: Recoveries,
+    /// How far an instance of Picodata has applied the writes to global tables.
+    pub(super) applied: Applied,
     /// The time of the last use, accurate to one kernel tick.
     used: Moment,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
@@ -119,6 +122,7 @@ impl PostgresSession {
             greeting,
             statements: StatementCache::new(options.statement_cache),
             recoveries: Recoveries::default(),
+            applied: Applied::default(),
             names: Names::default(),
             options,
             reading: RowReader::default(),
@@ -339,12 +343,16 @@ impl PostgresSession {
     /// Returns the error for rows that cannot be read any further.
     #[cold]
     fn row_error(&mut self, failure: Failure) -> Error {
+        let outcome = match self.reading.writes_nothing {
+            true => Outcome::Rejected,
+            false => Outcome::Unknown,
+        };
         match failure.cause {
             Cause::Broken => {
                 self.give_up_after(&failure.error);
-                failure.error.with_outcome(Outcome::Unknown)
+                failure.error.with_outcome(outcome)
             }
-            Cause::CallEnded => failure.error.with_outcome(Outcome::Unknown),
+            Cause::CallEnded => failure.error.with_outcome(outcome),
             _ => failure.error,
         }
     }
@@ -571,6 +579,10 @@ impl Session for PostgresSession {
     }
 
     fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
+        self.is_picodata().then_some(self)
+    }
+
+    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
         self.is_picodata().then_some(self)
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Prepared {
     pub(crate) template: Template,
     pub(crate) shape: RowShape,
     pub(crate) kind: Kind,
+    /// The tier of its sharded tables, if Picodata has named one.
+    pub(crate) tier: Option<Arc<str>>,
     /// The server that has prepared it.
     pub(crate) server: Server,
     /// The names of the parameters, if the text has them.
@@ -208,6 +210,7 @@ impl Prepared {
             declared: asked.typing.declared.into(),
             params,
             kind: asked.kind,
+            tier: None,
             names: asked.names,
             is_quick: AtomicBool::new(false),
         })
@@ -373,7 +376,7 @@ pub(crate) fn rewritten<'a>(
     dialect: Dialect,
 ) -> Result<(Cow<'a, str>, Option<ParameterList>)> {
     let style = style_of(params, style);
-    let (is_own, text) = (text.is_own(), text.as_str());
+    let (is_own, text) = (text.is_numbered(), text.as_str());
     if is_own || !text.contains(['$', '?', ':', '@', '%']) {
         let names = (!is_own && style != Placeholders::Native).then(ParameterList::default);
         return Ok((Cow::Borrowed(text), names));

@@ -8,6 +8,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Logger, Notice};
 use crate::pool::inbox::{Inbox, Notification};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::server_error::ServerError;
 
 /// Passes the notices and notifications of one session on.
@@ -16,6 +17,8 @@ pub(crate) struct Unasked {
     pub(crate) inbox: Weak<Inbox>,
     /// The observer of notices about statements.
     observer: Option<Arc<dyn PrepareObserver>>,
+    /// What the last of them has told.
+    pub(crate) tables: Tables,
     logger: Logger,
 }
 
@@ -24,19 +27,23 @@ impl Unasked {
         Unasked {
             inbox: Weak::new(),
             observer: options.observer.clone(),
+            tables: Tables::Untold,
             logger: options.logger.clone(),
         }
     }
 
     /// Passes on the body of a NoticeResponse.
-    pub(crate) fn notice(&self, body: &[u8]) {
+    pub(crate) fn notice(&mut self, body: &[u8]) {
         let sent = match ServerError::parse(body) {
             Ok(sent) => sent,
             Err(error) => {
                 return (self.logger).debug(format_args!("a notice cannot be read: {error}"));
             }
         };
-        if (self.observer.as_ref()).is_some_and(|observer| observer.notice(&sent.message)) {
+        if let Some(tables) =
+            (self.observer.as_ref()).and_then(|observer| observer.notice(&sent.message))
+        {
+            self.tables = tables;
             return;
         }
         let mut fields = Error::new(ErrorKind::Database, sent.message)

@@ -11,8 +11,10 @@
 //! | `settle` | how the leader is asked about a commit, and kept from applying it later |
 //! | `activity` | whether a transaction needs a receipt |
 //! | `session` | the session that adds the receipts |
+//! | `blocks` | all this for Picodata, which has no transactions |
 
 mod activity;
+pub(crate) mod blocks;
 mod session;
 pub(crate) mod settle;
 mod store;
@@ -27,6 +29,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::Instances;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::receipts::blocks::session::BlockSession;
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::store::Store;
 use crate::sql::Texts;
@@ -38,9 +41,12 @@ impl ReceiptBackend {
         ReceiptBackend(Arc::new(Store::new(config, backend)))
     }
 
-    fn wrap(&self, endpoint: &str, session: Box<dyn Session>) -> Result<Box<dyn Session>> {
-        let session = ReceiptSession::new(session, endpoint, Arc::clone(&self.0))?;
-        Ok(Box::new(session))
+    fn wrap(&self, endpoint: &str, session: Box<dyn Session>) -> Box<dyn Session> {
+        let store = Arc::clone(&self.0);
+        match session.has_transactions() {
+            true => Box::new(ReceiptSession::new(session, endpoint, store)),
+            false => Box::new(BlockSession::new(session, endpoint, store)),
+        }
     }
 }
 
@@ -50,7 +56,7 @@ impl Backend for ReceiptBackend {
         if let Some(route) = &mut route
             && let Some(session) = route.session.take()
         {
-            route.session = Some(self.wrap(&route.endpoint, session)?);
+            route.session = Some(self.wrap(&route.endpoint, session));
         }
         Ok(route)
     }
@@ -65,7 +71,7 @@ impl Backend for ReceiptBackend {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
-        self.wrap(endpoint, self.0.backend.connect(endpoint, attempt, call)?)
+        Ok(self.wrap(endpoint, self.0.backend.connect(endpoint, attempt, call)?))
     }
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
@@ -73,7 +79,9 @@ impl Backend for ReceiptBackend {
     }
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
-        self.0.backend.refresh(ask, call)
+        self.0.backend.refresh(ask, call)?;
+        self.0.expire_blocks(call);
+        Ok(())
     }
 
     fn texts(&self) -> &Arc<Texts> {

@@ -34,7 +34,6 @@ use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
 use crate::receipts::activity::{Activity, Need};
 use crate::receipts::session::state::{Holder, Opening, Parts, Reported};
-use crate::receipts::settle::check_server;
 use crate::receipts::store::Store;
 use crate::sql::{Dialect, Effect, Text, Work, Writes};
 use crate::value::params::{BatchItem, ParamsRef};
@@ -91,13 +90,8 @@ enum Way {
 }
 
 impl ReceiptSession {
-    pub(super) fn new(
-        mut inner: Box<dyn Session>,
-        endpoint: &str,
-        store: Arc<Store>,
-    ) -> Result<Self> {
-        check_server(&mut *inner)?;
-        Ok(ReceiptSession {
+    pub(super) fn new(inner: Box<dyn Session>, endpoint: &str, store: Arc<Store>) -> Self {
+        ReceiptSession {
             inner: Some(inner),
             endpoint: endpoint.into(),
             dialect: store.config.dialect(),
@@ -111,7 +105,7 @@ impl ReceiptSession {
             batch: Parts::default(),
             reported: Reported::default(),
             recoveries: Recoveries::default(),
-        })
+        }
     }
 
     fn inner(&mut self) -> Result<&mut (dyn Session + 'static)> {

@@ -3,6 +3,7 @@
 //! The request may still be on its way, so looking is not enough. The receipt is closed first, by a write: only a leader
 //! can commit that, it waits for a commit that is under way, and it makes a later one fail. The row is final then.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Config;
@@ -26,6 +27,7 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 /// PostgreSQL's code for a write in a read-only transaction, as on a standby.
 const READ_ONLY: &str = "25006";
 
+const UNANSWERED: &str = "the server has not answered";
 const UNTOLD: &str = "no leader has told the outcome";
 
 /// The commit that is asked about.
@@ -81,11 +83,23 @@ pub(super) fn settle(
     question: Question<'_>,
     call: &Call<'_>,
 ) -> Result<Option<String>> {
+    until_told(backend, config, call, |session, call| {
+        ask(session, config, question, call)
+    })
+}
+
+/// Asks in one new session after the other, until there is an answer. The outcome of an error is `Unknown`.
+pub(super) fn until_told<R>(
+    backend: &dyn Backend,
+    config: &Config,
+    call: &Call<'_>,
+    ask: impl Fn(&mut dyn Session, &Call<'_>) -> Result<R>,
+) -> Result<R> {
     let (mut backoff, mut limit) = (retry_backoff(), FIRST_ATTEMPT);
     let mut before = None;
     let error = loop {
         let attempt = call.at_most(Deadline::after(limit));
-        let ask = |session: &mut dyn Session| ask(session, config, question, &attempt);
+        let ask = |session: &mut dyn Session| ask(session, &attempt);
         let error = match with_session(backend, config, &attempt, ask) {
             Ok(answer) => return Ok(answer),
             Err(error) => error,
@@ -112,12 +126,44 @@ pub(super) fn settle(
     Err(error.with_outcome(Outcome::Unknown))
 }
 
+/// Returns the limits of the wait for the answer to a commit: half of the time that is left. A server that has stopped
+/// sends no error, and the other half is for asking its successor.
+pub(super) fn for_answer<'c>(call: &Call<'c>) -> Call<'c> {
+    let half = call.deadline.remaining().map(|left| left / 2);
+    call.at_most(half.map_or(Deadline::NONE, Deadline::after))
+}
+
+/// Returns the result of a write whose answer was lost with `error`, from what its receipt has told.
+pub(super) fn after_settling<R>(told: Result<Option<R>>, error: Error, token: &str) -> Result<R> {
+    match told {
+        Ok(Some(result)) => Ok(result),
+        Ok(None) => Err(match error.kind() {
+            // Only the wait for the answer has ended, not the call.
+            ErrorKind::Timeout => Error::new(ErrorKind::Disconnected, UNANSWERED),
+            _ => error,
+        }
+        .with_outcome(Outcome::Rejected)
+        .and("its receipt shows that the write was not applied")),
+        Err(end) if matches!(end.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
+            let cause = match error.kind() {
+                ErrorKind::Timeout => UNANSWERED,
+                _ => error.message(),
+            };
+            Err(end.context(cause).with_token(token))
+        }
+        Err(other) => Err(error.and(other.message()).with_token(token)),
+    }
+}
+
 fn ask(
     session: &mut dyn Session,
     config: &Config,
     question: Question<'_>,
     call: &Call<'_>,
 ) -> Result<Option<String>> {
+    if !session.has_transactions() {
+        return Err(expired());
+    }
     let tables = match question.table {
         Some(table) => vec![table.clone()],
         None => Table::all(session, config.dialect(), call)?,
@@ -172,7 +218,7 @@ fn close_and_read(
     Ok(found)
 }
 
-fn expired() -> Error {
+pub(super) fn expired() -> Error {
     let days = KEPT.as_secs() / (24 * 3600);
     Error::new(
         ErrorKind::NoRows,
@@ -190,6 +236,20 @@ pub(super) fn with_session<R>(
     call: &Call<'_>,
     work: impl FnOnce(&mut dyn Session) -> Result<R>,
 ) -> Result<R> {
+    let (endpoint, mut session) = open_session(backend, config, call)?;
+    let done = work(&mut *session);
+    session.close();
+    done.inspect_err(|error| {
+        backend.report(&endpoint, error);
+    })
+}
+
+/// Returns such a session, and its endpoint.
+pub(super) fn open_session(
+    backend: &dyn Backend,
+    config: &Config,
+    call: &Call<'_>,
+) -> Result<(Arc<str>, Box<dyn Session>)> {
     let target = Target {
         avoid: &[],
         load: &|_| 0,
@@ -203,22 +263,17 @@ pub(super) fn with_session<R>(
         Some(session) => Ok(session),
         None => backend.connect(&route.endpoint, Attempt::ALONE, call),
     };
-    let done = session.and_then(|mut session| {
-        let done = check_server(&mut *session)
-            .and_then(|()| run_on_connect(&config.pool.on_connect, &mut *session, call))
-            .and_then(|()| work(&mut *session));
-        session.close();
-        done
+    let ready = session.and_then(|mut session| {
+        match run_on_connect(&config.pool.on_connect, &mut *session, call) {
+            Ok(()) => Ok(session),
+            Err(error) => {
+                session.close();
+                Err(error)
+            }
+        }
     });
-    done.inspect_err(|error| {
+    let session = ready.inspect_err(|error| {
         backend.report(&route.endpoint, error);
-    })
-}
-
-/// Fails if the server is Picodata, which a connection string for PostgreSQL may lead to.
-pub(super) fn check_server(session: &mut dyn Session) -> Result<()> {
-    match session.has_transactions() {
-        true => Ok(()),
-        false => Err(Config::no_receipts_in_picodata()),
-    }
+    })?;
+    Ok((route.endpoint, session))
 }

@@ -4,6 +4,7 @@
 //! nothing was applied. Rows are inserted when a write needs one, and never for a reader. A session passes its receipt on
 //! when it ends, and a pool removes its rows when it closes.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -13,9 +14,10 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{Backend, Session};
+use crate::receipts::blocks::receipts::Blocks;
 use crate::receipts::settle::with_session;
 use crate::receipts::table::{KEPT, Table, is_missing_table};
-use crate::receipts::token::Receipt;
+use crate::receipts::token::{Receipt, random_id};
 use crate::sql::{Facts, Text};
 use crate::value::params::ParamsRef;
 
@@ -39,6 +41,9 @@ pub(super) struct Store {
     /// Whether a second session has failed to insert rows, so that a transaction must get its receipt before it begins.
     lacks_second_session: AtomicBool,
     has_warned: AtomicBool,
+    /// The receipts on Picodata, and the reasons for writes without one that were logged.
+    pub(super) blocks: Blocks,
+    explained: Mutex<BTreeSet<&'static str>>,
 }
 
 #[derive(Default)]
@@ -80,6 +85,8 @@ impl Store {
             state: Mutex::default(),
             lacks_second_session: AtomicBool::new(false),
             has_warned: AtomicBool::new(false),
+            blocks: Blocks::default(),
+            explained: Mutex::default(),
         }
     }
 
@@ -230,15 +237,44 @@ impl Store {
         }
     }
 
+    /// Logs why a write on Picodata can have no receipt, once for each reason.
+    pub(super) fn explain_lack(&self, reason: &'static str) {
+        let is_new = self.explained.lock().insert(reason);
+        if is_new {
+            let text =
+                "exactly_once: a write has no receipt, so a lost answer leaves its outcome unknown";
+            self.config.logger.warn(format_args!("{text}: {reason}"));
+        }
+    }
+
+    /// Deletes the expired receipts on Picodata, if that is due. No write waits for it, since it needs all replicasets.
+    pub(super) fn expire_blocks(&self, call: &Call<'_>) {
+        let tables = self.blocks.due_for_expiry();
+        if tables.is_empty() {
+            return;
+        }
+        let call = call.at_most(Deadline::after(SECOND_SESSION_TIMEOUT));
+        let delete = |session: &mut dyn Session| {
+            (tables.iter()).try_for_each(|table| table.delete_expired(session, &call))
+        };
+        if let Err(error) = with_session(&*self.backend, &self.config, &call, delete) {
+            (self.config.logger).debug(format_args!("the expired receipts stay for now: {error}"));
+        }
+    }
+
     /// Deletes the rows of the free receipts, for which no token was given.
     pub(super) fn remove_free(&self, deadline: Deadline) {
         let free = std::mem::take(&mut self.state.lock().free);
-        let Some(first) = free.first() else {
-            return;
-        };
         let ids: Vec<_> = free.iter().map(|owned| owned.receipt.id).collect();
+        let mut deletes = self.blocks.removal();
+        deletes.extend(free.first().map(|first| first.table.delete(&ids)));
+        if deletes.is_empty() {
+            return;
+        }
         let call = Call::until(deadline.min(Deadline::after(REMOVAL_TIMEOUT)));
-        let delete = |session: &mut dyn Session| exec(session, &first.table.delete(&ids), &call);
+        let delete = |session: &mut dyn Session| {
+            deletes.iter().try_for_each(|sql| exec(session, sql, &call))
+        };
         if let Err(error) = with_session(&*self.backend, &self.config, &call, delete) {
             let logger = &self.config.logger;
             logger.debug(format_args!("the receipts stay until they expire: {error}"));
@@ -249,15 +285,4 @@ impl Store {
 fn exec(session: &mut dyn Session, sql: &str, call: &Call<'_>) -> Result<()> {
     let write = Text::known(sql, Facts::WRITE);
     (session.exec(&write, ParamsRef::Positional(&[]), call)).map(drop)
-}
-
-/// Returns a number that no other process has, not even a fork of this one. It is not negative.
-fn random_id() -> Result<i64> {
-    #[cfg(test)]
-    if crate::system::simulated().is_some() {
-        return Ok(fastrand::i64(1 << 62..i64::MAX));
-    }
-    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new())
-        .map_err(|_| Error::new(ErrorKind::Internal, "the system gives no random numbers"))?;
-    Ok(i64::from_le_bytes(bytes.expose()) & i64::MAX)
 }

@@ -34,6 +34,12 @@ impl Receipt {
     }
 }
 
+/// Returns a token as it was written, from one with blanks or quotes around it, or in capitals.
+pub(super) fn trimmed(text: &str) -> String {
+    let is_around = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\u{feff}');
+    text.trim_matches(is_around).to_ascii_lowercase()
+}
+
 /// What an error is about. `Display` writes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Token {
@@ -51,8 +57,7 @@ impl Token {
     /// Reads a token, also with blanks or quotes around it and in capitals.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let read = || {
-            let is_around = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\u{feff}');
-            let text = text.trim_matches(is_around).to_ascii_lowercase();
+            let text = trimmed(text);
             let mut parts = text.split('-').skip(1);
             let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
             let receipt = Receipt {
@@ -89,6 +94,17 @@ impl fmt::Display for Token {
             }
         }
     }
+}
+
+/// Returns a number that no other process has, not even a fork of this one. It is not negative.
+pub(super) fn random_id() -> Result<i64> {
+    #[cfg(test)]
+    if crate::system::simulated().is_some() {
+        return Ok(fastrand::i64(1 << 62..i64::MAX));
+    }
+    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new())
+        .map_err(|_| Error::new(ErrorKind::Internal, "the system gives no random numbers"))?;
+    Ok(i64::from_le_bytes(bytes.expose()) & i64::MAX)
 }
 
 #[cfg(test)]

@@ -5,16 +5,14 @@
 //! So all later values of the parameter become integers. A cast in the text is applied to the value before all that
 //! (`cast_constants`), and the key of an INSERT is found behind it (`ir/sharding_key.rs`).
 
-use crate::sql::dialect::Dialect;
-use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::marks::opened;
+use crate::sql::token::{Token, TokenKind};
 
 const CAST: &str = "::double";
 
 /// Returns Picodata's `sql` with a cast after each parameter for whose index `is_double` holds, or `None` if it needs none.
 pub(crate) fn with_cast_doubles(sql: &str, is_double: impl Fn(usize) -> bool) -> Option<String> {
-    // The body of a block is no string here. The offsets stay.
-    let open = sql.replace("$$", "  ");
-    let tokens: Vec<Token> = Tokens::new(&open, Dialect::Postgres).collect();
+    let (open, tokens) = opened(sql);
     if inserts_constants(&open, &tokens) {
         return None;
     }

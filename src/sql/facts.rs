@@ -31,6 +31,8 @@ pub(crate) enum Writes {
 pub(crate) struct Facts {
     /// The driver has written the text, and has stated these facts in place of a scan.
     pub(crate) is_own: bool,
+    /// The driver has put a text of the program into one of its own, whose parameters are `$n` in any style.
+    pub(crate) is_numbered: bool,
     pub(crate) has_nul: bool,
     /// The number of its statements.
     pub(crate) count: u32,
@@ -92,6 +94,7 @@ impl Facts {
     /// Those of a text without a statement.
     pub(crate) const EMPTY: Facts = Facts {
         is_own: false,
+        is_numbered: false,
         has_nul: false,
         count: 0,
         trailing: 0,

@@ -24,6 +24,10 @@
 //! | `written` | which columns are its parameters written to? does it insert one row? |
 //! | `row_insert` | which text inserts many rows as it inserts one? |
 //! | `doubles` | which text keeps the fractions of its parameters on Picodata? |
+//! | `marks` | which text has numbers for Picodata's own `?`? |
+//! | `tables` | which table does it write, and does it name others? |
+//! | `table_query` | can its rows be read page by page? |
+//! | `block_write` | does a write do the same in a block of Picodata, and how are its rows counted there? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
 //! | `usage` | is a parameter stored, compared or computed with? |
 //! | `redact` | what can be shown of it without its values? |
@@ -34,12 +38,14 @@
 //! reject it. A NUL is a token like any other illegal byte. SQLite stops reading there, so a caller must
 //! refuse such a text first.
 
+mod block_write;
 mod commits;
 mod copy;
 mod dialect;
 mod doubles;
 mod facts;
 mod functions;
+mod marks;
 mod operand;
 mod parameter;
 mod placeholder;
@@ -51,6 +57,8 @@ mod sharing;
 mod split;
 mod sqlite;
 pub(crate) mod statement_cache;
+mod table_query;
+mod tables;
 mod texts;
 mod token;
 mod transaction;
@@ -70,12 +78,14 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
+pub(crate) use crate::sql::block_write::BlockWrite;
 pub(crate) use crate::sql::commits::Commits;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::doubles::with_cast_doubles;
 pub(crate) use crate::sql::facts::{Facts, Writes};
+pub(crate) use crate::sql::marks::with_numbered_marks;
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::placeholder::{
@@ -90,6 +100,10 @@ pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, vacuums_into,
     with_texts,
+};
+pub(crate) use crate::sql::table_query::TableQuery;
+pub(crate) use crate::sql::tables::{
+    is_call, may_name_several_tables, may_name_table, written_table,
 };
 pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::iter::Peekable;
 
 use crate::sql::dialect::Dialect;
+use crate::sql::tables::stored_name;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
 /// `INSERT INTO table [(columns)] VALUES (row) [ON CONFLICT DO NOTHING | REPLACE | FAIL] [OPTION (…)]` of Picodata, with
@@ -23,6 +24,8 @@ pub(crate) struct RowInsert {
     /// The rest of the row, and the text after it.
     row_end: String,
     tail: String,
+    /// What stands in the parentheses of OPTION.
+    options: Option<String>,
 }
 
 impl RowInsert {
@@ -58,9 +61,11 @@ impl RowInsert {
             resolves.or_else(|| scan.words(&["fail"]))?;
             resolves_conflicts = resolves.is_some();
         }
+        let tail_end = scan.tokens.peek().map_or(sql.len(), |next| next.start);
+        let mut options = None;
         if scan.words(&["option"]).is_some() {
-            scan.take(TokenKind::Open)?;
-            scan.group(|_| None)?;
+            let start = scan.take(TokenKind::Open)?.end;
+            options = Some(sql.get(start..scan.group(|_| None)? - 1)?.to_owned());
         }
         scan.take(TokenKind::Semicolon);
         scan.tokens.next().is_none().then_some(RowInsert {
@@ -70,7 +75,8 @@ impl RowInsert {
             head: sql.get(..start)?.to_owned(),
             pieces,
             row_end: sql.get(at..end)?.to_owned(),
-            tail: sql.get(end..)?.to_owned(),
+            tail: sql.get(end..tail_end)?.trim_end().to_owned(),
+            options,
         })
     }
 
@@ -87,7 +93,25 @@ impl RowInsert {
             }
             text.push_str(&self.row_end);
         }
-        text + &self.tail
+        match &self.options {
+            Some(options) => format!("{text}{} OPTION ({options})", self.tail),
+            None => text + &self.tail,
+        }
+    }
+
+    /// Has the server refuse the statement unless all its rows are of one replicaset (26.2). Returns false if it has an
+    /// option that allows more.
+    pub(crate) fn confine(&mut self) -> bool {
+        const CONFINED: &str = "forward = ro_to_rw";
+        let has = |options: &str, word| {
+            Tokens::new(options, Dialect::Postgres).any(|token| token.is_word(options, word))
+        };
+        match &mut self.options {
+            Some(options) if has(options, "forward") => return !has(options, "on"),
+            Some(options) => *options = format!("{options}, {CONFINED}"),
+            None => self.options = Some(CONFINED.to_owned()),
+        }
+        true
     }
 }
 
@@ -110,16 +134,7 @@ impl Scan<'_> {
     }
 
     fn name(&mut self) -> Option<String> {
-        let token = self.tokens.next()?;
-        let text = token.text(self.sql);
-        match token.kind {
-            TokenKind::Word => Some(text.to_lowercase()),
-            TokenKind::QuotedName => {
-                let inner = text.strip_prefix('"')?.strip_suffix('"')?;
-                Some(inner.replace("\"\"", "\""))
-            }
-            _ => None,
-        }
+        stored_name(self.sql, self.tokens.next()?)
     }
 
     /// Reads up to the parenthesis that closes an open one, and returns its end. Passes each parameter to `take`.
@@ -160,7 +175,7 @@ mod tests {
                 r#"insert into public."A""b" (a, "values") values($2::int + ($1), '$1)', $2) on conflict do replace;"#,
                 "A\"b",
                 true,
-                r#"insert into public."A""b" (a, "values") values($2::int + ($1), '$1)', $2),($4::int + ($3), '$1)', $4) on conflict do replace;"#,
+                r#"insert into public."A""b" (a, "values") values($2::int + ($1), '$1)', $2),($4::int + ($3), '$1)', $4) on conflict do replace"#,
             ),
             (
                 "INSERT INTO t VALUES ($1) ON CONFLICT DO FAIL OPTION (sql_motion_row_max = 9)",
@@ -174,7 +189,27 @@ mod tests {
                 (&*insert.table, insert.resolves_conflicts),
                 (table, resolves)
             );
-            assert_eq!((&*insert.text(1), &*insert.text(2)), (sql, twice));
+            assert_eq!(
+                (&*insert.text(1), &*insert.text(2)),
+                (sql.trim_end_matches(';'), twice)
+            );
+        }
+    }
+
+    #[test]
+    fn the_option_that_confines_it_joins_the_others() {
+        for (options, confined) in [
+            (";", Some("forward = ro_to_rw")),
+            (
+                " option(sql_motion_row_max = 9)",
+                Some("sql_motion_row_max = 9, forward = ro_to_rw"),
+            ),
+            (" OPTION (forward = off)", Some("forward = off")),
+            (" OPTION (forward = on)", None),
+        ] {
+            let mut insert = RowInsert::of(&format!("INSERT INTO t VALUES ($1){options}")).unwrap();
+            let wanted = confined.map(|all| format!("INSERT INTO t VALUES ($1) OPTION ({all})"));
+            assert_eq!(insert.confine().then(|| insert.text(1)), wanted);
         }
     }
 

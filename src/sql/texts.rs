@@ -74,6 +74,18 @@ impl<'a> Text<'a> {
         self.sql
     }
 
+    /// Returns a text of the driver around one of the program, for PostgreSQL's protocol. Its parameters are `$n`.
+    pub(crate) fn numbered(sql: &'a str, texts: &Texts) -> Self {
+        let mut facts = texts.facts(&Text::new(sql));
+        facts.is_numbered = true;
+        Text::known(sql, facts)
+    }
+
+    /// Reports whether its parameters are those of the server, whichever style the program has chosen.
+    pub(crate) fn is_numbered(&self) -> bool {
+        (self.facts.get()).is_some_and(|facts| facts.is_own || facts.is_numbered)
+    }
+
     /// Reports whether the driver has written the text.
     pub(crate) fn is_own(&self) -> bool {
         self.facts.get().is_some_and(|facts| facts.is_own)

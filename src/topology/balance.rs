@@ -41,7 +41,7 @@ impl Filter {
         role && self.admits_in_any_role(instance)
     }
 
-    fn admits_in_any_role(&self, instance: &Instance) -> bool {
+    pub(crate) fn admits_in_any_role(&self, instance: &Instance) -> bool {
         let is_its = |tier: &String| **tier == *instance.tier;
         let may_be_its = |tier: &String| is_its(tier) || instance.tier.is_empty();
         instance.is_online()

@@ -105,6 +105,11 @@ impl Columns {
         names.into_iter().map(named).collect()
     }
 
+    /// Returns the first `count` columns.
+    pub(crate) fn first(&self, count: usize) -> Self {
+        self.columns.iter().take(count).cloned().collect()
+    }
+
     /// Returns the name of a column for C. All rows of a prepared statement share it.
     pub(crate) fn terminated_name(&self, index: usize) -> Option<&Terminated> {
         self.columns.get(index).map(|column| &column.name)

@@ -172,7 +172,7 @@ class StandIn(Server):
 
     def __init__(self) -> None:
         super().__init__()
-        self.process = subprocess.Popen([STANDIN, "2"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen([STANDIN, "2", "1", "26.2"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         url = self.reply("ready")
         hosts = url.partition("@")[2].partition("/")[0]
         self.url, self.addresses = url.replace(hosts, "{hosts}"), hosts.split(",")

@@ -172,7 +172,7 @@ class Trial:
             return str(self.proxy.requests.count(text.encode()))
         if action == "triggered":
             return "true" if self.proxy.triggered else "false"
-        self.proxy.arm(action, text)
+        self.proxy.arm(action, text.removeprefix("second "), skip=text.startswith("second "))
         return "ok"
 
     def transaction(self, begin: Step, remaining: Iterator[Step]) -> None:

@@ -234,7 +234,8 @@ fn a_commit_that_nobody_answers_names_its_deadline_once() {
         connection.set_deadline(Some(Duration::from_secs(3).into()));
         let error = connection.exec("COMMIT", ()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
-        let times = error.message().matches("the deadline of the call").count();
+        let (own, _) = error.message().split_once("no leader has told").unwrap();
+        let times = own.matches("the deadline of the call").count();
         assert_eq!(times, 1, "{error}");
     });
 }

@@ -16,7 +16,7 @@ RECOVERY, PAUSE = 6.0, 0.002
 class Call(NamedTuple):
     kind: str
     values: list[int]
-    # `ok`, `ok=NUMBER`, `refused` or `unknown`: one for the call, or one for each value.
+    # `ok`, `ok=NUMBER`, `ok=settled` (by its token), `refused` or `unknown`: one for the call, or one for each value.
     outcomes: list[str]
     seconds: float
 
@@ -58,6 +58,7 @@ class Checker:
         self.examples: list[str] = []
         # `unknown` counts writes. A query that gets no answer has that outcome too.
         self.calls = self.unknown = self.unanswered_reads = 0
+        self.unknown_by_kind: Counter[str] = Counter()
         self.longest = 0.0
         for held in found.totals:
             if held != total:
@@ -74,7 +75,7 @@ class Checker:
         there = self.found.written.get(name, Counter())
         told: set[int] = set()
         # The limits of the client's counter. A call with an unknown outcome may be applied at any later time.
-        least = most = 0
+        least = most = applied = 0
         # A read on one of several servers sees only that server's part of the counter.
         reads_see_all = len(self.found.totals) == 1
         # The seconds since the last call that succeeded.
@@ -82,7 +83,9 @@ class Checker:
         for call in journal:
             self.calls += 1
             is_read = call.kind in ("read", "sum")
-            self.unknown += "unknown" in call.outcomes and not is_read
+            if "unknown" in call.outcomes and not is_read:
+                self.unknown += 1
+                self.unknown_by_kind[name if name == "global" else call.kind] += 1
             self.unanswered_reads += "unknown" in call.outcomes and is_read
             self.longest = max(self.longest, call.seconds)
             if call.seconds > self.limit:
@@ -92,7 +95,9 @@ class Checker:
             outcome, _, number = call.outcomes[0].partition("=")
             failing = 0.0 if outcome == "ok" else failing + call.seconds + PAUSE
             if call.kind == "count":
-                least += outcome == "ok"
+                # So may one whose token was settled afterwards.
+                least += call.outcomes[0] == "ok"
+                applied += outcome == "ok"
                 most += outcome != "refused"
             elif call.kind == "read" and number:
                 self.counter(name, "stale", int(number), least if reads_see_all else 0, most)
@@ -100,7 +105,7 @@ class Checker:
             elif call.kind == "sum" and number and int(number) != self.total:
                 self.fault("torn", f"{name}: the accounts held {number}")
         if name in self.found.counters:
-            self.counter(name, "lost", self.found.counters[name], least, most)
+            self.counter(name, "lost", self.found.counters[name], max(least, applied), most)
         for value in there.keys() - told:
             self.fault("ghost", f"{name}: {value} was never written")
         if outlives_faults and failing >= RECOVERY:
@@ -108,7 +113,7 @@ class Checker:
 
     def values(self, name: str, call: Call, there: Counter[int]) -> None:
         outcomes = call.outcomes if len(call.outcomes) == len(call.values) else call.outcomes * len(call.values)
-        for value, outcome in zip(call.values, outcomes):
+        for value, outcome in zip(call.values, (one.partition("=")[0] for one in outcomes)):
             times = there[value]
             if times > 1:
                 self.fault("doubled", f"{name}: {value} of {call.kind} is there {times} times, and was called {outcome}")

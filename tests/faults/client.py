@@ -16,6 +16,7 @@ REPEATS_UNKNOWN = "QUORATE_FAULTS_REPEAT" in os.environ
 
 class Client:
     def __init__(self, url, name, journal):
+        self.counter = "global_counter" if name == "global" else "counter"
         self.pool = quorate.Pool(url)
         self.name = name
         self.journal = Path(journal).open("w", buffering=1)  # noqa: SIM115 (the process ends it)
@@ -87,7 +88,7 @@ class Client:
         self.call("batch", values, run)
 
     def count(self):
-        sql = "UPDATE counter SET n = n + 1 WHERE client = ?"
+        sql = f"UPDATE {self.counter} SET n = n + 1 WHERE client = ?"
         self.call("count", (), lambda: self.write(self.pool.exec(sql, (self.name,))))
 
     def transfer(self):
@@ -100,7 +101,7 @@ class Client:
         self.call("transfer", (), lambda: self.pool.run_transaction(body))
 
     def read(self):
-        self.call("read", (), lambda: self.pool.query_row("SELECT n FROM counter WHERE client = ?", (self.name,))[0])
+        self.call("read", (), lambda: self.pool.query_row(f"SELECT n FROM {self.counter} WHERE client = ?", (self.name,))[0])
 
     def sum(self):
         self.call("sum", (), lambda: self.pool.query_row("SELECT sum(amount) FROM account")[0])
@@ -111,6 +112,8 @@ def main():
     client = Client(url, name, journal)
     work = [client.insert, client.count, client.read, client.transaction, client.insert, client.batch, client.transfer]
     work += [client.many, client.count, client.sum]
+    if name == "global":
+        work = [client.count, client.read, client.read]
     end = time.monotonic() + float(seconds)
     turn = 0
     while time.monotonic() < end:

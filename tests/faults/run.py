@@ -36,12 +36,16 @@ With `--exactly-once` the clients have that option and `group_commit=on`. Anothe
 and its answers are compared with the tables like all others. No write may stay unknown:
 
     unsettled   a write whose outcome is unknown, and that has no token
+
+On `picodata`, masters are switched too, and one more client, `global`, counts in a global table. Its writes have no receipt,
+and many rows are not written together, so a token says nothing of the other rows. Both may stay unknown.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -63,6 +67,7 @@ GRACE = 0.5
 CALM = 2 * RECOVERY
 COMMANDS = {
     "python": [os.environ.get("PYTHON", sys.executable), ROOT / "tests/faults/client.py"],
+    "global": [os.environ.get("PYTHON", sys.executable), ROOT / "tests/faults/client.py"],
     "rust": [DEBUG / "examples/faults_client"],
     "go": [ROOT / "target/faults/go"],
     "c": [ROOT / "target/faults/c"],
@@ -94,8 +99,9 @@ def read(servers: Servers) -> Found:
     for client, values in servers.rows(f"SELECT client, {servers.together} FROM written GROUP BY client"):
         written[client].update(int(value) for value in values.split(","))
     counters: Counter[str] = Counter()
-    for client, n in servers.rows("SELECT client, n FROM counter"):
-        counters[client] += int(n)
+    for table in servers.counters:
+        for client, n in servers.rows(f"SELECT client, n FROM {table}"):
+            counters[client] += int(n)
     return Found(written, counters, [int(total) for (total,) in servers.rows("SELECT sum(amount) FROM account")])
 
 
@@ -109,6 +115,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         servers.start()
         for sql in fillings(servers.tables, languages):
             servers.rows(sql)
+        languages += ["global"] * ("global_counter" in servers.counters)
         url = servers.url()
         url += f"{'&' if '?' in url else '?'}timeout={arguments.timeout}s&acquire_timeout=0"
         if arguments.exactly_once:
@@ -124,6 +131,9 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         # The last fault takes longer if it has to wait for an election.
         ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
+        if not servers.has_transactions:
+            for journal in directory.glob("journal-*"):
+                journal.write_text(re.sub(r"(?m)^(begin\tmany\t.*\nend\tunknown)=[\w-]+", r"\1", journal.read_text()))
         applied, not_applied = settle(url, directory, arguments)
         checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE, servers.has_transactions)
     finally:
@@ -137,14 +147,16 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     for journal in sorted(directory.glob("journal-*")):
         name = journal.name.removeprefix("journal-")
         checker.client(name, calls(journal), outlives_faults=ends_calmly and name in languages)
-    if arguments.exactly_once and checker.unknown:
-        checker.fault("unsettled", f"{checker.unknown} writes have no outcome and no token")
+    excused = checker.unknown_by_kind["many"] + checker.unknown_by_kind["global"] if not servers.has_transactions else 0
+    if arguments.exactly_once and checker.unknown > excused:
+        checker.fault("unsettled", f"{checker.unknown - excused} writes have no outcome and no token")
 
     print(f"{arguments.database}, seed {arguments.seed}, {arguments.seconds:g} s: {checker.calls} calls,", end=" ")
     unknown = checker.unknown + applied + not_applied
     print(f"{faults.total()} faults, {unknown} unknown, longest {checker.longest:.2f} s", end="; ")
     print(", ".join(f"{kind} {count}" for kind, count in checker.counts.items()))
     print(f"  tokens: {applied} applied, {not_applied} not applied; reads without an answer: {checker.unanswered_reads}")
+    print("  unknown without a token:", ", ".join(f"{kind} {count}" for kind, count in checker.unknown_by_kind.items()) or 0)
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))
     for language, (_, after) in used.items():
         print(f"  {language}: {after.descriptors:.0f} descriptors, {after.threads:.0f} threads, {after.memory:.0f} MiB")

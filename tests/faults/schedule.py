@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from members import Members
 from network import Network
-from servers import Dqlite, Servers
+from servers import Dqlite, Picodata, Servers
 
 
 class Fault(NamedTuple):
@@ -41,6 +41,8 @@ def faults(servers: Servers, network: Network, index: int) -> list[Fault]:
         found.append(lasting("mute to servers", network.mute_to_servers))
         found.append(lasting("full disk", servers.fill_disk))
         found.append(Fault("transfer", servers.pass_leadership_on))
+    if isinstance(servers, Picodata):
+        found += 3 * [Fault("switch", partial(servers.switch_master, index))]
     return found
 
 

@@ -51,6 +51,7 @@ class Machines:
     # The number of machines for servers that join and leave.
     guests = 0
     tables = TABLES
+    counters: tuple[str, ...] = ("counter",)
     # Whether many rows are written together or not at all.
     has_transactions = True
 
@@ -240,7 +241,13 @@ class Picodata(Machines, RealPicodata):
 
     layout = os.environ.get("QUORATE_PICODATA_LAYOUT", "3")
     residents = sum(tier.replicasets * tier.factor for tier in parse_layout(layout))
-    tables = ["CREATE TABLE written (client TEXT, n BIGINT, PRIMARY KEY (client, n))", *TABLES[1:]]
+    tables = [
+        "CREATE TABLE written (client TEXT, n BIGINT, PRIMARY KEY (client, n))",
+        *TABLES[1:],
+        "CREATE TABLE global_counter (client TEXT PRIMARY KEY, n BIGINT) DISTRIBUTED GLOBALLY",
+        "INSERT INTO global_counter VALUES ('global', 0)",
+    ]
+    counters = ("counter", "global_counter")
     has_transactions = False
     together = "string_agg(n::text, ',')"
 
@@ -254,6 +261,11 @@ class Picodata(Machines, RealPicodata):
     def restart(self, index: int) -> None:
         super().restart(index)
         self.wait_until_serving(index)
+
+    def switch_master(self, index: int) -> None:
+        """Make an instance the master of its replicaset, or the next one if it is that already."""
+        members = [other for other, place in enumerate(self.places) if place[:2] == self.places[index][:2]]
+        self.make_master(members[(members.index(index) + (index in self.masters())) % len(members)])
 
 
 Servers = Union[Dqlite, PicodataTables, Picodata]

@@ -18,7 +18,7 @@ def main() -> None:
         def settle(found: re.Match[str]) -> str:
             outcome = "ok" if pool.settle(found[1], timeout=60) else "refused"
             told[outcome] += 1
-            return outcome
+            return "ok=settled" if outcome == "ok" else outcome
 
         for journal in map(Path, journals):
             journal.write_text(re.sub(r"unknown=([\w-]+)", settle, journal.read_text()))

@@ -51,6 +51,11 @@ class Checks(unittest.TestCase):
         self.assertEqual(faults([unknown, call("read", "ok=1"), call("read", "ok=0")], counter=1), ["stale"])
         self.assertEqual(faults([unknown, call("read", "ok=1")], counter=0), ["lost"])
 
+    def test_a_write_that_was_settled_afterwards_may_be_applied_late_but_is_applied(self):
+        journal = [call("count", "ok=settled"), call("read", "ok=0"), call("insert", "ok=settled", 7)]
+        self.assertEqual(faults(journal, [7], counter=1), [])
+        self.assertEqual(faults(journal, [], counter=0), ["lost", "lost"])
+
     def test_one_of_several_servers_has_a_part_of_the_counter(self):
         self.assertEqual(faults([call("count", "ok"), call("read", "ok=0")], counter=1, totals=[TOTAL] * 3), [])
 

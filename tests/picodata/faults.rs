@@ -76,6 +76,14 @@ impl Setup {
         )
     }
 
+    /// Returns the outcome of a query whose answer is missing. On Picodata, none can write.
+    fn unanswered(&self) -> Outcome {
+        match self.server {
+            Server::Postgres(_) => Outcome::Unknown,
+            Server::StandIn(_) => Outcome::Rejected,
+        }
+    }
+
     fn pool(&self, more: &str) -> Pool {
         Pool::open(&self.url(self.proxy.address(), more)).unwrap()
     }
@@ -198,7 +206,7 @@ fn a_hanging_server_delays_no_call_past_its_deadline() {
             }
             let outcome = match point < phases[1] {
                 true => Outcome::NotSent,
-                false => Outcome::Unknown,
+                false => setup.unanswered(),
             };
             assert_eq!(error.kind(), ErrorKind::Timeout, "{point}: {error}");
             assert_eq!(error.outcome(), outcome, "{point}: {error}");
@@ -224,10 +232,15 @@ fn a_server_that_dies_anywhere_leaves_the_right_outcome() {
                 }
                 // No statement can have run, so the pool retries it.
                 _ if point < phases[1] => assert_eq!(result.unwrap(), 499),
+                // So it does on Picodata until the first row has come.
+                _ if setup.unanswered() == Outcome::Rejected && result.is_ok() => {
+                    assert_eq!(result.unwrap(), 499);
+                    assert!(point < phases[1] + 100, "{point}");
+                }
                 _ => is(
                     &result.unwrap_err(),
                     ErrorKind::Disconnected,
-                    Outcome::Unknown,
+                    setup.unanswered(),
                 ),
             }
             assert!(begin.elapsed() < SOON);
@@ -269,7 +282,7 @@ fn a_call_is_cancelled_in_every_phase() {
             let outcome = match point {
                 _ if point < phases[1] => Some(Outcome::NotSent),
                 // The response to the execution has begun.
-                _ if point > phases[1] + 6 => Some(Outcome::Unknown),
+                _ if point > phases[1] + 6 => Some(setup.unanswered()),
                 _ => None,
             };
             let is_there = || {
@@ -347,7 +360,7 @@ fn an_unreachable_server_delays_no_call_past_its_deadline() {
         is(
             &ends.fails(&pool, select),
             ErrorKind::Timeout,
-            Outcome::Unknown,
+            setup.unanswered(),
         );
         is(
             &ends.fails(&pool, select),
@@ -528,7 +541,11 @@ fn a_malformed_response_is_a_protocol_error() {
                     [&started[..], &[Step::Messages(3)], &broken].concat(),
                 ),
                 (
-                    Outcome::Unknown,
+                    if with_key {
+                        Outcome::Unknown
+                    } else {
+                        Outcome::Rejected
+                    },
                     [
                         &started[..],
                         &asked,
@@ -540,11 +557,10 @@ fn a_malformed_response_is_a_protocol_error() {
             // Only at the start is the text of another protocol malformed: a later message may be that long.
             let scripts = scripts.into_iter().take(if starts_alone { 1 } else { 3 });
             for (index, (outcome, script)) in scripts.enumerate() {
-                let mut first = script.clone();
-                if !with_key && index > 0 {
-                    first.splice(started.len()..started.len(), asked_who());
-                }
-                let server = ScriptedServer::start(vec![first, script]);
+                // Picodata then gets a connection with its own parameters.
+                let is_asked = !with_key && index > 0;
+                let first = is_asked.then(|| [&started[..], &asked_who(), &[Step::Hang]].concat());
+                let server = ScriptedServer::start(first.into_iter().chain([script]).collect());
                 let url = format!(
                     "postgres://u@{}/d?topology=off&sslmode=disable",
                     server.address()
@@ -560,7 +576,11 @@ fn a_malformed_response_is_a_protocol_error() {
                     assert_eq!(error.outcome(), outcome, "{told}");
                     assert!(begin.elapsed() < SOON / 3, "{told}");
                 }
-                assert_eq!((server.connections(), pool.stats().connections), (2, 0));
+                let opened = 2 + usize::from(is_asked);
+                assert_eq!(
+                    (server.connections(), pool.stats().connections),
+                    (opened, 0)
+                );
                 drop(pool);
             }
         }

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import os
 import subprocess
 import sys
 import tempfile
 import unittest
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from pathlib import Path
+from uuid import UUID
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "bindings/testing"), str(ROOT / "bindings/python/src")]
@@ -110,6 +115,75 @@ class TwoTiers(OnCluster):
 
         self.cluster.wait_for("the cluster to give up on the replica", refusal)
         self.assertIn("odd", findings(self.cluster.url()).get("replication", ""))
+
+
+class Replicas(OnCluster):
+    layout = "2x2"
+
+    def test_a_pool_reads_its_writes_to_a_global_table(self) -> None:
+        pool = self.pool()
+        pool.exec("CREATE TABLE setting (id INT PRIMARY KEY, n INT) DISTRIBUTED GLOBALLY")
+        pool.exec("CREATE TABLE joined (id INT PRIMARY KEY)")
+        for key in range(40):
+            pool.exec("INSERT INTO joined VALUES (?)", (key,))
+            pool.exec("INSERT INTO setting VALUES (?, 0)", (key,))
+            self.assertEqual(pool.query_row("SELECT count(*) FROM joined JOIN setting ON joined.id = setting.id"), (key + 1,))
+            self.assertEqual(pool.exec("UPDATE setting SET n = 1 WHERE id = ?", (key,)).rows_affected, 1)
+            self.assertEqual(pool.query_row("SELECT n FROM setting WHERE id = ?", (key,)), (1,))
+
+    def test_many_rows_outlast_switches_of_their_masters(self) -> None:
+        pool = self.pool(timeout="120s")
+        pool.exec("CREATE TABLE loaded (id INT PRIMARY KEY)")
+        pool.wait_balanced()
+        keys = itertools.count()
+
+        def rows() -> Iterator[tuple[int]]:
+            for index in 1, 3, 0, 2:
+                self.cluster.make_master(index)
+                while index not in self.cluster.masters():
+                    yield from zip(itertools.islice(keys, 256))
+                yield from zip(itertools.islice(keys, 512))
+
+        with pool.connection(autocommit=True) as connection:
+            connection.executemany("INSERT INTO loaded VALUES (?)", rows())
+        with pool.scan("SELECT id FROM loaded") as found:
+            self.assertEqual(list(found), list(zip(range(next(keys)))))
+
+    def test_scan_follows_every_kind_of_key(self) -> None:
+        pool, paged = self.pool(), self.pool(options="sql_motion_row_max=20")
+        start = datetime(2026, 1, 1, tzinfo=timezone.utc)
+        keys: dict[str, Callable[[int], object]] = {
+            "TEXT": lambda n: f"é{n:03}",
+            "DOUBLE": lambda n: n / 4 - 3,
+            "DECIMAL": lambda n: Decimal(n).scaleb(-2),
+            "DATETIME": lambda n: start + timedelta(microseconds=n),
+            "UUID": lambda n: UUID(int=n),
+        }
+        for kind, key in keys.items():
+            with self.subTest(kind):
+                pool.exec(f"CREATE TABLE by_{kind} (n INT, a {kind}, b INT, PRIMARY KEY (a, b)) DISTRIBUTED BY (b)")
+                with pool.connection(autocommit=True) as connection:
+                    connection.executemany(f"INSERT INTO by_{kind} VALUES (?, ?, ?)", [(n, key(n // 7), n) for n in range(70)])
+                with paged.scan(f"SELECT n FROM by_{kind} WHERE n <> ?", (0,)) as found:
+                    self.assertEqual(list(found), list(zip(range(1, 70))))
+
+    def test_scan_returns_doubles_that_an_ordered_result_would_change(self) -> None:
+        pool = self.pool(options="sql_motion_row_max=20")
+        pool.exec("CREATE TABLE measured (a INT, b INT, d DOUBLE, j JSON, PRIMARY KEY (a, b))")
+        doubles = [1e300, 0.5, -1e-20, 0.0, 7.0, -1e19] * 10
+        for n, double in enumerate(doubles):
+            pool.exec("INSERT INTO measured (a, b, d) VALUES (?, ?, ?::text::double)", (n // 25, n, repr(double)))
+        with pool.scan("SELECT d, j FROM measured") as found:
+            self.assertEqual([double for double, _ in found], doubles)
+
+    def test_scan_returns_equal_keys_of_different_replicasets(self) -> None:
+        pool = self.pool(options="sql_motion_row_max=3")
+        pool.exec("CREATE TABLE twice (id INT PRIMARY KEY, place INT) DISTRIBUTED BY (place)")
+        stored = []
+        for row in itertools.product(range(5), range(8)):
+            stored += [row] * pool.exec("INSERT INTO twice VALUES (?, ?) ON CONFLICT DO NOTHING", row).rows_affected
+        with pool.scan("SELECT * FROM twice") as found:
+            self.assertEqual((sorted(found), len(stored)), (stored, 10))
 
 
 class LostQuorum(OnCluster):

@@ -3,12 +3,13 @@
 //! The stand-in keeps all rows in its first replicaset. So an error of a master's own rows is injected, unless there is
 //! only one.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::picodata::{Fault, PicodataCluster, Release};
+use crate::common::picodata::{FEW, Fault, PicodataCluster, Release, USER};
 use crate::common::wait_for;
 use quorate::RowOutcome::{NotWritten, Unknown, Written};
-use quorate::{Error, ErrorKind, Outcome, Pool, RowOutcome, Value, named_params};
+use quorate::{Config, Error, ErrorKind, Outcome, Pool, RowOutcome, Value, named_params};
 
 const INSERT: &str = "INSERT INTO item VALUES ($1, $2)";
 /// What only a statement of several rows has.
@@ -17,7 +18,11 @@ const DUPLICATE: &str = "sbroad: invalid transaction: transaction rolled-back: f
 
 /// Returns a cluster with an empty table, and a pool that has learned where its rows belong.
 fn ready(instances: usize, options: &str) -> (PicodataCluster, Pool) {
-    let builder = PicodataCluster::builder().release(Release::V26);
+    ready_with(Release::V26, instances, options)
+}
+
+fn ready_with(release: Release, instances: usize, options: &str) -> (PicodataCluster, Pool) {
+    let builder = PicodataCluster::builder().release(release);
     let cluster = builder.instances(instances).start();
     let pool = Pool::open(&format!("{}?{options}", cluster.url(0))).unwrap();
     for table in ["item", "first"] {
@@ -138,9 +143,11 @@ fn names_question_marks_and_keys_as_texts_are_gathered() {
             .0
     );
 
-    let (cluster, pool) = ready(1, "placeholders=question");
-    load(&pool, "INSERT INTO item VALUES (?, ?)", 1..=256).unwrap();
-    assert_eq!(rows_by_instance(&cluster, "item"), [256]);
+    for options in ["placeholders=question", ""] {
+        let (cluster, pool) = ready(1, options);
+        load(&pool, "INSERT INTO item VALUES (?, ?)", 1..=256).unwrap();
+        assert_eq!(rows_by_instance(&cluster, "item"), [256], "{options}");
+    }
 }
 
 #[test]
@@ -338,5 +345,95 @@ fn rows_are_not_gathered_while_the_instances_disagree() {
             load(&pool, INSERT, 1..=32).unwrap();
             (rows_by_instance(&cluster, "item") == before).then_some(())
         },
+    );
+}
+
+const SWITCHOVER: &str = "sbroad: box error: ProcLua: {\"code\":32,\"message\":\"Error on replicaset 7f45: retry is required: DML was \
+                          sent to the replica during master switchover\"}";
+
+#[test]
+fn rows_wait_for_a_change_of_their_master() {
+    let (cluster, pool) = ready_with(Release::V26_2, 2, "");
+    cluster.inject(1, "INTO item", Fault::Refuse("XX000", SWITCHOVER.into()), 3);
+    assert_eq!(load(&pool, INSERT, 1..=600).unwrap(), 600);
+    assert_eq!(ids(&pool), Vec::from_iter(1..=600));
+}
+
+#[test]
+fn a_write_to_one_bucket_waits_for_a_change_of_its_master() {
+    let (cluster, pool) = ready_with(Release::V26_2, 1, "");
+    load(&pool, INSERT, 1..=3).unwrap();
+    let refuse = |times| {
+        cluster.clear_faults(0);
+        cluster.inject(
+            0,
+            "UPDATE",
+            Fault::Refuse("XX000", SWITCHOVER.into()),
+            times,
+        );
+    };
+    let by_key = "UPDATE item SET name = name || '!' WHERE id = $1";
+    refuse(3);
+    assert_eq!(pool.execute(by_key, [1]).unwrap(), 1);
+    refuse(3);
+    let rows = [[1], [2], [3]];
+    assert_eq!(pool.acquire().unwrap().exec_many(by_key, rows).unwrap(), 3);
+    let name = pool.query_row::<(String,)>("SELECT name FROM item WHERE id = 1", ());
+    assert_eq!(name.unwrap().0, "name 1!!");
+    // Another replicaset may have written its part.
+    refuse(1);
+    let error = (pool.exec("UPDATE item SET name = 'a' WHERE id > $1", [1])).unwrap_err();
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Busy, Outcome::Unknown)
+    );
+}
+
+#[test]
+fn a_user_who_may_only_write_the_table_has_the_rows_gathered() {
+    let (cluster, pool) = ready_with(Release::V26_2, 2, "");
+    pool.exec("GRANT WRITE ON TABLE item TO few", ()).unwrap();
+    let few = Pool::open(&cluster.url(0).replace(USER, FEW)).unwrap();
+    wait_for("rows to be gathered", Duration::from_secs(20), || {
+        pool.exec("DELETE FROM item", ()).unwrap();
+        load(&few, INSERT, 1..=64).unwrap();
+        (!rows_by_instance(&cluster, "item").contains(&0)).then_some(())
+    });
+}
+
+#[test]
+fn the_reason_for_single_rows_is_logged_once() {
+    let (cluster, pool) = ready(1, "");
+    pool.exec(
+        "CREATE TABLE global (id INT PRIMARY KEY, name TEXT) DISTRIBUTED GLOBALLY",
+        (),
+    )
+    .unwrap();
+    let lines = Arc::new(Mutex::new(Vec::new()));
+    let (mut config, log) = (
+        cluster.url(0).parse::<Config>().unwrap(),
+        Arc::clone(&lines),
+    );
+    config.set_log(move |_, line| log.lock().unwrap().push(line.to_owned()));
+    let pool = Pool::with_config(config).unwrap();
+    for first in [1, 101] {
+        load(
+            &pool,
+            "INSERT INTO global VALUES ($1, $2)",
+            first..first + 50,
+        )
+        .unwrap();
+        load(
+            &pool,
+            "INSERT INTO item SELECT $1::int, $2::text",
+            first..first + 50,
+        )
+        .unwrap();
+    }
+    let mut lines = lines.lock().unwrap().clone();
+    lines.retain(|line| line.contains("one by one"));
+    assert!(
+        matches!(&lines[..], [one, other] if one.contains("global") && other.contains("VALUES")),
+        "{lines:?}"
     );
 }

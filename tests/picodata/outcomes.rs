@@ -176,7 +176,8 @@ fn a_storage_reference_that_cannot_be_added_is_busy() {
     let text = "sbroad: box error: ProcLua: vshard error: Can not add a storage ref: duplicate ref \
                 (type: ShardingError, code: 27, name: STORAGE_REF_ADD)";
     cluster.inject(0, " item", Fault::Refuse("XX000", text.into()), 3);
-    let error = pool.exec("INSERT INTO item VALUES (1)", ()).unwrap_err();
+    let hasty = Pool::open(&format!("{}?wait_for_cluster=off", cluster.url(0))).unwrap();
+    let error = hasty.exec("INSERT INTO item VALUES (1)", ()).unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
         (ErrorKind::Busy, Outcome::Rejected)
@@ -185,13 +186,23 @@ fn a_storage_reference_that_cannot_be_added_is_busy() {
     assert_eq!(count, 0);
 }
 
-/// Only the server's answers tell that a connection string for PostgreSQL leads to Picodata.
 #[test]
-fn exactly_once_is_refused() {
-    let (cluster, pool) = start(1);
-    let insert = |pool: Pool| pool.exec("INSERT INTO item VALUES (1)", ());
-    let url = format!("{}?exactly_once=on", cluster.url(0));
-    let error = Pool::open(&url).and_then(insert).unwrap_err();
-    assert!(error.message().contains("Picodata has none"), "{error}");
-    insert(pool).unwrap();
+fn a_query_whose_answer_is_lost_has_written_nothing() {
+    let (cluster, pool) = start(2);
+    let sql = "SELECT count(*) FROM item WHERE id > $1";
+    for (name, call) in CALLS {
+        let mut connection = pool.acquire().unwrap();
+        (0..2).for_each(|index| cluster.inject(index, sql, Fault::RunAndClose, 100));
+        let error = call(&mut connection, sql, 1).unwrap_err();
+        assert!(
+            error.outcome() != Outcome::Unknown && error.is_retryable(),
+            "{name}: {error}"
+        );
+        (0..2).for_each(|index| cluster.clear_faults(index));
+    }
+    let (cluster, pool) = start(2);
+    cluster.inject(0, sql, Fault::RunAndClose, 100);
+    for _ in 0..4 {
+        assert_eq!(pool.query_row::<(i64,)>(sql, [1]).unwrap(), (0,));
+    }
 }

@@ -16,12 +16,15 @@ test-picodata:
 	python3 tests/picodata/recordings/run.py --record || status=1; \
 	python3 tests/picodata/recordings/run.py || status=1; \
 	python3 tests/picodata/layouts.py || status=1; \
+	python3 tests/picodata/with_cluster.py 2x2 python3 tests/picodata/generated.py || status=1; \
+	python3 tests/picodata/large_table.py || status=1; \
 	python3 tests/conformance/run.py --database picodata || status=1; \
 	for layout in $(LAYOUTS); do \
 		echo "layout $$layout"; \
 		python3 tests/picodata/with_cluster.py $$layout $(MAKE) --no-print-directory picodata-languages || status=1; \
 		QUORATE_PICODATA_LAYOUT=$$layout python3 tests/faults/run.py picodata --seconds $(SECONDS) --seed $(SEED) || status=1; \
 	done; \
+	QUORATE_PICODATA_LAYOUT=1x3s python3 tests/faults/run.py picodata --seconds $(SECONDS) --seed $(SEED) --exactly-once || status=1; \
 	exit $$status
 
 # On the cluster that QUORATE_TEST_PICODATA names.

@@ -779,7 +779,7 @@ fn a_write_without_a_response_of_a_replicaset_is_unknown() {
 #[test]
 fn a_write_to_a_replicaset_that_is_not_ready_is_retryable() {
     let cluster = PicodataCluster::start(1);
-    let pool = open(&cluster, "");
+    let pool = open(&cluster, "wait_for_cluster=off");
     create(&pool);
     let text = "sbroad: box error: ProcLua: {\"code\":32,\"base_type\":\"ClientError\",\"type\":\"ClientError\",\
                 \"message\":\"Error on replicaset 69bea4d4-3c4a-4b26-a599-a6a6367dbcd2: Failed to add a storage \
@@ -847,9 +847,12 @@ fn a_read_is_retried_after_a_transient_error() {
         assert_eq!((error.kind(), error.outcome()), (busy, rejected), "{error}");
         cluster.clear_faults(0);
 
-        // Retrying a write is left to the program.
-        inject(insert, 9);
-        let error = pool.exec(insert, [1]).unwrap_err();
+        // A write waits only for a master, and for half of its time.
+        inject(insert, usize::MAX);
+        let error = pool
+            .within(Duration::from_secs(4))
+            .exec(insert, [1])
+            .unwrap_err();
         assert_eq!((error.kind(), error.outcome()), (kind, outcome), "{error}");
         assert_eq!(error.is_retryable(), outcome == rejected);
         cluster.clear_faults(0);

@@ -75,3 +75,26 @@ fn import_doubles(url: &str) {
     let expected = (0..).zip(fields.iter().map(|field| field.parse().ok()));
     assert_eq!(rows, Vec::from_iter(expected), "{said}");
 }
+
+#[test]
+fn a_query_for_more_rows_than_the_server_allows_is_exported() {
+    let cluster = PicodataCluster::start(1);
+    let url = format!("{}?options=sql_motion_row_max%3D40", cluster.url(0));
+    run(&url, "CREATE TABLE item (id INT PRIMARY KEY)");
+    let text = String::from_iter((0..100).map(|id| format!("{id}\n")));
+    import(&url, "item", &format!("id\n{text}"));
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("rows.csv");
+    let said = run(
+        &url,
+        &format!(
+            ".export {} \"SELECT id FROM item WHERE id < 1000\"",
+            file.display()
+        ),
+    );
+    assert_eq!(
+        std::fs::read_to_string(file).ok(),
+        Some(format!("id\n{text}")),
+        "{said}"
+    );
+}

@@ -389,6 +389,14 @@ fn a_server_that_requires_tls_is_not_taken_for_a_wrong_password() {
 }
 
 #[test]
+fn an_expelled_instance_of_picodata_is_no_problem() {
+    let cluster = PicodataCluster::start(2);
+    cluster.kill(1);
+    cluster.expel(1);
+    assert_found(&check(&cluster.url(0), &[]), &[]);
+}
+
+#[test]
 fn a_lost_instance_of_picodata_is_shown_with_its_own_error() {
     let cluster = PicodataCluster::start(3);
     // The others still report it as online.

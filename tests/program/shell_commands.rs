@@ -391,7 +391,7 @@ fn a_large_table_of_picodata_is_exported() {
     // The server's limits protect it from a query of the user, who learns how to raise them.
     for ended in [
         run(&[&url, "select id from item"]),
-        export("some.csv", "\"select id from item\""),
+        export("some.csv", "\"select id from item order by id\""),
     ] {
         assert_eq!(ended.status.code(), Some(1), "{ended:?}");
         assert!(

@@ -456,6 +456,14 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "quorate_batch_stop_at_error",
         "the model's batches go on after an error: raw.c",
     ),
+    (
+        "quorate_connection_scan",
+        "only Picodata has it: tests/conformance",
+    ),
+    (
+        "quorate_pool_scan",
+        "only Picodata has it: tests/conformance",
+    ),
     ("quorate_connection_copy", "only PostgreSQL has it: copy.c"),
     (
         "quorate_connection_listen",

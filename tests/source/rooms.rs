@@ -90,7 +90,8 @@ fn modules() -> BTreeMap<Module, Vec<Module>> {
             !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::embedded")
         };
         let code: Vec<_> = text[..end].lines().filter(is_code).collect();
-        let code = code.join("\n");
+        // A visibility imports nothing.
+        let code = code.join("\n").replace("pub(in crate::", "pub(in ");
         // The program is a crate of its own.
         let root = &module[..if module[0] == "bin" { 2 } else { 0 }];
         let parent = &module[..module.len() - 1];

@@ -79,3 +79,22 @@ func TestASharedWriteIsAppliedAsItsOutcomeSays(t *testing.T) {
 		}
 	}
 }
+
+func TestAScanNeverRunsAsASharedQuery(t *testing.T) {
+	pool := multiplexed(t)
+	const sql = "SELECT $1::int"
+	crowd(t, pool, func(n int) {
+		if found := one[int](t, pool, sql, n); found != n {
+			t.Errorf("%d gets %d", n, found)
+		}
+		if n%10 != 0 {
+			return
+		}
+		// The server is PostgreSQL.
+		rows, err := pool.Scan(context.Background(), sql, n)
+		rows.Close()
+		if failure := new(picodata.Error); !errors.As(err, &failure) || failure.Kind != quorate.KindUnsupported {
+			t.Errorf("the scan %d gets %v", n, err)
+		}
+	})
+}

@@ -55,6 +55,21 @@ func (p *Pool) Query(ctx context.Context, sql string, args ...any) (Rows, error)
 	return queryOn(ctx, place{on: p.native}, sql, args)
 }
 
+// Scan reads any number of rows of a table, which Query refuses above 5,000. sql is SELECT … FROM one table, with or
+// without WHERE. The rows come in the order of the primary key, page by page, and go on after a failover. A row that exists
+// for the whole time is returned once; one that is inserted or deleted meanwhile, once or not at all.
+func (p *Pool) Scan(ctx context.Context, sql string, args ...any) (Rows, error) {
+	sql, params, err := bind(ctx, sql, args)
+	if err != nil {
+		return failedRows(err, nil), err
+	}
+	native, err := p.native.Scan(ctx, sql, params)
+	if err != nil {
+		return failedRows(err, nil), err
+	}
+	return newRows(native, sql, nil), nil
+}
+
 // QueryRow runs a statement that should return one row. The row's Scan returns any error. It must be called: until
 // then a connection is in use.
 func (p *Pool) QueryRow(ctx context.Context, sql string, args ...any) Row {

@@ -16,7 +16,7 @@ use crate::net::deadline::Deadline;
 use crate::picodata::discovery::{self, optional, text};
 use crate::picodata::sharding::hash::KeyType;
 use crate::picodata::sharding::{Buckets, MAP_AGE, OLDEST, Sharding};
-use crate::pool::capabilities::InsertPlan;
+use crate::pool::capabilities::{Gathered, InsertPlan};
 use crate::pool::driver::{Session, read_rows};
 use crate::system;
 use crate::value::{Value, ValueRef};
@@ -26,9 +26,19 @@ use crate::value::{Value, ValueRef};
 const WAIT_FOR_ROW: Duration = Duration::from_millis(1);
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
+const NO_KEY: &str = "the server names no distribution key for the statement: its table is global, a column of the key has no \
+                      parameter of its own, or the server is older than 26.1";
+const NO_MAP: &str =
+    "the instances do not agree on where the buckets are, or one is offline; see wait_balanced";
+const NO_BUCKET: &str = "a value of the distribution key is a double with a fraction, or has another type than its column";
+const NO_RIGHTS: &str = "ON CONFLICT needs the keys of the table; as an administrator, run GRANT READ ON TABLE _pico_table TO the \
+                         user, and the same for _pico_index";
+const NO_ORDER: &str =
+    "the distribution key is not a part of the primary key, so ON CONFLICT could keep another row";
+
 impl Sharding {
-    /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. Returns `None`
-    /// if that is not known for every row, or if one statement may write the rows otherwise than several would.
+    /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. That must be known
+    /// for every row, and one statement must write the rows as several would.
     ///
     /// # Errors
     ///
@@ -39,20 +49,20 @@ impl Sharding {
         refresh: &dyn Fn(),
         session: &mut dyn Session,
         call: &Call<'_>,
-    ) -> Result<Option<Vec<Part>>> {
+    ) -> Result<Gathered<Vec<Part>>> {
         let Some(described) = self.keys.as_ref().and_then(|keys| keys.described(sql)) else {
-            return Ok(None);
+            return Ok(Err(NO_KEY));
         };
         if plan.insert.resolves_conflicts {
             let known = described.conflicts_share_bucket.get().copied();
             let read = || read_conflicts_share_bucket(&plan.insert.table, session, call);
             let is_shared = known.map_or_else(read, Ok)?;
-            if !described.conflicts_share_bucket.get_or_init(|| is_shared) {
-                return Ok(None);
+            if let Err(reason) = described.conflicts_share_bucket.get_or_init(|| is_shared) {
+                return Ok(Err(reason));
             }
         }
         let key = &described.key;
-        Ok(key.tier.as_ref().and_then(|tier| {
+        Ok(key.tier.as_ref().ok_or(NO_KEY).and_then(|tier| {
             if plan.is_first {
                 let rows = u32::try_from(plan.rows.len()).unwrap_or(u32::MAX);
                 let limit = WAIT_FOR_ROW.saturating_mul(rows).min(LONGEST_WAIT);
@@ -86,38 +96,39 @@ impl Sharding {
         key: &[(usize, KeyType)],
         rows: &[Vec<Value>],
         refresh: &dyn Fn(),
-    ) -> Option<Vec<Part>> {
-        let buckets = self.buckets(tier, refresh)?;
+    ) -> Gathered<Vec<Part>> {
+        let buckets = self.buckets(tier, refresh).ok_or(NO_MAP)?;
         let age = system::elapsed(buckets.read);
         if age >= MAP_AGE {
             refresh();
         }
         if age >= OLDEST || !buckets.is_agreed.load(Ordering::Relaxed) {
-            return None;
+            return Err(NO_MAP);
         }
-        let (map, count) = (buckets.map.as_ref()?, buckets.count?);
+        let (map, count) = buckets.map.as_ref().zip(buckets.count).ok_or(NO_MAP)?;
         let only = map.replicaset(1).filter(|first| {
             let mut shares = map.shares();
             map.bucket_count() == Some(count) && shares.all(|(other, _)| *other == ***first)
         });
         if let Some(only) = only {
-            return Some(vec![(Arc::clone(only), (0..rows.len()).collect())]);
+            return Ok(vec![(Arc::clone(only), (0..rows.len()).collect())]);
         }
         let doubles = *self.doubles.read();
         let (mut parts, mut values) = (Vec::<Part>::new(), Vec::new());
         for (index, row) in rows.iter().enumerate() {
             values.clear();
             for (parameter, key_type) in key {
-                values.push((as_stored(row.get(*parameter)?, *key_type)?, *key_type));
+                let value = (row.get(*parameter)).and_then(|value| as_stored(value, *key_type));
+                values.push((value.ok_or(NO_BUCKET)?, *key_type));
             }
-            let bucket = super::hash::bucket_id(values.iter().copied(), count, doubles).ok()?;
-            let replicaset = map.replicaset(bucket)?;
+            let bucket = super::hash::bucket_id(values.iter().copied(), count, doubles);
+            let replicaset = map.replicaset(bucket.or(Err(NO_BUCKET))?).ok_or(NO_MAP)?;
             match parts.iter_mut().find(|(known, _)| known == replicaset) {
                 Some((_, indexes)) => indexes.push(index),
                 None => parts.push((Arc::clone(replicaset), vec![index])),
             }
         }
-        Some(parts)
+        Ok(parts)
     }
 }
 
@@ -135,7 +146,7 @@ fn as_stored(value: &Value, key_type: KeyType) -> Option<ValueRef<'_>> {
     }
 }
 
-/// Reports whether two rows of a table that have the same primary key are known to have the same bucket.
+/// Checks that two rows of a table that have the same primary key have the same bucket.
 ///
 /// A statement writes its rows bucket by bucket, in no particular order of the buckets (`sql/execute.rs`). So only then
 /// does ON CONFLICT keep the same one of them as with a statement for each.
@@ -143,19 +154,22 @@ fn read_conflicts_share_bucket(
     table: &str,
     session: &mut dyn Session,
     call: &Call<'_>,
-) -> Result<bool> {
+) -> Result<Gathered<()>> {
     let query = format!(
         "SELECT t.distribution, i.parts FROM _pico_table AS t JOIN _pico_index AS i ON i.table_id = t.id \
          WHERE t.name = {} AND i.id = 0",
         discovery::literal(table)
     );
     let mut is_shared = false;
-    optional(read_rows(session, &query, call, |row| {
+    let refusal = optional(read_rows(session, &query, call, |row| {
         let json = |index| serde_json::from_str(&text(row.get(index)?)?).ok();
         let found = json(0).zip(json(1));
         is_shared = found.is_some_and(|(distribution, parts)| is_in_key(&distribution, &parts));
     }))?;
-    Ok(is_shared)
+    Ok(match refusal {
+        Some(_) => Err(NO_RIGHTS),
+        None => is_shared.then_some(()).ok_or(NO_ORDER),
+    })
 }
 
 /// Reports whether all columns of a table's distribution are among the parts of an index.

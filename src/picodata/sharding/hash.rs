@@ -4,6 +4,7 @@
 use chrono::{DateTime, FixedOffset};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::picodata::discovery::release;
 use crate::value::ValueRef;
 use crate::value::decimal::Decimal;
 
@@ -87,11 +88,9 @@ pub(crate) enum DoubleForm {
 impl DoubleForm {
     /// Returns the form that a server of this version (`25.5.7`) uses. An unknown version counts as an old one.
     pub(crate) fn of_version(version: &str) -> Self {
-        let mut numbers = version.split('.').map(|part| part.parse::<u32>().ok());
-        let version = (numbers.next().flatten(), numbers.next().flatten());
-        match version {
-            (Some(major), Some(minor)) if (major, minor) >= (26, 1) => DoubleForm::Bare,
-            _ => DoubleForm::Marked,
+        match release(version) >= (26, 1) {
+            true => DoubleForm::Bare,
+            false => DoubleForm::Marked,
         }
     }
 }
@@ -110,6 +109,32 @@ pub(crate) fn bucket_id<'v>(
 ) -> Result<u64> {
     let what = |index| format!("value {} of the sharding key", index + 1);
     bucket_id_of(values, bucket_count, doubles, what)
+}
+
+/// Returns the least integer from 1 on of each bucket, in the order of the buckets.
+///
+/// # Errors
+///
+/// [`ErrorKind::Config`] if there are too many buckets.
+pub(super) fn integer_keys(bucket_count: u64) -> Result<Vec<i64>> {
+    const MOST_BUCKETS: u64 = 1 << 20;
+    if bucket_count > MOST_BUCKETS {
+        let text = format!("the option exactly_once is for tiers of up to {MOST_BUCKETS} buckets");
+        return Err(Error::new(ErrorKind::Config, text));
+    }
+    let (mut keys, mut missing, mut key) = (vec![0; bucket_count as usize], bucket_count, 0);
+    while missing > 0 {
+        key += 1;
+        let bucket = bucket_id(
+            [(ValueRef::Int(key), KeyType::Integer)],
+            bucket_count,
+            DoubleForm::default(),
+        )?;
+        if let Some(place @ 0) = keys.get_mut(bucket as usize - 1) {
+            (*place, missing) = (key, missing - 1);
+        }
+    }
+    Ok(keys)
 }
 
 /// Like `bucket_id`, but `what` names the value in an error, given its index, counted from 0.

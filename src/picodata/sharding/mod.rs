@@ -47,7 +47,7 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::picodata::discovery;
 use crate::picodata::discovery::{SCHEMA, TIERS, decode_schema, decode_tier, optional, text};
-use crate::picodata::sharding::hash::DoubleForm;
+use crate::picodata::sharding::hash::{DoubleForm, integer_keys};
 use crate::picodata::sharding::map::Settling;
 use crate::picodata::sharding::table::TableKey;
 use crate::pool::capabilities::{ShardingSource, TableSharding};
@@ -364,6 +364,32 @@ impl Sharding {
         Ok(())
     }
 
+    fn bucket_count(
+        &self,
+        tier: &Arc<str>,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<u64> {
+        let known = self.tiers.read().get(tier).cloned().flatten();
+        let buckets = match known {
+            Some(buckets) => buckets,
+            None => self.read_tier(tier, session, call)?,
+        };
+        buckets.count.ok_or_else(|| {
+                let error = Error::new(
+                    ErrorKind::Unsupported,
+                    format!(
+                        "the number of buckets of the tier {tier:?} is not known: the server has no whole map of them \
+                         (_pico_bucket, 25.5.1 and later), and the user may not read _pico_tier"
+                    ),
+                );
+                match &buckets.fault {
+                    Some(fault) => error.context(fault.message()).with_source(fault.copy()),
+                    None => error,
+                }
+            })
+    }
+
     fn read_tier(
         &self,
         tier: &Arc<str>,
@@ -445,6 +471,15 @@ impl ShardingSource for Sharding {
         key.map(|key| key as Arc<dyn TableSharding>)
     }
 
+    fn integer_keys(
+        &self,
+        tier: &Arc<str>,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<Vec<i64>> {
+        integer_keys(self.bucket_count(tier, session, call)?)
+    }
+
     /// # Errors
     ///
     /// [`ErrorKind::Unsupported`] if the table is not sharded, the server shards no tables, or it reports too little.
@@ -485,27 +520,9 @@ impl ShardingSource for Sharding {
                 format!("there is no table {table:?}, or the user may not see it"),
             )
         })??;
-        let key = TableKey::new(table, distribution, *self.doubles.read(), |tier| {
-            let known = self.tiers.read().get(tier).cloned().flatten();
-            let buckets = match known {
-                Some(buckets) => buckets,
-                None => self.read_tier(tier, session, call)?,
-            };
-            buckets.count.ok_or_else(|| {
-                let error = Error::new(
-                    ErrorKind::Unsupported,
-                    format!(
-                        "the number of buckets of the tier {tier:?} is not known: the server has no whole map of them \
-                         (_pico_bucket, 25.5.1 and later), and the user may not read _pico_tier"
-                    ),
-                );
-                match &buckets.fault {
-                    Some(fault) => error.context(fault.message()).with_source(fault.copy()),
-                    None => error,
-                }
-            })
-        })?;
-        let key = Arc::new(key);
+        let count = |tier: &Arc<str>| self.bucket_count(tier, session, call);
+        let doubles = *self.doubles.read();
+        let key = Arc::new(TableKey::new(table, distribution, doubles, count)?);
         self.tables.lock().keys.put(table.into(), Arc::clone(&key));
         Ok(key)
     }

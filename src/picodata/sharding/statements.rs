@@ -9,7 +9,9 @@ use serde_json::Value as Json;
 
 use crate::lock::Mutex;
 use crate::picodata::sharding::hash::{DoubleForm, KeyType, bucket_id};
+use crate::pool::capabilities::Gathered;
 use crate::postgres::options::PrepareObserver;
+use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::statements::in_order;
 use crate::sql::ParameterList;
 use crate::value::ValueRef;
@@ -101,7 +103,7 @@ pub(crate) struct StatementKeys {
 pub(super) struct Described {
     pub(super) key: StatementKey,
     /// Whether rows of its table with the same primary key have the same bucket, once that has been read.
-    pub(super) conflicts_share_bucket: OnceLock<bool>,
+    pub(super) conflicts_share_bucket: OnceLock<Gathered<()>>,
     /// The names of its parameters, if the text has them.
     names: Option<ParameterList>,
 }
@@ -152,14 +154,13 @@ impl StatementKeys {
 }
 
 impl PrepareObserver for StatementKeys {
-    fn notice(&self, message: &str) -> bool {
-        let Some(key) = StatementKey::from_notice(message) else {
-            return false;
-        };
+    fn notice(&self, message: &str) -> Option<Tables> {
+        let key = StatementKey::from_notice(message)?;
+        let tables = key.tier.clone().map_or(Tables::Global, Tables::OfTier);
         if key.query.len() <= LONGEST {
             self.told.lock().put(key.query.as_str().into(), key);
         }
-        true
+        Some(tables)
     }
 
     /// Stores the key of a statement, or forgets the statement if the server has named no key.
@@ -205,7 +206,7 @@ mod tests {
     /// Prepares a text that is sent as `sent`, while the server reports the key of `query`.
     fn prepare(keys: &StatementKeys, text: &str, sent: &str, query: &str, dk_meta: &str) {
         let notice = format!(r#"{{"query": "{query}", "tier": "default", "dk_meta": {dk_meta}}}"#);
-        assert!(keys.notice(&notice) && !keys.notice("relation exists"));
+        assert!(keys.notice(&notice).is_some() && keys.notice("relation exists").is_none());
         keys.prepared(text, sent, None);
     }
 
@@ -245,7 +246,7 @@ mod tests {
         );
         let names = names.unwrap().parameters;
         let notice = r#"{"query": "$1, $2", "tier": "default", "dk_meta": [[2, 25]]}"#;
-        assert!(keys.notice(notice));
+        assert!(keys.notice(notice).is_some());
         keys.prepared(":a, :b", "$1, $2", Some(&names));
         let named = [("b", ValueRef::Text("hello")), ("a", ValueRef::Int(7))];
         assert_eq!(

@@ -33,6 +33,7 @@ use crate::postgres::login::admission::{Admission, PasswordTurn};
 use crate::postgres::login::connect::connect;
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::picodata::own_writes::OwnWrites;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
@@ -184,6 +185,14 @@ impl Login {
         }
         if server == Server::Picodata {
             self.is_picodata.store(true, Ordering::Relaxed);
+            // Statements of the program need Picodata's parameters. With a topology, the first session only reads that.
+            if session.options.startup.is_empty()
+                && !self.options.reads_topology
+                && !self.startup().is_empty()
+            {
+                Session::close(Box::new(session));
+                return self.connect(place, Attempt::ALONE, call);
+            }
         }
         Ok(session)
     }
@@ -276,6 +285,10 @@ impl Login {
     pub(crate) fn check_ever_refused(&self) -> Result<()> {
         let known = || (!self.source.has_function()).then(|| self.source.fingerprint());
         self.admission.check_any_refusal(known)
+    }
+
+    pub(crate) fn own_writes(&self) -> &OwnWrites {
+        &self.options.own_writes
     }
 
     pub(crate) fn user(&self) -> &str {

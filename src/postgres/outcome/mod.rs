@@ -123,15 +123,20 @@ impl Evidence {
         );
     }
 
+    /// Reports whether the request is a query on Picodata, which has no way to write.
+    pub(crate) fn cannot_write(&self) -> bool {
+        self.atomicity == Atomicity::Picodata(Reach::Nowhere)
+    }
+
     /// Returns the outcome of the request, whose response has ended with this error.
     pub(crate) fn outcome(&self, answer: &ServerError) -> Outcome {
         let is_proven = match self.atomicity {
+            Atomicity::Picodata(Reach::Nowhere) => true,
             _ if is_about_connection(answer) => false,
             Atomicity::NoStatement => true,
             // Such an error can arrive at any moment, also after the commit.
             _ if answer.is_fatal => false,
             Atomicity::Postgres(commits) => self.proof(answer, commits).is_some(),
-            Atomicity::Picodata(Reach::Nowhere) => true,
             Atomicity::Picodata(reach) => {
                 self.completed == 0 && picodata::proves_unapplied(answer, reach, self.has_begun)
             }

@@ -13,9 +13,7 @@ use crate::pool::capabilities::{GatheredInserts, InsertPlan};
 use crate::pool::driver::ExecResult;
 use crate::postgres::picodata::doubles;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::{
-    Prepared, StatementParams, ToDescribe, Typing, in_order, rewritten,
-};
+use crate::postgres::statements::{Prepared, StatementParams, ToDescribe, Typing, in_order};
 use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 use crate::value::{Value, ValueRef};
@@ -31,8 +29,7 @@ impl GatheredInserts for PostgresSession {
             return Ok(None);
         };
         let sql = &Text::new(sql);
-        let (style, dialect) = (self.options.placeholders, self.dialect);
-        let (text, names) = params.with_values(|params| rewritten(sql, params, style, dialect))?;
+        let (text, names) = params.with_values(|params| self.with_numbers(sql, params))?;
         let Some(mut insert) = RowInsert::of(&text) else {
             return Ok(None);
         };
@@ -64,18 +61,24 @@ impl GatheredInserts for PostgresSession {
             types: prepared.params.clone(),
             rows: ordered,
             is_first,
+            is_confined: false,
         }))
     }
 
     fn start_insert(&mut self, plan: &InsertPlan, rows: &[usize], call: &Call<'_>) -> Result<()> {
         self.begin(call)?;
         let text = plan.insert.text(rows.len());
+        // An error proves the same for any number of rows above one, and as much as for one if they are confined.
+        let like = if plan.is_confined {
+            1
+        } else {
+            rows.len().min(2)
+        };
         let asked = ToDescribe {
             sql: &text,
             text: Cow::Borrowed(&text),
             names: None,
-            // An error proves the same for any number of rows above one.
-            kind: self.kind_of(&Text::new(&plan.insert.text(rows.len().min(2))))?,
+            kind: self.kind_of(&Text::new(&plan.insert.text(like)))?,
             name: None,
             typing: Typing::default(),
         };

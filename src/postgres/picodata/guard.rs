@@ -11,9 +11,10 @@ use crate::postgres::picodata::hazards::{
     UuidGuard, check_text, damaging_uuid, is_about_procedure, with_parameters,
 };
 use crate::postgres::picodata::outcome::Reach;
+use crate::postgres::picodata::own_writes::GlobalWrite;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing, rewritten};
-use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text};
+use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text, is_call};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
 /// Returns the kind of a text with these facts, with the checks that its values need.
@@ -37,6 +38,9 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
         return Err(no_notifications("picodata"));
     }
     kind.atomicity = Atomicity::Picodata(reach);
+    if is_call(sql) {
+        kind.global_write = GlobalWrite::Perhaps;
+    }
     // A block takes parameters.
     kind.preparable |= facts.verb == Keyword::Do && !facts.has_several();
     // It keeps no state for a session.

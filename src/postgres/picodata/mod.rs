@@ -7,16 +7,22 @@
 //! | `outcome` | the proofs that a statement was not applied |
 //! | `doubles` | the text that keeps the fraction of a parameter |
 //! | `leader` | holds back a write to a global table while there is no raft leader |
-//! | `reads` | retries a read that an instance cannot run yet |
+//! | `own_writes` | what the pool has written to global tables; `catch_up`: waits until an instance has it |
+//! | `refused` | retries a statement that an instance cannot run yet; `one_bucket`: whether a write has only one part |
+//! | `texts` | a text of the program as a part of one of the driver |
 //! | `resume` | sends the rest of a batch again that was skipped after an error; `resumption`: what is kept for that |
 //! | `gathered` | many rows of an INSERT as one statement |
 
+mod catch_up;
 pub(super) mod doubles;
 mod gathered;
 pub(super) mod guard;
 pub(super) mod hazards;
 mod leader;
+mod one_bucket;
 pub(crate) mod outcome;
-mod reads;
+pub(crate) mod own_writes;
+mod refused;
 mod resume;
 pub(super) mod resumption;
+mod texts;

@@ -27,7 +27,7 @@ pub(crate) const INTERNAL_ERROR: &str = "XX000";
 pub(crate) enum Reach {
     /// Nowhere: Picodata has no function that a query could write with.
     Nowhere,
-    /// An INSERT of one row.
+    /// An INSERT of one row, or of several that the server refuses unless they are all of one replicaset.
     OneRow,
     /// `DO $$ BEGIN … END $$`, which is a transaction on one bucket (26.1 and later). Its rows are encoded after its commit.
     Block,
@@ -45,7 +45,7 @@ impl Reach {
             word.is_some_and(|word| word.eq_ignore_ascii_case(wanted))
         };
         match facts.verb {
-            Keyword::Select | Keyword::Values => Reach::Nowhere,
+            Keyword::Select | Keyword::Values | Keyword::Explain => Reach::Nowhere,
             Keyword::Do => Reach::Block,
             _ if sql::inserts_one_row(sql, Dialect::Postgres) => Reach::OneRow,
             _ if next_is("BACKUP") || next_is("PLUGIN") => Reach::Steps,
@@ -183,8 +183,8 @@ const PART_UNDONE: &[&str] = &[
     "Failed to compile SQL statement: ",
     "Failed to execute SQL statement: ",
     "Type mismatch: can not convert ",
-    "Reached a limit on max executed vdbe opcodes",
-    "Exceeded maximum number of rows ",
+    TOO_MANY_STEPS,
+    TOO_MANY_ROWS,
     message::ROLLED_BACK,
     "TupleFound: ",
     "FieldType: ",
@@ -197,14 +197,23 @@ const NOT_BEGUN: &[&str] = &[
     "Failed to use a storage reference",
     // The same for a statement on several replicasets, and for a part that the receiver runs itself.
     "Can not add a storage ref",
-    NO_OWN_REFERENCE,
+    NO_OWN_REFERENCE[0],
+    NO_OWN_REFERENCE[1],
     "vshard storage is not configured",
     "instance is read-only: ",
     "retry is required: ",
 ];
 
-/// 26.2 reports this after a restart, when an instance uses the number of a reference again (`sql/lua.rs`).
-const NO_OWN_REFERENCE: &str = "ProcLua: vshard error: Can not add a storage ref";
+const TOO_MANY_STEPS: &str = "Reached a limit on max executed vdbe opcodes";
+const TOO_MANY_ROWS: &str = "Exceeded maximum number of rows ";
+/// 26.2 reports these when an instance uses the number of a reference again, as after a restart or a change of the master
+/// (`sql/lua.rs`, `with_local_bucket_ref` in `sql/dispatch.rs`).
+const NO_OWN_REFERENCE: [&str; 2] = [
+    "ProcLua: vshard error: Can not add a storage ref",
+    "failed to add local bucket reference: ",
+];
+/// The reason for a rollback on a master that was replaced while it ran its part.
+const READ_ONLY: &str = "Can't modify data on a read-only instance";
 /// The error for a plan that was made before a schema change, in versions before 26.1 and after.
 const OUTDATED_SCHEMA: &str = "storage schema version different from router";
 /// The error for a plan of a dropped table, or of one that the instance does not know yet; its number or name follows. A
@@ -246,7 +255,7 @@ fn text_proves(Unwrapped { origin, text }: Unwrapped, reach: Reach) -> bool {
         Origin::Receiver if reach == Reach::Steps => text.starts_with(SYNTAX),
         _ if text.starts_with(OUTDATED_OBJECT) => is_only_part,
         // The receiver runs a part itself only if that is the whole statement (`sql/dispatch.rs`).
-        Origin::Receiver if text.starts_with(NO_OWN_REFERENCE) => is_only_part,
+        Origin::Receiver if begins(&text, &NO_OWN_REFERENCE) => is_only_part,
         Origin::Receiver => is_refused(&text) || begins(&text, PART_UNDONE),
         Origin::Storage => is_only_part && (is_refused(&text) || begins(&text, PART_UNDONE)),
         // 25.5 passes on the error for an outdated plan without the prefix of the storage.
@@ -284,7 +293,7 @@ pub(crate) fn kind(answer: &ServerError, message: &str, is_unapplied: bool) -> E
     ];
     if is_constraint(message) {
         ErrorKind::Constraint
-    } else if begins(&text, &transient) || begins(&text, NOT_BEGUN) {
+    } else if begins(&text, &transient) || is_about_master(&text) {
         ErrorKind::Busy
     } else if text.starts_with(PEER_CLOSED) && is_unapplied {
         // For a write, this kind would invite a retry.
@@ -317,6 +326,28 @@ pub(crate) fn is_misdirected(error: &Error) -> bool {
     error.outcome() == Outcome::Rejected
         && text.starts_with("invalid option: cannot satisfy \"forward = off\": ")
         && text.ends_with("try using \"forward = ro_to_rw\" instead")
+}
+
+/// Reports whether a text says that a master is being replaced, or that its buckets are being moved.
+fn is_about_master(text: &str) -> bool {
+    let reason = text.strip_prefix(message::ROLLED_BACK);
+    begins(text, NOT_BEGUN)
+        || text.starts_with(OUTDATED_OBJECT)
+        || reason.is_some_and(|reason| reason.starts_with(READ_ONLY))
+}
+
+/// Reports whether a replicaset has refused its part of a statement for such a reason. Others may have written theirs.
+pub(crate) fn is_change_of_master(error: &Error) -> bool {
+    let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
+    error.sqlstate() == Some(INTERNAL_ERROR)
+        && is_about_master(&told.text)
+        && text_proves(told, Reach::OneRow)
+}
+
+/// Reports whether a statement has exceeded the server's limit for its rows or its steps.
+pub(crate) fn is_over_limit(error: &Error) -> bool {
+    let mut limits = [TOO_MANY_ROWS, TOO_MANY_STEPS].into_iter();
+    error.sqlstate() == Some(INTERNAL_ERROR) && limits.any(|limit| error.message().contains(limit))
 }
 
 /// Reports whether a text says that a storage has no table that matches the plan.

@@ -22,7 +22,12 @@ impl PostgresSession {
                 return Some(Err(error));
             }
             let left = self.batch.len();
-            let taken = self.next_answer(call)?;
+            let taken = self.next_answer(call)?.map_err(|error| {
+                match self.has_skipped() && self.was_step_refused_whole(&error, call) {
+                    true => error.with_outcome(Outcome::Rejected),
+                    false => error,
+                }
+            });
             let resumption = self.resumption.as_mut()?;
             match &taken {
                 Err(error)

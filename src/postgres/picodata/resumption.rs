@@ -38,6 +38,11 @@ impl Resumption {
         self.flushes() && std::mem::replace(&mut self.retried, left) != left
     }
 
+    /// Returns the statement that `count` others follow.
+    pub(super) fn before_last(&self, count: usize) -> Option<&BatchItem> {
+        self.items.iter().nth_back(count)
+    }
+
     /// Forgets the statements, and returns the last `count` of them.
     pub(super) fn take_last(&mut self, count: usize) -> Vec<BatchItem> {
         let mut items = std::mem::take(&mut self.items);

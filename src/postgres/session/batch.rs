@@ -74,6 +74,12 @@ impl PostgresSession {
             self.note_sent(kind);
             self.forget_if_narrow(&item.sql, &item.params);
         }
+        for equal in items.chunk_by(has_same_text) {
+            let sql = &Text::new(&equal[0].sql);
+            if self.is_picodata() && self.misses_own_writes(sql) {
+                self.await_own_writes(sql, call)?;
+            }
+        }
         let once = self.prepare_batch(&kinds, call)?;
         if self.is_picodata()
             && (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, kind))
@@ -325,6 +331,13 @@ impl PostgresSession {
             Progress::Row(_) | Progress::Wait => None,
         };
         let result = self.completed(&kind, &response, count.unwrap_or(0))?;
+        if let Some(count) = count.filter(|_| self.is_picodata()) {
+            let mut told = statement.prepared.as_ref().map_or(kind, |known| known.kind);
+            if statement.prepared.is_none() {
+                told.learn(&statement.sql, &self.channel.unasked.tables);
+            }
+            self.note_success(&statement.sql, &told, count, call);
+        }
         let columns = std::mem::take(&mut response.columns);
         let shape = match &statement.prepared {
             Some(prepared) => (prepared.check_columns(&columns))
@@ -387,7 +400,7 @@ impl PostgresSession {
                 retryable(error)
             }
             Cause::CallEnded | Cause::Broken => {
-                let outcome = self.channel.outcome(response.request_end);
+                let outcome = response.lost_outcome(&self.channel);
                 self.give_up_after(&failure.error);
                 failure.error.with_outcome(outcome)
             }

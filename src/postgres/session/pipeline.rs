@@ -9,10 +9,12 @@ use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::{Pipeline, Request, Wanted};
 use crate::postgres::message;
+use crate::postgres::picodata::own_writes::GlobalWrite;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::shared_sync::count_syncs;
 use crate::postgres::session::steps::BatchStatement;
 use crate::postgres::statements::StatementParams;
+use crate::sql::Text;
 use crate::value::params::{Params, ParamsRef};
 
 /// The SQLSTATE of a process that ends because it was told to, as at a shutdown.
@@ -26,9 +28,11 @@ impl PostgresSession {
         params: ParamsRef<'_>,
     ) -> Option<BatchStatement> {
         let sql = &request.statement.sql;
-        let prepared = self.ready_statement(sql, params)?;
+        let prepared = self.ready_statement(&Text::new(sql), params)?;
         let kind = prepared.kind;
-        if request.is_read && !kind.has_written_nothing(None)
+        // The pool must know of a write to a global table before its caller returns.
+        if kind.global_write != GlobalWrite::No
+            || request.is_read && !kind.has_written_nothing(None)
             || request.wanted == Wanted::Count && !prepared.shape.columns.is_empty()
         {
             return None;

@@ -12,6 +12,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
+use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, rewritten, style_of};
@@ -200,6 +201,7 @@ impl PostgresSession {
         if let Some(observer) = &self.options.observer {
             observer.prepared(asked.sql, &asked.text, asked.names.as_ref());
         }
+        asked.kind.learn(asked.sql, &said.tables);
         let (sql, is_named) = (asked.sql, asked.name.is_some());
         let params: Box<[_]> = said.params.iter().map(|oid| self.type_of(*oid)).collect();
         if asked.typing.rule.is_none() && self.may_declare(&asked.kind) {
@@ -212,6 +214,9 @@ impl PostgresSession {
         });
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
+        if let Tables::OfTier(tier) = said.tables {
+            prepared.tier = Some(tier);
+        }
         let prepared = Arc::new(prepared);
         if is_named {
             self.statements
@@ -343,7 +348,10 @@ fn read_description(
     loop {
         match response.advance(channel) {
             Ok(Progress::Wait) => channel.receive(call)?,
-            Ok(_) => return Ok(Ok(response)),
+            Ok(_) => {
+                response.tables = std::mem::take(&mut channel.unasked.tables);
+                return Ok(Ok(response));
+            }
             Err(failure) if failure.cause == Cause::Broken => return Err(failure),
             Err(failure) => return Ok(Err(failure)),
         }

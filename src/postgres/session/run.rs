@@ -8,7 +8,7 @@ use crate::net::call::Call;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
-use crate::postgres::error::{Cause, Failure, is_transient, placed};
+use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
@@ -90,9 +90,17 @@ impl PostgresSession {
         response: &mut Response,
         call: &Call<'_>,
     ) -> Result<Started> {
+        if self.is_picodata() && self.submitted.is_none() && self.misses_own_writes(run.sql) {
+            self.await_own_writes(run.sql, call)?;
+        }
         let mut started = self.run_once(run, known, response, call);
-        if started.as_ref().is_err_and(is_transient) {
-            self.retry_read(&mut started, run, response, call);
+        if (started.as_ref()).is_err_and(|error| error.kind() == ErrorKind::Busy) {
+            self.retry_refused(&mut started, run, response, call);
+        }
+        if self.is_picodata()
+            && let Ok((prepared, Progress::End(count))) = &started
+        {
+            self.note_success(run.sql, &prepared.kind, *count, call);
         }
         started
     }
@@ -225,10 +233,13 @@ impl PostgresSession {
     /// Runs a text without parameters as it is, in one round trip.
     pub(crate) fn exec_text(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         kind: Kind,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
+        if self.is_picodata() && self.misses_own_writes(sql) {
+            self.await_own_writes(sql, call)?;
+        }
         if kind.facts.effect == Effect::End && self.channel.idle() == Idle::Closed {
             // Once a commit has been written, there is no way to tell whether it has arrived.
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
@@ -240,7 +251,12 @@ impl PostgresSession {
         let response = self.send_text(sql).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
         match self.finish(&mut response, call) {
-            Ok(count) => self.completed(&kind, &response, count),
+            Ok(count) => {
+                if self.is_picodata() {
+                    self.note_success(sql, &kind, count, call);
+                }
+                self.completed(&kind, &response, count)
+            }
             Err(Failure { error, .. }) if kind.facts.has_several() && response.has_kept() => {
                 Err(error.context(
                     "one of several statements failed, and those before it may have been applied",
@@ -293,7 +309,11 @@ impl PostgresSession {
 
     /// Sends a prepared statement, if nothing else has to be sent first; see
     /// [`Session::submit`](crate::pool::driver::Session::submit).
-    pub(crate) fn send_ahead(&mut self, sql: &str, params: ParamsRef<'_>) -> Option<Submission> {
+    pub(crate) fn send_ahead(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+    ) -> Option<Submission> {
         let is_at_rest =
             self.channel.is_at_rest() && !self.reading.is_open() && self.batch.is_empty();
         if !is_at_rest || !self.follows_settings() {
@@ -321,13 +341,14 @@ impl PostgresSession {
     /// Returns the prepared statement of a text, if one request runs it with these values, and nothing must come before.
     pub(super) fn ready_statement(
         &mut self,
-        sql: &str,
+        sql: &Text<'_>,
         params: ParamsRef<'_>,
     ) -> Option<Arc<Prepared>> {
         let prepared = self.statements.get(sql).map(Arc::clone)?;
         let must_wait = !prepared.serves(params)
             || self.must_check_types(&prepared, params)
-            || self.is_picodata() && self.may_lack_leader(sql, &prepared.kind);
+            || self.is_picodata()
+                && (self.misses_own_writes(sql) || self.may_lack_leader(sql, &prepared.kind));
         (!must_wait).then_some(prepared)
     }
 

@@ -37,7 +37,7 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Steps {
             steps: VecDeque::new(),
             stops_at_error: false,

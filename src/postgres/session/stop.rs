@@ -77,7 +77,7 @@ impl PostgresSession {
         mut failure: Failure,
         response: &mut Response,
     ) -> Failure {
-        let mut outcome = self.channel.outcome(response.request_end);
+        let mut outcome = response.lost_outcome(&self.channel);
         match failure.cause {
             Cause::Answered | Cause::Stale | Cause::Unsendable => return failure,
             Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(Some(response)),

@@ -1,25 +1,15 @@
 //! The commit of a transaction with its receipt, and what follows a lost answer.
 
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::activity::HasWritten;
 use crate::receipts::session::ReceiptSession;
-use crate::receipts::settle::{Question, settle};
+use crate::receipts::settle::{Question, after_settling, settle};
 use crate::sql::{Dialect, Text};
 use crate::value::params::ParamsRef;
 
 pub(super) const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
-
-/// Returns the limits of the wait for the answer to a commit: half of the time that is left. A server that has stopped
-/// sends no error, and the other half is for asking its successor.
-pub(super) fn for_answer<'c>(call: &Call<'c>) -> Call<'c> {
-    let half = call.deadline.remaining().map(|left| left / 2);
-    call.at_most(half.map_or(Deadline::NONE, Deadline::after))
-}
-
-const UNANSWERED: &str = "the server has not answered";
 
 impl ReceiptSession {
     /// Commits the open transaction, with a receipt if it has written.
@@ -63,28 +53,11 @@ impl ReceiptSession {
         store.backend.report(&self.endpoint, &error);
         let logger = &store.config.logger;
         logger.debug(format_args!("{error}; asking for the receipt {token}"));
-        match settle(&*store.backend, &store.config, question, call) {
-            Ok(Some(results)) => {
-                self.reported.note_settled();
-                self.recoveries.is_settled = true;
-                Ok(results)
-            }
-            Ok(None) => Err(match error.kind() {
-                // Only the wait for the answer has ended, not the call.
-                ErrorKind::Timeout => Error::new(ErrorKind::Disconnected, UNANSWERED),
-                _ => error,
-            }
-            .with_outcome(Outcome::Rejected)
-            .and("its receipt shows that the write was not applied")),
-            Err(end) if matches!(end.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
-                let cause = match error.kind() {
-                    ErrorKind::Timeout => UNANSWERED,
-                    _ => error.message(),
-                };
-                Err(end.context(cause).with_token(&token))
-            }
-            Err(other) => Err(error.and(other.message()).with_token(&token)),
-        }
+        let told = settle(&*store.backend, &store.config, question, call);
+        let results = after_settling(told, error, &token)?;
+        self.reported.note_settled();
+        self.recoveries.is_settled = true;
+        Ok(results)
     }
 
     pub(super) fn close_inner(&mut self) {

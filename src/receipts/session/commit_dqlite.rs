@@ -10,9 +10,8 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, schema_version};
 use crate::receipts::session::ReceiptSession;
-use crate::receipts::session::commit::for_answer;
 use crate::receipts::session::receipt::{SQLITE_READONLY, unusable};
-use crate::receipts::settle::Question;
+use crate::receipts::settle::{Question, for_answer};
 use crate::receipts::store::Owned;
 
 /// The receipts that a transaction has inserted, and the version of the schema after that.

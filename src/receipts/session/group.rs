@@ -4,8 +4,7 @@ use crate::error::{Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Shared, Together};
 use crate::receipts::session::ReceiptSession;
-use crate::receipts::session::commit::for_answer;
-use crate::receipts::settle::Question;
+use crate::receipts::settle::{Question, for_answer};
 use crate::receipts::table;
 use crate::value::params::BatchItem;
 

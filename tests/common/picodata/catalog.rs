@@ -11,6 +11,7 @@ use super::error::json_text;
 /// The `_pico_instance.picodata_version` of each release.
 pub const VERSION_25: &str = "25.5.7-0-g0000000";
 pub const VERSION_26: &str = "26.1.1-0-g0000000";
+pub const VERSION_26_2: &str = "26.2.1-rc2";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {

@@ -33,6 +33,18 @@ pub fn loose(words: &[Token], types: &[Option<Type>]) -> Vec<usize> {
         .collect()
 }
 
+/// Changes the doubles of an ordered result as the server does: one that has no fraction of 2^-52 or more becomes an integer.
+pub fn order(rows: &mut [Vec<Value>]) {
+    for value in rows.iter_mut().flatten() {
+        if let Value::Real(number) = value
+            && number.is_normal()
+            && number.fract().abs() < f64::EPSILON
+        {
+            *number = *number as i64 as f64;
+        }
+    }
+}
+
 /// Whether the first value was whole, by instance, text and parameter.
 #[derive(Default)]
 pub struct FirstValues(HashMap<(usize, String, usize), bool>);

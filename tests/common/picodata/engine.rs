@@ -8,13 +8,17 @@ use rusqlite::functions::FunctionFlags;
 use rusqlite::types::Value;
 use rusqlite::{Connection, ErrorCode, ToSql, params_from_iter};
 
+use super::blocks;
+use super::buckets::bucket;
 use super::error::PgError;
 use super::indexes::Index;
 use super::plan::{Action, Change, Plan};
 use super::tables::{Table, system};
 use super::types::Type;
+use super::world::Release;
 
 pub struct Engine {
+    pub release: Release,
     db: Connection,
     tables: BTreeMap<String, Table>,
     schema_version: u64,
@@ -26,6 +30,9 @@ pub struct Engine {
 pub struct Facts {
     /// The uuid of the instance that runs the statement.
     pub me: String,
+    /// The index of raft's log that it has applied.
+    pub applied: u64,
+    pub limbo_owner: u64,
     pub leader_id: u64,
     pub leader_uuid: Option<String>,
     /// The names of each instance, its replicaset and its tier, by uuid.
@@ -58,7 +65,7 @@ impl From<PgError> for Failure {
 }
 
 impl Engine {
-    pub fn new() -> Engine {
+    pub fn new(release: Release) -> Engine {
         let db = Connection::open_in_memory().unwrap();
         for strings_in_double_quotes in [
             DbConfig::SQLITE_DBCONFIG_DQS_DML,
@@ -68,6 +75,7 @@ impl Engine {
         }
         db.execute_batch("PRAGMA case_sensitive_like = ON").unwrap();
         let mut engine = Engine {
+            release,
             db,
             tables: BTreeMap::new(),
             schema_version: 0,
@@ -93,6 +101,15 @@ impl Engine {
 
     pub fn table(&self, name: &str) -> Option<&Table> {
         self.tables.get(name)
+    }
+
+    /// Returns the names of the users' global tables.
+    pub fn global_tables(&self) -> Vec<String> {
+        let tables = self
+            .tables
+            .values()
+            .filter(|table| table.version > 0 && table.distributed_by.is_empty());
+        tables.map(|table| table.name.clone()).collect()
     }
 
     pub fn facts(&self) -> MutexGuard<'_, Facts> {
@@ -134,12 +151,25 @@ impl Engine {
     pub fn run(&mut self, plan: &Plan, params: &[Value]) -> Result<Outcome, Failure> {
         match &plan.action {
             Action::Query(sql) => self.query(sql, params).map(Outcome::Rows),
+            Action::Block(steps) => blocks::run(self, plan, steps, params),
+            Action::Buckets => {
+                let line = match plan
+                    .bucket_key
+                    .as_ref()
+                    .and_then(|key| bucket(key, params, 3000))
+                {
+                    Some(bucket) => format!("buckets = [{bucket}]"),
+                    None => "buckets <= [1-3000]".to_owned(),
+                };
+                Ok(Outcome::Rows(vec![vec![Value::Text(line)]]))
+            }
             Action::Change(_, sql) => {
                 let mut statement = self
                     .db
                     .prepare_cached(sql)
                     .map_err(|error| failure(&error))?;
-                let affected = statement.execute(params_from_iter(params));
+                let used = params.iter().take(statement.parameter_count());
+                let affected = statement.execute(params_from_iter(used));
                 affected
                     .map(Outcome::Affected)
                     .map_err(|error| failure(&error))
@@ -211,7 +241,8 @@ impl Engine {
             .prepare_cached(sql)
             .map_err(|error| failure(&error))?;
         let count = statement.column_count();
-        let rows = statement.query_map(params_from_iter(params), |row| {
+        let used = params.iter().take(statement.parameter_count());
+        let rows = statement.query_map(params_from_iter(used), |row| {
             (0..count).map(|column| row.get(column)).collect()
         });
         rows.and_then(Iterator::collect)
@@ -334,9 +365,13 @@ impl Engine {
         })?;
         define("pico_tier_name", 1, |facts, uuid| name(facts, uuid, 2))?;
         define("pico_instance_health_status", 1, |facts, uuid| {
+            let (index, owner) = (facts.applied, facts.limbo_owner);
+            let rest = format!(r#""raft":{{"appliedIndex":{index}}},"limboOwner":{owner}"#);
             Ok(Value::Text(match facts.issues.get(uuid) {
-                Some((level, issue)) => format!(r#"{{"status":"{level}","issues":["{issue}"]}}"#),
-                None => r#"{"status":"healthy"}"#.to_owned(),
+                Some((level, issue)) => {
+                    format!(r#"{{"status":"{level}","issues":["{issue}"],{rest}}}"#)
+                }
+                None => format!(r#"{{"status":"healthy",{rest}}}"#),
             }))
         })?;
         define("version", 0, |_, _| Ok(Value::Text("25.5.7-0".to_owned())))?;

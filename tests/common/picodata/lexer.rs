@@ -11,7 +11,7 @@ pub enum Kind {
     Number,
     /// A text in single quotes, with doubled quotes made single.
     Text,
-    /// `$n`, with its number.
+    /// `$n` or `?`, with its number.
     Param(usize),
     Symbol,
 }
@@ -36,12 +36,12 @@ impl Token {
 }
 
 /// The symbols longer than one byte.
-const SYMBOLS: [&str; 6] = ["::", "<=", ">=", "<>", "!=", "||"];
+const SYMBOLS: [&str; 7] = ["$$", "::", "<=", ">=", "<>", "!=", "||"];
 
 pub fn tokens(sql: &str) -> Result<Vec<Token>, PgError> {
     let bytes = sql.as_bytes();
     let mut found = Vec::new();
-    let mut at = 0;
+    let (mut at, mut marks) = (0, 0);
     while at < bytes.len() {
         let byte = bytes[at];
         let rest = &sql[at..];
@@ -63,7 +63,11 @@ pub fn tokens(sql: &str) -> Result<Vec<Token>, PgError> {
                 };
                 (kind, text, length)
             }
-            b'$' => {
+            b'?' => {
+                marks += 1;
+                (Kind::Param(marks), String::new(), 1)
+            }
+            b'$' if !rest.starts_with("$$") => {
                 let digits = span(&rest[1..], |c| c.is_ascii_digit());
                 let number = rest[1..=digits].parse().unwrap_or(0);
                 if number == 0 {

@@ -9,6 +9,8 @@
 //! many connections there are. Dropping the cluster ends the thread and closes all sockets.
 
 pub mod auth;
+mod blocks;
+mod buckets;
 pub mod catalog;
 mod doubles;
 mod engine;
@@ -16,6 +18,7 @@ mod error;
 mod grammar;
 mod indexes;
 mod infer;
+mod lag;
 mod lexer;
 mod notices;
 mod plan;
@@ -125,12 +128,13 @@ impl Builder {
             users.put(FEW, few);
             World {
                 first_values: doubles::FirstValues::default(),
-                engine: Engine::new(),
+                engine: Engine::new(release),
                 catalog: Catalog {
                     tiers,
                     version: match release {
                         Release::V25 => catalog::VERSION_25,
                         Release::V26 => catalog::VERSION_26,
+                        Release::V26_2 => catalog::VERSION_26_2,
                     },
                     ..Catalog::default()
                 },
@@ -141,6 +145,7 @@ impl Builder {
                 wildcard: None,
                 virtuals: HashMap::new(),
                 quorum_lost_at: None,
+                raft_index: 100,
             }
         });
         let cluster = PicodataCluster { server, ca_pem };
@@ -218,6 +223,12 @@ impl PicodataCluster {
             let uuid = world.catalog.instances[index].uuid.clone();
             world.engine.facts().issues.insert(uuid, (level, issue));
         });
+    }
+
+    /// Makes the masters report that they wait for their replicas.
+    pub fn replicate_synchronously(&self) {
+        self.server
+            .call(|world| world.engine.facts().limbo_owner = 1);
     }
 
     /// Adds or replaces a user.

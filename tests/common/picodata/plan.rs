@@ -1,5 +1,7 @@
 //! Turns a statement into a plan before it runs.
 
+use super::blocks::{self, Step};
+use super::buckets;
 use super::engine::Engine;
 use super::error::PgError;
 use super::grammar;
@@ -10,6 +12,7 @@ use super::notices::{distribution_key, insert_parts};
 use super::sql::{closing, quote, split_commas, take_conflict, take_options, translate};
 use super::tables::{Table, column, declaration};
 use super::types::Type;
+use super::world::Release;
 
 #[derive(Debug, Clone)]
 pub enum Action {
@@ -20,6 +23,9 @@ pub enum Action {
     Query(String),
     /// INSERT, UPDATE or DELETE: the tag, and the statement for SQLite.
     Change(&'static str, String),
+    Block(Vec<Step>),
+    /// `EXPLAIN (BUCKETS)`
+    Buckets,
     Create {
         table: Box<Table>,
         if_not_exists: bool,
@@ -72,13 +78,39 @@ pub struct Plan {
     pub tables: Vec<(String, u64)>,
     pub row_max: Option<u64>,
     pub key: Vec<(usize, u32)>,
-    /// The tier of the first table, if that is sharded.
+    /// See [`buckets::key`].
+    pub bucket_key: Option<Vec<Token>>,
+    /// The tier of the first table that is sharded.
     pub tier: Option<String>,
     /// The indexes of the doubles that keep the type of their first value; see [`super::doubles`].
     pub loose_doubles: Vec<usize>,
 }
 
 impl Plan {
+    pub fn empty(sql: &str) -> Plan {
+        Plan {
+            query: sql.to_owned(),
+            action: Action::Empty,
+            columns: Vec::new(),
+            params: Vec::new(),
+            tables: Vec::new(),
+            row_max: None,
+            key: Vec::new(),
+            bucket_key: None,
+            tier: None,
+            loose_doubles: Vec::new(),
+        }
+    }
+
+    /// Returns the command tag behind its rows.
+    pub fn tag(&self, rows: usize) -> String {
+        match self.action {
+            Action::Block(_) => format!("DO {rows}"),
+            Action::Buckets => format!("EXPLAIN {rows}"),
+            _ => format!("SELECT {rows}"),
+        }
+    }
+
     pub fn is_ddl(&self) -> bool {
         matches!(
             self.action,
@@ -95,7 +127,7 @@ impl Plan {
 
 /// Parses a statement. `oids` are the types that the client declared for its parameters.
 pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
-    let declared = oids
+    let mut types = oids
         .iter()
         .map(|oid| Type::of_parameter(*oid))
         .collect::<Result<Vec<_>, _>>()?;
@@ -103,20 +135,55 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
     while words.last().is_some_and(|token| token.is(";")) {
         words.pop();
     }
-    if let Some(token) = words.iter().find(|token| token.is(";")) {
-        return Err(syntax(sql, token.at, "EOI"));
-    }
-    let mut plan = Plan {
-        query: sql.to_owned(),
-        action: Action::Empty,
-        columns: Vec::new(),
-        params: Vec::new(),
-        tables: Vec::new(),
-        row_max: None,
-        key: Vec::new(),
-        tier: None,
-        loose_doubles: Vec::new(),
+    let begins = |first: &[&str]| {
+        words.len() > first.len() && words.iter().zip(first).all(|(word, text)| word.is(text))
     };
+    let is_new = engine.release >= Release::V26_2;
+    let mut plan = if is_new && begins(&["do"]) {
+        take_options(sql, &mut words)?;
+        blocks::plan(engine, sql, &words, &mut types)?
+    } else if is_new && begins(&["explain", "(", "buckets", ")"]) {
+        Plan {
+            action: Action::Buckets,
+            columns: vec![("EXPLAIN".to_owned(), Type::Text)],
+            ..statement(engine, sql, words[4..].to_vec(), &mut types)?
+        }
+    } else if let Some(token) = words
+        .iter()
+        .find(|token| token.is(";") || token.is("[") && !is_new)
+    {
+        return Err(syntax(sql, token.at, "EOI"));
+    } else {
+        statement(engine, sql, words.clone(), &mut types)?
+    };
+    for (index, found) in types.iter().enumerate() {
+        let kind = found.unwrap_or(Type::Text);
+        let oid = oids
+            .get(index)
+            .copied()
+            .filter(|oid| !matches!(oid, 0 | 705));
+        plan.params.push((kind, oid.unwrap_or(kind.oid())));
+    }
+    let words = match plan.action {
+        Action::Buckets => &words[4..],
+        _ => &words,
+    };
+    if words.first().is_some_and(|word| word.is("insert")) {
+        let kinds: Vec<_> = plan.params.iter().map(|(kind, _)| *kind).collect();
+        let table = plan.tables.first().and_then(|(name, _)| engine.table(name));
+        plan.key = distribution_key(words, table, &kinds);
+    }
+    Ok(plan)
+}
+
+/// Plans the tokens of one statement, and adds the types of its parameters to `types`.
+pub fn statement(
+    engine: &Engine,
+    sql: &str,
+    mut words: Vec<Token>,
+    types: &mut Vec<Option<Type>>,
+) -> Result<Plan, PgError> {
+    let mut plan = Plan::empty(sql);
     if words.is_empty() {
         return Ok(plan);
     }
@@ -140,7 +207,7 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
             .flat_map(|table| &table.columns)
             .map(|column| (&*column.name, column.kind))
             .collect(),
-        params: declared,
+        params: types.clone(),
     };
     insert_types(engine, &words, &mut scope);
     scope.find_parameters(&words);
@@ -148,9 +215,8 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
         .iter()
         .map(|table| (table.name.clone(), table.version))
         .collect();
-    let sharded = tables
-        .first()
-        .filter(|table| !table.distributed_by.is_empty());
+    let sharded = tables.iter().find(|table| !table.distributed_by.is_empty());
+    plan.bucket_key = sharded.and_then(|table| buckets::key(&words, table));
     plan.tier = sharded.map(|table| table.tier.clone());
     plan.loose_doubles = super::doubles::loose(&words, &scope.params);
     plan.action = action(engine, sql, &mut words)?;
@@ -158,20 +224,15 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
         plan.columns = columns(engine, &words, &scope, text)?;
         grammar::check_order(&words, &scope, &plan.columns)?;
     } else if let Action::Change(_, text) = &plan.action {
+        // The server has another text for the table that is written to.
+        let place = if words[0].is("update") { 1 } else { 2 };
+        let written = words.get(place).and_then(Token::name);
+        if let Some(name) = written.filter(|name| engine.table(name).is_none()) {
+            return Err(PgError::sql(format!("space {name} not found")));
+        }
         engine.check(text)?;
     }
-    for (index, found) in scope.params.iter().enumerate() {
-        let kind = found.unwrap_or(Type::Text);
-        let oid = oids
-            .get(index)
-            .copied()
-            .filter(|oid| !matches!(oid, 0 | 705));
-        plan.params.push((kind, oid.unwrap_or(kind.oid())));
-    }
-    if matches!(plan.action, Action::Change("INSERT 0", _)) {
-        let kinds: Vec<_> = plan.params.iter().map(|(kind, _)| *kind).collect();
-        plan.key = distribution_key(&words, tables.first().copied(), &kinds);
-    }
+    *types = scope.params;
     Ok(plan)
 }
 

@@ -18,7 +18,7 @@ use rusqlite::types::Value;
 
 use super::auth::{Method, Scram, md5_answer};
 use super::error::PgError;
-use super::plan::Plan;
+use super::plan::{Action, Plan};
 use super::types::Type;
 use super::world::{Release, World};
 
@@ -292,10 +292,10 @@ impl Session {
                         self.row_max = value;
                     }
                 }
-                "pico_query_metadata" if release == Release::V26 => {
+                "pico_query_metadata" if release >= Release::V26 => {
                     self.query_metadata = value.parse().map_err(|_| Silent)?;
                 }
-                "pico_stmt_invalidation" if release == Release::V26 => {
+                "pico_stmt_invalidation" if release >= Release::V26 => {
                     self.invalidation = value.parse().map_err(|_| Silent)?;
                 }
                 _ => {}
@@ -372,8 +372,9 @@ impl Session {
         Ok(())
     }
 
-    fn describe(&mut self, columns: &[(String, Type)], formats: &[bool]) {
-        if columns.is_empty() {
+    fn describe(&mut self, plan: &Plan, formats: &[bool]) {
+        let columns = &plan.columns;
+        if columns.is_empty() && !matches!(plan.action, Action::Block(_)) {
             return self.say(Answer::NoData(NoData::new()));
         }
         let fields = columns.iter().zip(formats).map(|((name, kind), binary)| {

@@ -55,6 +55,13 @@ pub fn translate(sql: &str, tokens: &[Token]) -> Result<String, PgError> {
                 None => push(&mut pieces, group),
             }
             at = end + 1;
+        } else if let [open, field, close, ..] = &tokens[at..]
+            && open.is("[")
+            && close.is("]")
+        {
+            let value = pieces.pop().ok_or_else(|| syntax(sql, token.at, "Expr"))?;
+            push(&mut pieces, format!("({} ->> {})", value.sql, word(field)));
+            at += 3;
         } else if token.is(".") && at + 1 < tokens.len() {
             let last = pieces
                 .last_mut()

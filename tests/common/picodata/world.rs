@@ -15,13 +15,15 @@ use super::tls::Certificates;
 const REMEMBERED: usize = 200;
 
 /// The release of Picodata to imitate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Release {
     /// 25.5: no statement metadata, and no special error code for a stale statement.
     #[default]
     V25,
     /// 26.1: supports `pico_query_metadata` and `pico_stmt_invalidation`.
     V26,
+    /// 26.2: has blocks with conditions, `EXPLAIN (BUCKETS)`, and subscripts for JSON.
+    V26_2,
 }
 
 /// What happens to a statement instead of its normal response.
@@ -68,6 +70,7 @@ pub struct Node {
     /// A counter that increases whenever all connections must be dropped.
     pub generation: u64,
     pub counters: Counters,
+    pub lag: Option<super::lag::Lag>,
     /// The faults to inject: the text that a statement must contain, the fault, and how many more times.
     pub faults: Vec<(String, Fault, usize)>,
 }
@@ -87,6 +90,8 @@ pub struct World {
     pub virtuals: HashMap<Ipv4Addr, usize>,
     /// The time from which the instances know that there is no quorum.
     pub quorum_lost_at: Option<Instant>,
+    /// The index of the last write to a global table in raft's log.
+    pub raft_index: u64,
 }
 
 impl World {
@@ -106,6 +111,10 @@ impl World {
 
     /// Returns the fault that a test has set for a statement, if any.
     pub fn fault(&mut self, node: usize, sql: &str) -> Option<Fault> {
+        // It reaches no storage.
+        if sql.starts_with("EXPLAIN (BUCKETS)") {
+            return None;
+        }
         let faults = &mut self.nodes[node].faults;
         let found = faults
             .iter_mut()

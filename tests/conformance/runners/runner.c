@@ -343,6 +343,8 @@ static void run(scope on, call *c, quorate_error **error)
         if (IN(on, exec, STATEMENT(c), &result, error) == OK) fprintf(c->reply, "changed %" PRIu64, result.rows_affected);
     } else if (IS(c->verb, "query")) {
         if (IN(on, query, STATEMENT(c), &rows, error) == OK) print_rows(c->reply, rows, error);
+    } else if (IS(c->verb, "scan")) {
+        if (quorate_pool_scan(pool, STATEMENT(c), &rows, error) == OK) print_rows(c->reply, rows, error);
     } else if (IS(c->verb, "settle")) {
         bool applied;
         const char *text = c->text_len ? c->text : token;

@@ -174,7 +174,7 @@ class Runner:
             connection.cancel()
 
     def call(self, connection: quorate.Connection | None, verb: str, timeout: float | None, text: str, words: list[str]) -> str:
-        if verb in ("exec", "query", "first", "unread", "many"):
+        if verb in ("exec", "query", "first", "unread", "many", "scan"):
             if connection is not None:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
@@ -264,8 +264,9 @@ class Runner:
             return f"changed {self.pool.exec(sql, parameters(words), timeout=timeout).rows_affected}"
         if verb == "first":
             return first(self.pool.query_row(sql, parameters(words), timeout=timeout))
-        with self.pool.query(sql, parameters(words), timeout=timeout) as found:
-            return rows(found) if verb == "query" else "ok"
+        read = self.pool.scan if verb == "scan" else self.pool.query
+        with read(sql, parameters(words), timeout=timeout) as found:
+            return "ok" if verb == "unread" else rows(found)
 
     @staticmethod
     def on_connection(connection: quorate.Connection, verb: str, sql: str, words: list[str]) -> str:

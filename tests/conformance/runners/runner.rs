@@ -170,6 +170,7 @@ macro_rules! statement {
         match $call.verb.as_str() {
             "exec" => Ok(format!("changed {}", $on.execute(sql, params)?)),
             "query" => rows($on.query(sql, params)?.typed()),
+            "scan" => rows($on.scan(sql, params)?.typed()),
             "first" => rows([$on.query_row(sql, params)]),
             "integer" => rows([Ok(vec![Value::Int($on.query_row(sql, params)?)])]),
             "unread" => $on.query(sql, params)?.close().map(ok),

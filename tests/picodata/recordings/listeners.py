@@ -60,7 +60,11 @@ class Recorder(Listener):
             request = [(b"", startup)]
             while True:
                 server.sendall(b"".join(message(*one) for one in request))
-                client.sendall(self.read_response([tag for tag, _ in request], responses))
+                response = self.read_response([tag for tag, _ in request], responses)
+                # The index of raft's log differs from run to run.
+                if b"appliedIndex" in request[0][1] and self.answers[-1] == "tag SELECT 1":
+                    self.answers[-2] = "row '100'"
+                client.sendall(response)
                 request = self.read_request(requests)
 
     def read_response(self, tags: list[bytes], responses: io.BufferedIOBase) -> bytes:

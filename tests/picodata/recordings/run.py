@@ -91,14 +91,14 @@ def differences(what: str, path: Path, recorded: list[Step], found: list[Step]) 
 def stand_in(layout: str) -> Iterator[list[str]]:
     """Start the stand-in in the same layout, and return its addresses."""
     replicasets, _, factor = layout.partition("x")
-    command = [str(STANDIN), str(int(replicasets) * int(factor or 1)), factor or "1", "26"]
+    command = [str(STANDIN), str(int(replicasets) * int(factor or 1)), factor or "1", "26.2"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout
         yield process.stdout.readline().partition("@")[2].partition("/")[0].split(",")
 
 
 def unrecorded_statements(recorded: set[str]) -> set[str]:
-    """Return the statements that the driver sends by itself to find instances and rows, and that no recording has."""
+    """Return the statements that the driver sends by itself to find instances, rows and receipts, and that no recording has."""
     with stand_in("2x2") as addresses:
         recorder = Recorder(HOST, addresses[0])
         for user in ("admin", "few"):
@@ -108,7 +108,16 @@ def unrecorded_statements(recorded: set[str]) -> set[str]:
             with quorate.Pool(url, topology="off") as pool, contextlib.suppress(quorate.Error):
                 pool.ping()
                 pool.sharding_key("item")
-        return recorder.texts - recorded
+        with quorate.Pool(url.replace("few:", "admin:"), topology="off", exactly_once=True) as pool:
+            pool.exec("CREATE TABLE pair (a INT, b TEXT, n INT, PRIMARY KEY (a, b)) DISTRIBUTED BY (a)")
+            pool.exec("CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY")
+            pool.exec("INSERT INTO setting VALUES (1)")
+            pool.exec("INSERT INTO pair VALUES (?, ?, 0)", (1, "a"))
+            pool.exec("UPDATE pair SET n = n + 1 WHERE a = ? AND b = ?", (1, "a"))
+            pool.scan("SELECT n FROM pair").close()
+            # Receipts are removed in the background, and the answer for raft's index is recorded with that of its write.
+            others = "opcode_max|SELECT CURRENT_TIMESTAMP|appliedIndex"
+            return {text for text in recorder.texts - recorded if not re.search(others, text)}
 
 
 def check(paths: list[Path]) -> int:

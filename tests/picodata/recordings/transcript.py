@@ -81,6 +81,8 @@ def shown(tag: bytes, body: bytes, stage: str) -> str | None:
     if tag == b"N":
         # The notice repeats the statement.
         notice = json.loads(fields(body)["M"])
+        if notice["tier"] is None and notice["query"].startswith(("INSERT", "UPDATE", "DELETE")):
+            return "key of a global table"
         return f"key {json.dumps(notice['dk_meta'])} in {notice['tier']}" if notice["dk_meta"] else None
     if tag == b"E":
         # The list of what the parser has expected is long, and the driver does not look at it.
@@ -105,7 +107,7 @@ def encoded(line: str, sql: str) -> bytes:
         return message(b"D", struct.pack("!H", len(row)) + b"".join(values))
     if word == "key":
         key, _, tier = rest.partition(" in ")
-        notice = json.dumps({"query": sql, "tier": tier, "dk_meta": json.loads(key)})
+        notice = json.dumps({"query": sql, "tier": tier or None, "dk_meta": json.loads(key) if tier else []})
         return message(b"N", f"SNOTICE\0C00000\0M{notice}\0\0".encode())
     if word == "error":
         _, code, text = rest.replace("⏎", "\n").split(" ", 2)

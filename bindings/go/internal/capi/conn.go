@@ -138,6 +138,15 @@ func (c *Conn) Exec(ctx context.Context, sql string, args []value.Value) (Result
 // Query runs one statement and returns its rows. If the connection is used for something else, the
 // remaining ones are first received into memory.
 func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
+	return c.read(ctx, sql, args, false)
+}
+
+// Scan is Query for any number of rows of a Picodata table.
+func (c *Conn) Scan(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
+	return c.read(ctx, sql, args, true)
+}
+
+func (c *Conn) read(ctx context.Context, sql string, args []value.Value, scans bool) (*Rows, error) {
 	args, err := c.resolveParams(ctx, sql, args)
 	if err != nil {
 		return nil, err
@@ -148,7 +157,7 @@ func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	}
 	defer c.mu.Unlock()
 	rows, err := startRows(b, &c.mu, nil, c.pool.warn, func(memory *rowsMemory) C.qg_answer {
-		return query(newRequestIn(memory.params[:], c.place(), sql, args, &b), c, &b, memory.address(), c.pool.raw)
+		return query(newRequestIn(memory.params[:], c.place(), sql, args, &b), c, &b, memory.address(), c.pool.raw, scans)
 	})
 	if err == nil && rows.handle != nil {
 		c.rows, rows.started, rows.open = rows.handle, rows.handle, &c.rows

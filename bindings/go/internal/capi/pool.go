@@ -233,7 +233,10 @@ func exec(r request, c *Conn, b *bounds) (Result, error) {
 		failed(b.ctx, answer.status, answer.error)
 }
 
-func query(r request, c *Conn, b *bounds, memory C.uintptr_t, raw bool) C.qg_answer {
+func query(r request, c *Conn, b *bounds, memory C.uintptr_t, raw, scans bool) C.qg_answer {
+	if scans {
+		return C.qg_scan(r.call, r.sql, r.params, memory, firstRows)
+	}
 	r.call.raw = C.bool(raw)
 	return run(r, c, b, func(r request) C.qg_answer { return C.qg_query(r.call, r.sql, r.params, memory, firstRows) })
 }
@@ -258,11 +261,27 @@ func awaitLeased(r *request, b *bounds) C.qg_answer {
 // Query runs one statement and returns its rows, which hold a connection until they have ended or are closed. The
 // context also bounds the reading of the rows.
 func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
+	return p.read(ctx, sql, args, false)
+}
+
+// Scan is Query for any number of rows of a Picodata table.
+func (p *Pool) Scan(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
+	return p.read(ctx, sql, args, true)
+}
+
+func (p *Pool) read(ctx context.Context, sql string, args []value.Value, scans bool) (*Rows, error) {
 	args, err := p.resolveParams(ctx, sql, args)
 	if err != nil {
 		return nil, err
 	}
-	b, shared, err := p.beginStatement(ctx, Statement{SQL: sql, Args: args}, true)
+	var b bounds
+	var shared *Rows
+	if scans {
+		// Its pages need a connection of their own.
+		b, err = p.beginReading(ctx)
+	} else {
+		b, shared, err = p.beginStatement(ctx, Statement{SQL: sql, Args: args}, true)
+	}
 	if shared != nil || err != nil {
 		return shared, err
 	}
@@ -275,7 +294,7 @@ func (p *Pool) Query(ctx context.Context, sql string, args []value.Value) (*Rows
 	}
 	at := place{C.QG_POOL, unsafe.Pointer(p.handle)}
 	return startRows(b, nil, &p.queue, p.warn, func(memory *rowsMemory) C.qg_answer {
-		return query(newRequestIn(memory.params[:], at, sql, args, &b), nil, &b, memory.address(), p.raw)
+		return query(newRequestIn(memory.params[:], at, sql, args, &b), nil, &b, memory.address(), p.raw, scans)
 	})
 }
 

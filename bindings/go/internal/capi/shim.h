@@ -54,6 +54,14 @@ QG_WITHIN(pool_exec,
           (const quorate_pool *pool, const char *sql, size_t sql_len, const quorate_value *params, size_t params_len,
            int64_t timeout_ms, const quorate_cancel *cancel, quorate_result *out, quorate_error **error),
           (pool, sql, sql_len, params, params_len, timeout_ms, cancel, out, error))
+QG_WITHIN(pool_scan,
+          (const quorate_pool *pool, const char *sql, size_t sql_len, const quorate_value *params, size_t params_len,
+           int64_t timeout_ms, const quorate_cancel *cancel, quorate_rows **out, quorate_error **error),
+          (pool, sql, sql_len, params, params_len, timeout_ms, cancel, out, error))
+QG_WITHIN(connection_scan,
+          (const quorate_connection *connection, const char *sql, size_t sql_len, const quorate_value *params, size_t params_len,
+           int64_t timeout_ms, const quorate_cancel *cancel, quorate_rows **out, quorate_error **error),
+          (connection, sql, sql_len, params, params_len, timeout_ms, cancel, out, error))
 QG_WITHIN(pool_query,
           (const quorate_pool *pool, const char *sql, size_t sql_len, const quorate_value *params, size_t params_len,
            int64_t timeout_ms, const quorate_cancel *cancel, quorate_rows **out, quorate_error **error),
@@ -410,6 +418,26 @@ static inline size_t qg_ended(uintptr_t pending, uint64_t *tags, size_t len)
     size_t count = 0;
     quorate_pending_ended((const quorate_pending *)pending, tags, len, &count, NULL);
     return count;
+}
+
+// Like qg_query, for the pages of a table.
+static inline qg_answer qg_scan(qg_call call, const char *sql, const char *packed, uintptr_t memory, size_t max_rows)
+{
+    qg_answer answer = {QUORATE_STATUS_OK, NULL, NULL, {0, 0}, 0, false};
+    quorate_value stack[QG_ON_STACK];
+    quorate_value *params = qg_resolve(packed, call.params_len, stack);
+    if (params == NULL) return qg_no_memory();
+    quorate_rows *rows = NULL;
+    if (call.where == QG_POOL) {
+        answer.status = qg_pool_scan((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len,
+                                     call.timeout_ms, qg_cancel(call), &rows, &answer.error);
+    } else {
+        answer.status = qg_connection_scan((const quorate_connection *)call.object, sql, call.sql_len, params,
+                                           call.params_len, call.timeout_ms, qg_cancel(call), &rows, &answer.error);
+    }
+    if (params != stack) free(params);
+    if (answer.status != QUORATE_STATUS_OK) return answer;
+    return qg_begin_rows(rows, (qg_rows_buffer *)memory, max_rows, false);
 }
 
 // Returns the rows of the next statement of a batch.

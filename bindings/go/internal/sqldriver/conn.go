@@ -106,15 +106,24 @@ func (c *Conn) Query(query string, args []driver.Value) (driver.Rows, error) {
 	return c.QueryContext(context.Background(), query, named(args))
 }
 
+// ByPages as the last argument of a query makes it a scan.
+type ByPages struct{}
+
 // QueryContext runs one statement and returns its rows. The context also bounds the reading of the rows.
 func (c *Conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	read := (*capi.Conn).Query
+	if last := len(args) - 1; last >= 0 {
+		if _, scans := args[last].Value.(ByPages); scans {
+			read, args = (*capi.Conn).Scan, args[:last]
+		}
+	}
 	values, err := c.toValues(args)
 	if err != nil {
 		return nil, c.fail(err)
 	}
 	ctx, end := c.trace(ctx, "QueryContext", query)
 	defer end()
-	rows, err := c.conn.Query(ctx, query, values)
+	rows, err := read(c.conn, ctx, query, values)
 	if err != nil {
 		return nil, c.fail(err)
 	}
@@ -150,6 +159,9 @@ func (c *Conn) CheckNamedValue(arg *driver.NamedValue) error {
 	if number, ok := arg.Value.(int); ok {
 		// The most frequent type needs no reflection.
 		arg.Value = int64(number)
+		return nil
+	}
+	if _, scans := arg.Value.(ByPages); scans {
 		return nil
 	}
 	if !c.dqlite {

@@ -190,8 +190,36 @@ class Pool(Source, Closing):
         all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here. If there are more, it is
         raised in place of their end, or by `close`.
         """
+        reader = self._read(library.quorate_pool_query, sql, parameters, timeout)
+        reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
+        raise_pending()
+        return Rows(reader, row_factory)
+
+    def scan(
+        self,
+        sql: str,
+        parameters: Parameters = (),
+        *,
+        timeout: float | None = None,
+        row_factory: RowFactory | None = tuple_row,
+    ) -> Rows:
+        """Read any number of rows of a Picodata table, which `query` refuses above 5,000. `sql` is `SELECT … FROM` one table,
+        with or without `WHERE`.
+
+        The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
+        again, also on another instance. `timeout` is for all pages together. Without it, each has the configured timeout, or
+        else two minutes. A row that exists for the whole time is returned once, as it was when its page was read. One that is
+        inserted or deleted meanwhile is returned once or not at all.
+
+        NotSupportedError: the database is dqlite or PostgreSQL, whose queries have no such limit.
+        """
+        reader = self._read(library.quorate_pool_scan, sql, parameters, timeout)
+        raise_pending()
+        return Rows(reader, row_factory)
+
+    def _read(self, start: Callable[..., int], sql: str, parameters: Parameters, timeout: float | None) -> Reader:
         values, text, rows, error = self._encode(parameters, sql), sql.encode(), RowsHandle(), c_void_p()
-        status = library.quorate_pool_query(
+        status = start(
             self._handle,
             text,
             len(text),
@@ -203,10 +231,7 @@ class Pool(Source, Closing):
             byref(error),
         )
         check_call(status, error)
-        reader = Reader(rows, Buffer())
-        reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
-        raise_pending()
-        return Rows(reader, row_factory)
+        return Reader(rows, Buffer())
 
     def query_row(
         self,

@@ -6,7 +6,7 @@ mod replication;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use quorate::{Connection, Error, Instance, Outcome, Pool, Result};
+use quorate::{Connection, Error, Instance, InstanceState, Outcome, Pool, Result};
 
 use super::postgres::shortened;
 use super::{Report, shown};
@@ -14,7 +14,9 @@ use crate::common::{cause, instance_pool};
 
 /// Returns the addresses of the instances that respond.
 pub(super) fn check(pool: &Pool, time_limit: Duration, report: &mut Report) -> Vec<String> {
-    let instances = pool.instances();
+    let mut instances = pool.instances();
+    // An instance that was expelled keeps its row for ever.
+    instances.retain(|one| one.state != InstanceState::Expelled);
     let answering = instances
         .iter()
         .filter(|one| report_instance(pool, one, time_limit, report));

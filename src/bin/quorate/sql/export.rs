@@ -7,7 +7,7 @@ use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate::{Connection, Instance, InstanceState, Outcome};
+use quorate::{Connection, ErrorKind, Instance, InstanceState, Outcome, Rows};
 
 use super::catalog::{Column, Server, Source, columns_of, quoted};
 use super::csv::values::untyped;
@@ -26,13 +26,17 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let is_query = begins_with(what.trim_start(), &["select", "with", "values"])
         && !what.chars().all(char::is_alphabetic);
     let server = shell.server()?;
-    let query = match is_query {
+    let mut query = match is_query {
         true => Query {
             text: copy::of_query(shell, what)?.unwrap_or_else(|| what.to_owned()),
             times: Vec::new(),
+            is_table: false,
+            by_pages: false,
         },
         false => select(server, &columns_of(shell, what)?),
     };
+    // Pages would wait for the rows of a replicaset that is offline.
+    query.by_pages = server == Server::Picodata && lost_instances(shell).is_empty();
     let is_output = matches!(path, "-" | "/dev/stdout");
     let to: Box<dyn Write> = match is_output {
         true => Box::new(Screen::new()),
@@ -61,8 +65,8 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Tells the user if a replicaset of Picodata has no instance online. Queries leave out its rows without an error.
-fn note_missing_rows(shell: &mut Shell) {
+/// Returns the instances of Picodata whose replicaset has none online. Queries leave out its rows without an error.
+fn lost_instances(shell: &Shell) -> Vec<String> {
     let instances = shell.pool.instances();
     let serves = |replicaset: &str| {
         let mut members = instances
@@ -73,7 +77,11 @@ fn note_missing_rows(shell: &mut Shell) {
     let lost = instances
         .iter()
         .filter(|one| one.state == InstanceState::Offline && !serves(&one.replicaset));
-    let lost: Vec<_> = lost.map(ToString::to_string).collect();
+    lost.map(ToString::to_string).collect()
+}
+
+fn note_missing_rows(shell: &mut Shell) {
+    let lost = lost_instances(shell);
     if !lost.is_empty() {
         shell.note(&format!(
             "the file may lack rows, because Picodata leaves out those of offline instances: {}",
@@ -86,6 +94,10 @@ struct Query {
     text: String,
     /// The indexes of the columns whose nanoseconds are in further columns at the end of a row.
     times: Vec<usize>,
+    /// Whether the shell has written it.
+    is_table: bool,
+    /// Whether `scan` is tried first.
+    by_pages: bool,
 }
 
 /// Returns the query for a table's values as `.import` reads them. Leaves out generated columns, which cannot be set.
@@ -117,12 +129,15 @@ fn select(server: Server, columns: &[Column]) -> Query {
         columns[0].table_in_sql
     );
     let text = match server {
-        // The limits would refuse a table of a few thousand rows.
-        Server::Picodata => format!("{query} {UNLIMITED}"),
         Server::Postgres => copy::statement(&query),
-        Server::Dqlite => query,
+        Server::Dqlite | Server::Picodata => query,
     };
-    Query { text, times }
+    Query {
+        text,
+        times,
+        is_table: true,
+        by_pages: false,
+    }
 }
 
 /// Writes the rows of a query to a file or, if `is_output` is true, to standard output. Returns how many there are.
@@ -149,7 +164,28 @@ fn write(
     if begins_with(&query.text, &["copy"]) {
         return copy::write(connection, &query.text, (interrupt, &bar), out, failed);
     }
-    let mut rows = connection.query(&query.text, ())?;
+    if query.by_pages {
+        match connection.scan(&query.text, ()) {
+            // It has another form, the user may not read the key of its table, or the server is too old.
+            Err(error) if !error.is_retryable() && error.kind() != ErrorKind::Cancelled => {}
+            rows => return write_rows(server, rows?, query, (interrupt, &bar), out, failed),
+        }
+    }
+    let rows = match server == Server::Picodata && query.is_table {
+        true => connection.query(format!("{} {UNLIMITED}", query.text), ())?,
+        false => connection.query(&query.text, ())?,
+    };
+    write_rows(server, rows, query, (interrupt, &bar), out, failed)
+}
+
+fn write_rows(
+    server: Server,
+    mut rows: Rows<'_>,
+    query: &Query,
+    (interrupt, bar): (&Interrupt, &ProgressBar),
+    out: &mut dyn Write,
+    failed: impl Fn(io::Error) -> Fault + Copy,
+) -> Result<u64, Fault> {
     let names = rows.columns().clone();
     let names: Vec<_> = names
         .names()

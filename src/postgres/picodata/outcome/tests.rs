@@ -36,6 +36,10 @@ fn a_write_that_may_be_applied_in_part_is_unknown() {
     let not_begun = wrapped(&format!(
         "{on_replicaset}Failed to add a storage reference: box error: ProcLua: vshard\\/storage\\/ref.lua:326: attempt to index local 'sched' (a nil value)"
     ));
+    let demoted = wrapped(&format!(
+        "{on_replicaset}Failed to execute '.proc_sql_execute': sbroad: invalid transaction: transaction rolled-back: Can't modify data on a read-only instance - box.cfg.read_only is true"
+    ));
+    let no_reference = "sbroad: failed to add local bucket reference: box error: ProcLua: vshard error: Can not add a storage ref: duplicate ref (type: ShardingError, code: 27, name: STORAGE_REF_ADD)";
     let unanswered = wrapped(&format!("{on_replicaset}Peer closed"));
     let no_route = r#"sbroad: Failed to get replicaset from bucket 590: box error: ProcLua: {"bucket_id":590,"code":9,"type":"ShardingError","message":"Bucket 590 cannot be found. Is rebalancing in progress?","name":"NO_ROUTE_TO_BUCKET"}"#;
     let global = format!(
@@ -50,6 +54,8 @@ fn a_write_that_may_be_applied_in_part_is_unknown() {
     for (text, of_one, of_many, of_read) in [
         (refused.as_str(), rejected, unknown, rejected),
         (&not_begun, rejected, unknown, rejected),
+        (&demoted, rejected, unknown, rejected),
+        (no_reference, rejected, unknown, rejected),
         (&unanswered, unknown, unknown, rejected),
         ("Timeout: timeout", unknown, unknown, rejected),
         (no_route, rejected, rejected, rejected),
@@ -70,10 +76,11 @@ fn a_write_that_may_be_applied_in_part_is_unknown() {
         failure_of(&answered(&refused), ONE).error.kind(),
         ErrorKind::Constraint
     );
-    assert_eq!(
-        failure_of(&answered(&not_begun), ONE).error.kind(),
-        ErrorKind::Busy
-    );
+    for text in [&not_begun, &demoted, no_reference] {
+        let error = failure_of(&answered(text), ONE).error;
+        assert_eq!(error.kind(), ErrorKind::Busy, "{text}");
+        assert!(super::is_change_of_master(&error), "{text}");
+    }
     let closed = |sql: &str| failure_of(&answered(&unanswered), sql).error;
     assert_eq!(closed(ONE).kind(), ErrorKind::Database);
     assert!(error::is_transient(&closed("SELECT 1")));

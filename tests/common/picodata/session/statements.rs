@@ -30,12 +30,12 @@ impl Session {
         match self.run(world, &plan, &[])? {
             Some(rows) => {
                 let formats = vec![false; plan.columns.len()];
-                self.describe(&plan.columns, &formats);
+                self.describe(&plan, &formats);
                 let count = rows.len();
                 for row in rows {
                     self.row(&plan.columns, &formats, &row)?;
                 }
-                self.complete(&format!("SELECT {count}"));
+                self.complete(&plan.tag(count));
             }
             None if matches!(plan.action, Action::Empty) => {
                 self.say(Answer::EmptyQueryResponse(EmptyQueryResponse::new()));
@@ -58,11 +58,11 @@ impl Session {
                     self.say(Answer::ParameterDescription(ParameterDescription::new(
                         oids,
                     )));
-                    self.describe(&plan.columns, &vec![false; plan.columns.len()]);
+                    self.describe(&plan, &vec![false; plan.columns.len()]);
                 } else {
                     let portal = self.portals.get(&name).ok_or_else(|| no_portal(&name))?;
-                    let (columns, formats) = (portal.plan.columns.clone(), portal.formats.clone());
-                    self.describe(&columns, &formats);
+                    let (plan, formats) = (portal.plan.clone(), portal.formats.clone());
+                    self.describe(&plan, &formats);
                 }
                 Ok(())
             }
@@ -189,7 +189,7 @@ impl Session {
         if suspended {
             self.say(Answer::PortalSuspended(PortalSuspended::new()));
         } else {
-            self.complete(&format!("SELECT {count}"));
+            self.complete(&portal.plan.tag(count));
         }
         self.portals.insert(name, portal);
         Ok(())
@@ -207,7 +207,7 @@ impl Session {
             return Ok(());
         };
         let access = match plan.action {
-            Action::Change(..) => "Write",
+            Action::Change(..) | Action::Block(_) => "Write",
             _ => "Read",
         };
         Err(PgError::access_denied(access, table, &self.user))
@@ -234,25 +234,31 @@ impl Session {
         if plan.is_ddl() && world.quorum_lost() {
             return Err(PgError::new("XX000", "Timeout: timeout"));
         }
-        world.select_instance(self.node);
-        let outcome = world
-            .engine
-            .run(plan, params)
-            .map_err(|failure| match failure {
-                Failure::Duplicate(table) => world.duplicate_key(self.node, &table),
-                Failure::Other(error) => error,
-            })?;
+        world.select_instance(match plan.action {
+            Action::Block(_) => world.catalog.replicasets[0].master,
+            _ => self.node,
+        });
+        let hidden = world.hide(self.node, plan);
+        let outcome = world.engine.run(plan, params);
+        world.show(&hidden);
+        let outcome = outcome.map_err(|failure| match failure {
+            Failure::Duplicate(table) => world.duplicate_key(self.node, &table),
+            Failure::Other(error) => error,
+        })?;
         if let Some(Fault::RunAndRefuse(code, text)) = fault {
             return Err(PgError::new(code, text));
         }
         match (&plan.action, outcome) {
-            (_, Outcome::Rows(rows)) => {
+            (_, Outcome::Rows(mut rows)) => {
+                if plan.tier.is_some() && plan.query.contains("ORDER BY") {
+                    super::super::doubles::order(&mut rows);
+                }
                 let limit = plan.row_max.unwrap_or(self.row_max);
                 let count = rows.len() as u64;
                 if limit > 0 && count > limit {
                     let prefix = match world.release {
                         Release::V25 => "unexpected number of values: ",
-                        Release::V26 => "",
+                        Release::V26 | Release::V26_2 => "",
                     };
                     return Err(PgError::sql(format!(
                         "{prefix}Exceeded maximum number of rows ({limit}) \
@@ -266,6 +272,7 @@ impl Session {
                 self.complete(&format!("{tag} {count}"));
             }
             (Action::Tag(tag) | Action::Schema(tag, _), _) => self.complete(tag),
+            (Action::Block(_), _) => self.complete("DO 0"),
             (Action::Create { .. }, _) => self.complete("CREATE TABLE"),
             (Action::Drop { .. }, _) => self.complete("DROP TABLE"),
             (Action::CreateIndex(..), _) => self.complete("CREATE INDEX"),

@@ -214,6 +214,12 @@ func statement(ctx context.Context, on target, verb, query string, args []any) (
 		var value int64
 		err := on.QueryRowContext(ctx, query, args...).Scan(&value)
 		return "rows " + encode(value, "") + " ;", err
+	case "scan":
+		rows, err := quorate.Scan(ctx, db, query, args...)
+		if err != nil {
+			return "", err
+		}
+		return readRows(rows)
 	case "query", "unread":
 		rows, err := on.QueryContext(ctx, query, args...)
 		if err != nil {

@@ -1,0 +1,197 @@
+//! Has a session wait until its instance has applied what the pool has written to global tables; see `own_writes`.
+//!
+//! From 26.2 on, an instance tells the index that it has applied, without asking any other. If the index of a write is not
+//! known, SET serves as a barrier: the instance gets the leader's index and waits for it, before it finds that there is
+//! nothing to do (`reenterable_schema_change_request` in `sql.rs`). That needs a leader, and leaves a line in the server's log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::backoff::Backoff;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::postgres::error::Failure;
+use crate::postgres::kind::Kind;
+use crate::postgres::picodata::own_writes::{GlobalWrite, Masters, Unplaced, Writes};
+use crate::postgres::response::Progress;
+use crate::postgres::session::PostgresSession;
+use crate::sql::{Keyword, Text, is_call, may_name_several_tables, written_table};
+
+const APPLIED: &str =
+    "SELECT pico_instance_health_status(pico_instance_uuid())['raft']['appliedIndex']::int";
+const BARRIER: &str = "SET quorate_catch_up = 1";
+/// The first and the longest pause before the instance is asked again.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+/// How long an instance gets to catch up before the call goes to another one, and to tell its index after a write.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+impl PostgresSession {
+    /// Reports whether a text has to [wait](Self::await_own_writes) before it is sent. Never blocks.
+    #[inline]
+    pub(crate) fn misses_own_writes(&self, sql: &Text<'_>) -> bool {
+        self.options.own_writes.count() > 0
+            && self.to_be_seen(sql).is_some_and(|(writes, on_masters)| {
+                !self.applied.includes(writes)
+                    || on_masters && self.masters_without(writes).is_some()
+            })
+    }
+
+    /// Returns the writes that a text may read, and whether it may do so on the masters.
+    fn to_be_seen(&self, sql: &Text<'_>) -> Option<(Writes, bool)> {
+        let is_call = is_call(sql);
+        let writes = (self.options.own_writes).seen_by((!is_call).then_some(sql.as_str()));
+        if writes.number == 0 || sql.is_own() {
+            return None;
+        }
+        let on_masters = is_call || may_name_several_tables(sql);
+        let reads = match self.facts_of(sql).verb {
+            Keyword::Select | Keyword::Values | Keyword::Update | Keyword::Delete | Keyword::Do => {
+                true
+            }
+            // The leader of raft compares the keys of new rows with its log.
+            Keyword::Insert => on_masters,
+            _ => is_call,
+        };
+        reads.then_some((writes, on_masters))
+    }
+
+    /// Waits until a text would see all that the pool has written. Nothing of the text is sent.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Connect`] if the instance stays behind. The session is given up then, so that the call goes on elsewhere.
+    #[cold]
+    pub(crate) fn await_own_writes(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<()> {
+        let Some((writes, on_masters)) = self.to_be_seen(sql) else {
+            return Ok(());
+        };
+        let half = call.deadline.remaining().map_or(PATIENCE, |left| left / 2);
+        if !self.catch_up(writes, Deadline::after(half.min(PATIENCE)), call)? {
+            self.give_up();
+            return Err(Error::new(
+                ErrorKind::Connect,
+                "the instance has not applied a write of this pool to a global table; see whether it reaches the leader of raft",
+            ));
+        }
+        let own = &self.options.own_writes;
+        match self.masters_without(writes).filter(|_| on_masters) {
+            Some(masters) => masters.catch_up(own.seen_by(None), call),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the masters, unless they are known to have these writes.
+    fn masters_without(&self, writes: Writes) -> Option<Arc<dyn Masters>> {
+        let masters = self.options.own_writes.masters.get()?.upgrade();
+        masters.filter(|masters| !masters.have(writes))
+    }
+
+    /// Waits until the instance has applied these writes. Returns false if it has not at the end of `patience`.
+    pub(crate) fn catch_up(
+        &mut self,
+        writes: Writes,
+        patience: Deadline,
+        call: &Call<'_>,
+    ) -> Result<bool> {
+        let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
+        while !self.applied.includes(writes) {
+            self.drain(call)?;
+            if writes.unplaced != Unplaced::None || self.applied.is_old {
+                let number = self.options.own_writes.count();
+                self.run_internal(BARRIER, call)?;
+                self.applied.number = number;
+                if let Some(index) = self.read_index(call)? {
+                    (self.options.own_writes).place(index, |writes| writes.number <= number);
+                }
+            } else if self
+                .read_index(call)?
+                .is_some_and(|index| index < writes.index)
+            {
+                if patience.has_passed() {
+                    return Ok(false);
+                }
+                backoff.pause(call)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Records a statement that has succeeded with this count in its tag. The index is read unless more results follow.
+    #[inline]
+    pub(crate) fn note_success(&mut self, sql: &str, kind: &Kind, count: u64, call: &Call<'_>) {
+        if kind.global_write != GlobalWrite::No || self.applied.has_unplaced {
+            self.note_write(sql, kind, count, call);
+        }
+    }
+
+    #[cold]
+    fn note_write(&mut self, sql: &str, kind: &Kind, count: u64, call: &Call<'_>) {
+        let has_written = kind.global_write != GlobalWrite::No && (count > 0 || is_call(sql));
+        let mut index = None;
+        if (has_written || self.applied.has_unplaced)
+            && self.batch.is_empty()
+            && self.channel.is_at_rest()
+        {
+            // The write has succeeded whatever becomes of this. Without its index, a reader takes the barrier.
+            match self.read_index(&call.at_most(Deadline::after(PATIENCE))) {
+                Ok(read) => index = read,
+                Err(error) => (self.options.logger)
+                    .debug(format_args!("reading raft's index after a write: {error}")),
+            }
+            self.applied.has_unplaced = false;
+        }
+        let (own, applied) = (&self.options.own_writes, &mut self.applied);
+        if let Some(index) = index {
+            own.place(index, |writes| {
+                writes.unplaced == Unplaced::Of(applied.writer)
+            });
+        }
+        // On an old server, a barrier after each such statement would mostly be in vain.
+        if has_written && !(applied.is_old && kind.global_write == GlobalWrite::Perhaps) {
+            own.add(
+                &written_table(sql).unwrap_or_default(),
+                index,
+                &mut applied.writer,
+            );
+            applied.has_unplaced = index.is_none() && !applied.is_old;
+        }
+    }
+
+    /// Returns the index that the instance has applied, or `None` if it tells none. The last command tag stays.
+    fn read_index(&mut self, call: &Call<'_>) -> Result<Option<u64>> {
+        if self.applied.is_old {
+            return Ok(None);
+        }
+        let tag = std::mem::take(&mut self.channel.command_tag);
+        let read = self.ask_number(APPLIED, call);
+        self.channel.command_tag = tag;
+        let index = match read {
+            Err(failure) if !failure.is_answer() => {
+                return Err(failure.error.with_outcome(Outcome::NotSent));
+            }
+            read => read.ok().flatten(),
+        };
+        self.applied.is_old = index.is_none();
+        self.applied.index = index.unwrap_or(0);
+        Ok(index)
+    }
+
+    fn ask_number(&mut self, sql: &str, call: &Call<'_>) -> Result<Option<u64>, Failure> {
+        let mut response = self.send_text(sql)?;
+        let first = response.next(&mut self.channel, call);
+        let Progress::Row(head) =
+            first.map_err(|failure| self.failed_request(failure, &mut response))?
+        else {
+            return Ok(None);
+        };
+        self.channel.take(head);
+        // The digits follow the number of columns and their own length.
+        let digits = self.channel.body(head).get(6..).unwrap_or_default();
+        let number = str::from_utf8(digits)
+            .ok()
+            .and_then(|digits| digits.parse().ok());
+        self.finish(&mut response, call)?;
+        Ok(number)
+    }
+}

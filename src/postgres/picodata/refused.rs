@@ -1,0 +1,64 @@
+//! Retries a statement that Picodata's instances have refused in a transient state: a read until the call ends, and a write
+//! while a master is being replaced.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{Error, Outcome, Result};
+use crate::net::backoff::Backoff;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::driver::Session;
+use crate::postgres::error::is_transient;
+use crate::postgres::picodata::outcome::is_change_of_master;
+use crate::postgres::response::Response;
+use crate::postgres::session::PostgresSession;
+use crate::postgres::session::run::{Run, Started};
+use crate::sql::Keyword;
+
+/// The first and the longest pause before a retry.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+
+impl PostgresSession {
+    /// Replaces the result of a run by that of the last retry.
+    #[cold]
+    pub(crate) fn retry_refused(
+        &mut self,
+        started: &mut Result<Started>,
+        run: &Run<'_>,
+        response: &mut Response,
+        call: &Call<'_>,
+    ) {
+        let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
+        let only_reads = matches!(
+            self.facts_of(run.sql).verb,
+            Keyword::Select | Keyword::Values | Keyword::Explain
+        );
+        // A write keeps half of its time, so that its last attempt has a known outcome.
+        let half = call.deadline.remaining().filter(|_| !only_reads);
+        let waiting = call.at_most(half.map_or(Deadline::NONE, |left| Deadline::after(left / 2)));
+        while let Err(error) = started
+            && self.is_rejected_for_now(error, run, call)
+            && self.options.waits_for_cluster
+            && !self.is_broken()
+            && !self.in_transaction()
+            && (only_reads || is_change_of_master(error))
+            && backoff.pause(&waiting).is_ok()
+        {
+            let node = self.node().unwrap_or_default();
+            (self.options.logger)
+                .debug(format_args!("{node}: {error}; sending the statement again"));
+            self.recoveries.retries = self.recoveries.retries.saturating_add(1);
+            let known = self.statements.get(run.sql).map(Arc::clone);
+            *started = self.run_once(run, known, response, call);
+        }
+    }
+
+    /// Reports whether a transient state has kept a statement from being applied. Its error says so afterwards.
+    fn is_rejected_for_now(&mut self, error: &mut Error, run: &Run<'_>, call: &Call<'_>) -> bool {
+        if self.was_refused_whole(error, run, call) {
+            *error = error.copy().with_outcome(Outcome::Rejected);
+        }
+        is_transient(error)
+    }
+}

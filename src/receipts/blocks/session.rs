@@ -1,0 +1,286 @@
+//! A session with Picodata that gives a receipt to each write that can have one.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::error::{ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::socket::{Idle, Socket};
+use crate::net::stream::Submission;
+use crate::pool::capabilities::{Asynchronous, PicodataTexts, TypedParams};
+use crate::pool::copying::Copying;
+use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
+use crate::receipts::blocks::write::{Writer, Written};
+use crate::receipts::settle::open_session;
+use crate::receipts::store::Store;
+use crate::sql::Text;
+use crate::value::params::{BatchItem, Params, ParamsRef};
+use crate::value::row::{Cell, Columns};
+
+pub(in crate::receipts) struct BlockSession {
+    inner: Box<dyn Session>,
+    endpoint: Arc<str>,
+    store: Arc<Store>,
+    /// The result of the last statement, if it has had a receipt.
+    last: Option<ExecResult>,
+    /// The statements of a batch that are still to run. Each waits for the answer to the one before it.
+    unsent: VecDeque<BatchItem>,
+    is_settled: bool,
+    /// Whether the pool is to replace the session: a write has not reached its master from here, or a batch has gone on
+    /// with another instance.
+    is_given_up: bool,
+}
+
+impl BlockSession {
+    pub(in crate::receipts) fn new(
+        inner: Box<dyn Session>,
+        endpoint: &str,
+        store: Arc<Store>,
+    ) -> Self {
+        BlockSession {
+            inner,
+            endpoint: endpoint.into(),
+            store,
+            last: None,
+            unsent: VecDeque::new(),
+            is_settled: false,
+            is_given_up: false,
+        }
+    }
+
+    /// Runs a text if it can have a receipt, and returns its result then.
+    fn write(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Option<ExecResult>> {
+        self.last = None;
+        let mut writer = Writer {
+            store: &self.store,
+            session: &mut *self.inner,
+            endpoint: &self.endpoint,
+        };
+        let written = writer.write(sql, params, call).inspect_err(|error| {
+            self.is_given_up |=
+                (error.kind(), error.outcome()) == (ErrorKind::Disconnected, Outcome::Rejected);
+        })?;
+        self.is_settled |= matches!(written, Written::Settled(_));
+        if let Written::Changed(rows_affected) | Written::Settled(rows_affected) = written {
+            self.last = Some(ExecResult {
+                rows_affected,
+                ..ExecResult::default()
+            });
+        }
+        Ok(self.last)
+    }
+
+    fn only_reads(&self, sql: &Text<'_>) -> bool {
+        self.store.backend.texts().facts(sql).is_select()
+    }
+
+    /// Runs the next statement of a batch like a call of its own.
+    fn run(&mut self, item: &BatchItem, call: &Call<'_>) -> Result<BatchStep> {
+        call.check()?;
+        if self.inner.is_broken() && self.last.is_some() {
+            // The write before it was settled, so nothing on the old connection can overtake this one.
+            let opened = open_session(&*self.store.backend, &self.store.config, call)?;
+            (self.endpoint, self.inner) = opened;
+            self.is_given_up = true;
+        }
+        let sql = &Text::new(&item.sql);
+        item.params
+            .with_values(|params| match self.write(sql, params, call)? {
+                Some(_) => Ok(()),
+                None => self.inner.query(sql, params, call),
+            })?;
+        if !self.columns().is_empty() {
+            return Ok(BatchStep::Rows);
+        }
+        let written = self.written();
+        self.close_rows(call).map(|()| BatchStep::Done(written))
+    }
+}
+
+impl Session for BlockSession {
+    fn is_broken(&self) -> bool {
+        self.is_given_up || self.inner.is_broken()
+    }
+
+    fn node(&self) -> Option<&str> {
+        self.inner.node()
+    }
+
+    fn take_recoveries(&mut self) -> Recoveries {
+        Recoveries {
+            is_settled: std::mem::take(&mut self.is_settled),
+            ..self.inner.take_recoveries()
+        }
+    }
+
+    fn idle(&mut self) -> Idle {
+        match self.unsent.is_empty() {
+            true => self.inner.idle(),
+            false => Idle::UnexpectedData,
+        }
+    }
+
+    fn is_silent(&self) -> bool {
+        self.inner.is_silent()
+    }
+
+    fn has_transactions(&self) -> bool {
+        false
+    }
+
+    fn in_transaction(&self) -> bool {
+        self.inner.in_transaction()
+    }
+
+    fn transactions_ended(&self) -> u64 {
+        self.inner.transactions_ended()
+    }
+
+    fn reset(&mut self) -> bool {
+        self.inner.reset()
+    }
+
+    fn accept_session_state(&mut self) {
+        self.inner.accept_session_state();
+    }
+
+    fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {
+        self.inner.prepare(sql, call)
+    }
+
+    fn exec(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        self.unsent.clear();
+        match self.write(sql, params, call)? {
+            Some(result) => Ok(result),
+            None => self.inner.exec(sql, params, call),
+        }
+    }
+
+    fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        self.unsent.clear();
+        match self.write(sql, params, call)? {
+            Some(_) => Ok(()),
+            None => self.inner.query(sql, params, call),
+        }
+    }
+
+    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
+        self.only_reads(sql)
+            .then(|| self.inner.submit(sql, params))?
+    }
+
+    fn socket(&mut self) -> Option<&mut Socket> {
+        self.inner.socket()
+    }
+
+    fn columns(&self) -> &Columns {
+        match self.last {
+            Some(_) => Columns::none(),
+            None => self.inner.columns(),
+        }
+    }
+
+    fn written(&self) -> ExecResult {
+        self.last.unwrap_or_else(|| self.inner.written())
+    }
+
+    fn rows_write(&self) -> bool {
+        self.last.is_some() || self.inner.rows_write()
+    }
+
+    fn rows_are_changed_rows(&self) -> bool {
+        self.last.is_none() && self.inner.rows_are_changed_rows()
+    }
+
+    fn next_row(&mut self) -> Result<NextRow> {
+        match self.last {
+            Some(_) => Ok(NextRow::End),
+            None => self.inner.next_row(),
+        }
+    }
+
+    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.inner.receive_rows(call)
+    }
+
+    fn cells(&self) -> &[Cell] {
+        self.inner.cells()
+    }
+
+    fn data(&self) -> &[u8] {
+        self.inner.data()
+    }
+
+    fn try_close_rows(&mut self) -> bool {
+        self.last.is_some() || self.inner.try_close_rows()
+    }
+
+    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        match self.last {
+            Some(_) => Ok(()),
+            None => self.inner.close_rows(call),
+        }
+    }
+
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        match self.last {
+            Some(_) => Ok(()),
+            None => self.inner.abandon_rows(call),
+        }
+    }
+
+    fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.last = None;
+        self.unsent.clear();
+        if items
+            .iter()
+            .all(|item| self.only_reads(&Text::new(&item.sql)))
+        {
+            return self.inner.start_batch(items, call);
+        }
+        self.unsent.extend(items.iter().cloned());
+        Ok(())
+    }
+
+    fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
+        match self.unsent.pop_front() {
+            Some(item) => Some(self.run(&item, call)),
+            None => self.inner.next_step(call),
+        }
+    }
+
+    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        self.last = None;
+        self.inner.typed_params()
+    }
+
+    fn copying(&mut self) -> Option<&mut dyn Copying> {
+        self.inner.copying()
+    }
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
+        self.inner.asynchronous()
+    }
+
+    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
+        self.inner.picodata_texts()
+    }
+
+    fn ping(&mut self, call: &Call<'_>) -> Result<()> {
+        self.inner.ping(call)
+    }
+
+    fn close(self: Box<Self>) {
+        self.inner.close();
+    }
+}

@@ -1,0 +1,156 @@
+//! A pool finds what it has written to a global table, also on an instance that is behind.
+
+use crate::common::picodata::{PicodataCluster, Release};
+use quorate::{Batch, Connection, Pool};
+
+const COUNT: &str = "SELECT count(*) FROM setting";
+
+/// Returns a cluster of two instances, a pool, and a connection of it to each.
+fn start(release: Release, options: &str) -> (PicodataCluster, Pool, [Connection; 2]) {
+    let cluster = PicodataCluster::builder()
+        .release(release)
+        .instances(2)
+        .start();
+    let pool = Pool::open(&format!("{}?pool_max_conns=1&{options}", cluster.url(0))).unwrap();
+    pool.exec(
+        "CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY",
+        (),
+    )
+    .unwrap();
+    pool.exec("CREATE TABLE item (id INT PRIMARY KEY)", ())
+        .unwrap();
+    let mut connections = [pool.acquire().unwrap(), pool.acquire().unwrap()];
+    connections.sort_by_key(|one| one.node() != cluster.address(0));
+    (cluster, pool, connections)
+}
+
+fn count(connection: &mut Connection, sql: &str) -> i64 {
+    connection.query_row::<(i64,)>(sql, ()).unwrap().0
+}
+
+fn batch(sql: &str) -> Batch {
+    let mut batch = Batch::new();
+    batch.queue(sql, ()).unwrap();
+    batch.queue("SELECT 1", ()).unwrap();
+    batch
+}
+
+/// Returns how often an instance was asked for its index, or got a barrier.
+fn questions(cluster: &PicodataCluster, index: usize) -> usize {
+    let runs = cluster.counters(index).runs.into_iter();
+    let own = runs.filter(|(text, _)| text.contains("appliedIndex") || text.starts_with("SET"));
+    own.map(|(_, runs)| runs).sum()
+}
+
+#[test]
+fn every_way_to_read_sees_every_way_to_write() {
+    const INSERT: &str = "INSERT INTO setting VALUES ($1)";
+    let writes: [fn(&mut Connection, i64); 5] = [
+        |on, id| assert_eq!(on.execute(INSERT, [id]).unwrap(), 1),
+        |on, id| {
+            assert_eq!(
+                on.execute(format!("insert into SETTING values ({id})"), ())
+                    .unwrap(),
+                1
+            )
+        },
+        |on, id| on.query(INSERT, [id]).unwrap().close().unwrap(),
+        |on, id| assert_eq!(on.exec_many(INSERT, [[id]]).unwrap(), 1),
+        |on, id| {
+            on.send_batch(&batch(&format!("INSERT INTO setting VALUES ({id})")))
+                .unwrap()
+                .close()
+                .unwrap()
+        },
+    ];
+    let reads: [fn(&mut Connection) -> i64; 3] = [
+        |on| count(on, COUNT),
+        |on| {
+            on.scan("SELECT id FROM setting", ())
+                .unwrap()
+                .typed::<(i64,)>()
+                .count() as i64
+        },
+        |on| {
+            on.send_batch(&batch(COUNT))
+                .unwrap()
+                .query_row::<(i64,)>()
+                .unwrap()
+                .0
+        },
+    ];
+    for (release, options) in [
+        (Release::V26, ""),
+        (Release::V26_2, ""),
+        (Release::V26_2, "sharding=off"),
+    ] {
+        let (cluster, _pool, [mut writer, mut reader]) = start(release, options);
+        let mut written = 0;
+        for (write, read) in writes
+            .iter()
+            .flat_map(|write| reads.map(|read| (write, read)))
+        {
+            cluster.lag(1, 3);
+            written += 1;
+            write(&mut writer, written);
+            assert_eq!(read(&mut reader), written, "{release:?} {options}");
+        }
+    }
+}
+
+#[test]
+fn another_pool_does_not_wait() {
+    let (cluster, _pool, [mut writer, _]) = start(Release::V26_2, "");
+    cluster.lag(1, 3);
+    writer.exec("INSERT INTO setting VALUES (1)", ()).unwrap();
+    let other = Pool::open(&format!("{}?topology=off", cluster.url(1))).unwrap();
+    assert_eq!(count(&mut other.acquire().unwrap(), COUNT), 0);
+}
+
+#[test]
+fn only_the_first_read_of_a_written_table_asks() {
+    let (cluster, _pool, [mut writer, mut reader]) = start(Release::V26_2, "");
+    writer.exec("INSERT INTO item VALUES (1)", ()).unwrap();
+    count(&mut reader, COUNT);
+    assert_eq!([0, 1].map(|index| questions(&cluster, index)), [0, 0]);
+    writer.exec("INSERT INTO setting VALUES (1)", ()).unwrap();
+    count(&mut reader, "SELECT count(*) FROM item");
+    assert_eq!([0, 1].map(|index| questions(&cluster, index)), [1, 0]);
+    for _ in 0..3 {
+        assert_eq!(
+            [&mut writer, &mut reader].map(|on| count(on, COUNT)),
+            [1, 1]
+        );
+    }
+    assert_eq!([0, 1].map(|index| questions(&cluster, index)), [1, 1]);
+}
+
+#[test]
+fn a_join_waits_for_the_masters() {
+    let (cluster, _pool, [_held, mut own]) = start(Release::V26_2, "");
+    own.exec("INSERT INTO item VALUES (1), (2)", ()).unwrap();
+    cluster.lag(0, 3);
+    own.exec("INSERT INTO setting VALUES (1)", ()).unwrap();
+    assert_eq!(
+        count(
+            &mut own,
+            "SELECT count(*) FROM item JOIN setting ON item.id = setting.id"
+        ),
+        1
+    );
+    cluster.lag(0, 3);
+    own.exec("INSERT INTO setting VALUES (2)", ()).unwrap();
+    let deleted = own.execute("DELETE FROM item WHERE id IN (SELECT id FROM setting)", ());
+    assert_eq!(deleted.unwrap(), 2);
+}
+
+#[test]
+fn a_read_leaves_an_instance_that_stays_behind() {
+    let (cluster, pool, [mut writer, reader]) = start(Release::V26_2, "");
+    cluster.lag(1, usize::MAX);
+    writer.exec("INSERT INTO setting VALUES (1)", ()).unwrap();
+    drop((writer, reader));
+    while questions(&cluster, 1) == 0 {
+        assert_eq!(pool.query_row::<(i64,)>(COUNT, ()).unwrap(), (1,));
+    }
+}
