@@ -321,7 +321,7 @@ impl Connection {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn received_row(&mut self) -> Result<NextRow> {
         match &mut self.scan {
             Some(scan) => Ok(scan.next_row()),

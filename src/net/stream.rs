@@ -274,7 +274,9 @@ impl Stream {
             // The last read has filled the buffer, or is the first one.
             self.read_size = (2 * self.read_size).clamp(FIRST_INPUT_SIZE, INPUT_SIZE);
         }
-        if self.start > 0 {
+        if self.start == self.end {
+            (self.start, self.end) = (0, 0);
+        } else if self.start > 0 {
             self.input.copy_within(self.start..self.end, 0);
             self.end -= self.start;
             self.start = 0;

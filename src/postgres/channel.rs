@@ -4,8 +4,8 @@
 //! A response that is abandoned because its call has ended stays outstanding, and is skipped before the next request.
 
 use postgres_protocol::message::backend::{
-    DATA_ROW_TAG, ERROR_RESPONSE_TAG, NOTICE_RESPONSE_TAG, NOTIFICATION_RESPONSE_TAG,
-    PARAMETER_STATUS_TAG, READY_FOR_QUERY_TAG,
+    BIND_COMPLETE_TAG, COMMAND_COMPLETE_TAG, DATA_ROW_TAG, ERROR_RESPONSE_TAG, NOTICE_RESPONSE_TAG,
+    NOTIFICATION_RESPONSE_TAG, PARAMETER_STATUS_TAG, PORTAL_SUSPENDED_TAG, READY_FOR_QUERY_TAG,
 };
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -350,7 +350,30 @@ impl Channel {
 
     /// Returns the next message that belongs to a response, if it has been received in full. Consumes the messages
     /// before it that the server sends on its own.
+    #[inline(always)]
     pub(crate) fn head(&mut self) -> Result<Option<Head>> {
+        // The usual messages of a response are short, and need none of the other checks.
+        let unread = self.stream.unread();
+        let (tag, len) = match *unread {
+            [] => return Ok(None),
+            _ if self.reset.is_some() => return self.any_head(),
+            [READY_FOR_QUERY_TAG, 0, 0, 0, 5, IDLE | OPEN, ..] => (READY_FOR_QUERY_TAG, HEADER + 1),
+            [
+                tag @ (BIND_COMPLETE_TAG | DATA_ROW_TAG | COMMAND_COMPLETE_TAG
+                | PORTAL_SUSPENDED_TAG),
+                0,
+                0,
+                0,
+                len @ 4..=u8::MAX,
+                ..,
+            ] if usize::from(len) < unread.len() => (tag, usize::from(len) + 1),
+            _ => return self.any_head(),
+        };
+        Ok(Some(Head { tag, len }))
+    }
+
+    #[inline(never)]
+    fn any_head(&mut self) -> Result<Option<Head>> {
         while let Some(head) = self.peek()? {
             if let NOTICE_RESPONSE_TAG | NOTIFICATION_RESPONSE_TAG | PARAMETER_STATUS_TAG = head.tag
             {

@@ -290,6 +290,9 @@ impl Prepared {
     }
 
     fn has_types_for(&self, params: ParamsRef<'_>) -> bool {
+        if let (ParamsRef::Positional(values), []) = (params, &*self.declared) {
+            return self.own_types.of(values).next().is_none();
+        }
         let declared = self.declared.iter().copied();
         let Ok(values) = in_order(params, self.names.as_ref()) else {
             return true;
@@ -326,7 +329,7 @@ impl Prepared {
 }
 
 /// Returns values as they are encoded, once their types are settled.
-#[inline]
+#[inline(always)]
 pub(crate) fn untyped<'p>(values: Cow<'p, [ValueRef<'p>]>) -> Cow<'p, [ValueRef<'p>]> {
     match (values.iter()).any(|value| matches!(value, ValueRef::Typed(..))) {
         true => values.iter().map(|value| value.untyped()).collect(),
