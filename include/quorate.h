@@ -2152,7 +2152,7 @@ quorate_status quorate_config_new(const char *url,
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled. See docs/exactly-once.md
- * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of dqlite and Picodata; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
+ * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of Picodata and a remote dqlite; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
  * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
  * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
  *

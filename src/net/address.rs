@@ -57,6 +57,13 @@ pub(super) enum Place {
 }
 
 impl Address {
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.host().is_some_and(|host| {
+            host == "localhost"
+                || (host.parse::<IpAddr>()).is_ok_and(|ip| ip.to_canonical().is_loopback())
+        })
+    }
+
     /// Parses an address. `default_port` is used if the text has no port.
     ///
     /// It does no I/O: a name is not looked up.

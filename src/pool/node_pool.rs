@@ -232,6 +232,7 @@ pub(crate) struct NodePool {
     pub(super) openings: Openings,
     writers: Arc<Writers>,
     pub(super) shared: Waiting,
+    pub(super) may_share: bool,
     /// The process that opened the pool: the only one that can check out a connection.
     process: u32,
 }
@@ -293,6 +294,7 @@ impl NodePool {
     pub(super) fn new(address: Arc<str>, pool: &PoolInner) -> Self {
         let config = &pool.config.pool;
         NodePool {
+            may_share: pool.timings.pays_at(&address),
             address,
             queue: Queue::new(config.max_conns.max(1)),
             generation: AtomicU64::new(0),

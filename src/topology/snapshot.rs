@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::net::address::Address;
@@ -232,7 +231,7 @@ impl Snapshot {
         if let Some(index) = self.addresses.get(written.as_str()) {
             return self.instances.get(*index);
         }
-        if !is_loopback(&wanted) {
+        if !wanted.is_loopback() {
             return None;
         }
         let port = written.rsplit_once(':')?.1;
@@ -241,7 +240,7 @@ impl Snapshot {
                 .address
                 .rsplit_once(':')
                 .is_some_and(|(_, other)| other == port)
-                && Address::parse(&instance.address, None).is_ok_and(|other| is_loopback(&other))
+                && Address::parse(&instance.address, None).is_ok_and(|other| other.is_loopback())
         })
     }
 }
@@ -256,15 +255,6 @@ fn precedence(a: &Instance, b: &Instance) -> Ordering {
     rank(a)
         .cmp(&rank(b))
         .then_with(|| a.raft_id.cmp(&b.raft_id))
-}
-
-fn is_loopback(address: &Address) -> bool {
-    address.host().is_some_and(|host| {
-        host == "localhost"
-            || host
-                .parse::<IpAddr>()
-                .is_ok_and(|ip| ip.to_canonical().is_loopback())
-    })
 }
 
 /// A change of an instance. Each variant holds the instance as it is now; [`Went`](Change::Went) holds it as it

@@ -18,7 +18,7 @@ FEATURES = {
         "session_reset=auto",
         "session_reset=always",
         MANY,
-        "multiplexing=reads",
+        "multiplexing=on",
     ),
     "postgres": (
         RECEIPTS,
@@ -35,8 +35,8 @@ FEATURES = {
 }
 # The driver refuses these.
 EXCLUDED = {("session_reset=always", "multiplexing=on")}
-# These act in the program's place at every write, and get this many more turns alone.
-EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2}, "postgres": {RECEIPTS: 6}}
+# These act in the program's place at many calls, and get this many more turns alone.
+EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2, "multiplexing=on": 1}, "postgres": {RECEIPTS: 6}}
 
 
 def value_of(features: Features, subject: str) -> str | None:

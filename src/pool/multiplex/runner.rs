@@ -59,7 +59,7 @@ impl PoolInner {
             return None;
         }
         let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
-        if !endpoint.shared.is_crowded() && !endpoint.queue.is_full() {
+        if !endpoint.may_share || !endpoint.shared.is_crowded() && !endpoint.queue.is_full() {
             return None;
         }
         let request = self.admit(sql, params, wanted, queued.deadline)?;
@@ -82,6 +82,7 @@ impl PoolInner {
         // The call that runs the statement alone gets the same error.
         let route = route.ok()??;
         let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
+        endpoint.may_share.then_some(())?;
         self.enqueue(endpoint, Member::new(request, send_by, Some(caller)))
     }
 

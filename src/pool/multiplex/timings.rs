@@ -12,6 +12,7 @@ use lru::LruCache;
 
 use crate::config::{Config, Database, Multiplexing};
 use crate::lock::Mutex;
+use crate::net::address::Address;
 use crate::net::deadline::Moment;
 use crate::pool::capabilities::{Request, Wanted};
 use crate::sql::{Facts, Keyword, SessionEffect, Work};
@@ -37,6 +38,8 @@ pub(crate) struct Timings {
     /// Whether statements share that are not proven to be reads.
     shares_all: bool,
     has_receipts: bool,
+    /// Whether statements for this machine share. dqlite sends each answer by itself, so sharing saves only the distance.
+    shares_locally: bool,
     /// False once it is known that nothing can share.
     is_on: AtomicBool,
     wants_trials: AtomicBool,
@@ -77,6 +80,9 @@ impl Timings {
             // The writes of dqlite share a commit instead.
             shares_all: mode == Multiplexing::On && config.database != Database::Dqlite,
             has_receipts: config.pool.exactly_once,
+            shares_locally: mode == Multiplexing::On
+                || config.database != Database::Dqlite
+                || config.dial.is_some(),
             is_on: AtomicBool::new(
                 mode != Multiplexing::Off && config.rules_out_multiplexing().is_none(),
             ),
@@ -92,6 +98,12 @@ impl Timings {
     /// Reports whether any statement may share.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
+    }
+
+    /// Reports whether sharing may pay for an endpoint.
+    pub(crate) fn pays_at(&self, endpoint: &str) -> bool {
+        let is_local = |address: Address| address.host().is_none() || address.is_loopback();
+        self.shares_locally || !Address::parse(endpoint, None).is_ok_and(is_local)
     }
 
     #[inline]
@@ -240,6 +252,17 @@ mod tests {
         };
         let shareable = timings.shareable(&Facts::of(sql, dialect), !url.starts_with("postgres"));
         shareable.map(|shareable| shareable.is_read)
+    }
+
+    #[test]
+    fn dqlite_on_this_machine_shares_only_on_request() {
+        let pays = |url: &str| {
+            let timings = Timings::new(&Config::parse(url).unwrap());
+            ["10.0.0.1:9001", "127.0.0.2:9001", "@node"].map(|endpoint| timings.pays_at(endpoint))
+        };
+        assert_eq!(pays("dqlite://a:1/b"), [true, false, false]);
+        assert_eq!(pays("dqlite://a:1/b?multiplexing=on"), [true; 3]);
+        assert_eq!(pays("picodata://u@a:1/b"), [true; 3]);
     }
 
     #[test]
