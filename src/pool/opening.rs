@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::OnConnect;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
@@ -340,7 +340,8 @@ fn refused(sql: &str, error: Error) -> Error {
         error.kind(),
         ErrorKind::Misuse | ErrorKind::Constraint | ErrorKind::Database | ErrorKind::Unsupported
     ) {
-        return error.context(context);
+        // Whatever has become of it, the statement of the caller was not sent.
+        return error.context(context).with_outcome(Outcome::NotSent);
     }
     let mut refused = Error::new(ErrorKind::Config, error.message()).context(context);
     if let Some(code) = error.code() {

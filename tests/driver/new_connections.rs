@@ -8,8 +8,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
+use crate::common::cluster::Cluster;
 use crate::common::database::{TestDatabase, assert_error, timed};
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
+use crate::common::proxy::{Direction, Proxy};
 use quorate::{Config, ErrorKind, Outcome, Pool};
 use rustix::net::{getpeername, sockopt};
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
@@ -167,6 +169,21 @@ fn an_error_in_on_connect_is_a_configuration_error() {
         let stats = pool.stats();
         assert_eq!((stats.connections, stats.in_use), (0, 0), "{statement}");
     }
+}
+
+#[test]
+fn a_connection_that_is_lost_in_on_connect_is_replaced() {
+    let cluster = Cluster::start(1);
+    let proxy = Proxy::start(cluster.address(0));
+    let query = "on_connect=PRAGMA cache_size=123&timeout=60s";
+    let mut config =
+        Config::parse(&format!("dqlite://{}/app?{query}", cluster.address(0))).unwrap();
+    let through = proxy.address().to_owned();
+    config.set_dial(move |_, _| Ok(TcpStream::connect(&through)?.into()));
+    proxy.lose(Direction::ToClient, "cache_size=123");
+    let pool = Pool::with_config(config).unwrap();
+    assert_eq!(pool.query_row::<i64>("PRAGMA cache_size", ()).unwrap(), 123);
+    assert_eq!(pool.stats().connect_failures, 1);
 }
 
 #[test]
