@@ -395,6 +395,13 @@ impl Session for DqliteSession {
         self.begin_batch(&items, call)
     }
 
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        let items = self.native_items(items)?;
+        let items = self.answered_items(&items);
+        let items = adapted_items(&items, &self.texts)?;
+        self.find_fault(&items, call)
+    }
+
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         self.next_answer(call)
     }

@@ -346,6 +346,10 @@ pub(crate) trait Session: Send {
     /// Sends all statements of a batch at once. If it fails because of a fault in a statement, nothing was sent.
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
 
+    /// Fails if a fault in a statement would keep [`start_batch`](Session::start_batch) from sending any. Prepares the
+    /// statements, and runs none.
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
+
     /// Returns the response to the next statement of the batch; `None` after the last one.
     ///
     /// An error concerns that statement alone, and the next step is that of the next statement, unless the session is

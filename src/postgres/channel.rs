@@ -86,6 +86,8 @@ pub(crate) struct Requests<'a> {
     pub(crate) messages: &'a mut Vec<u8>,
     /// The position of the first byte of `messages`, counted in all bytes ever queued.
     base: u64,
+    /// The length of `messages` before these requests.
+    start: usize,
     count: u64,
 }
 
@@ -96,6 +98,12 @@ impl Requests<'_> {
         self.count += 1;
         // The server runs a statement even if it never receives the Sync after it.
         self.base + (self.messages.len() - HEADER) as u64
+    }
+
+    /// Removes all of them.
+    pub(crate) fn withdraw(&mut self) {
+        self.messages.truncate(self.start);
+        self.count = 0;
     }
 
     /// Removes the final Sync of the last request, which then shares that of the next one.
@@ -222,6 +230,7 @@ impl Channel {
         let messages = queue.stream.output();
         let mut requests = Requests {
             base: queue.start - messages.len() as u64,
+            start: messages.len(),
             messages,
             count: 0,
         };

@@ -538,6 +538,10 @@ impl Session for PostgresSession {
         self.begin_batch(items, false, call)
     }
 
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.find_fault(items, call)
+    }
+
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         let taken = match self.resumption {
             Some(_) => self.resumed_step(call)?,

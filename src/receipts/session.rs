@@ -410,6 +410,10 @@ impl Session for ReceiptSession {
         self.begin_batch(items, call)
     }
 
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.inner()?.check_batch(items, call)
+    }
+
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         (self.last, self.writes) = (None, Writes::Perhaps);
         if !self.batch.take_result() {

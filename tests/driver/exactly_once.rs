@@ -139,6 +139,26 @@ fn errors_batches_and_transactions_are_as_without_the_option() {
 }
 
 #[test]
+fn a_fault_in_one_statement_keeps_the_whole_batch_from_being_sent() {
+    on_both(|_, url| {
+        let pool = Pool::open(&format!("{url}&pool_max_conns=1")).unwrap();
+        for faulty in 0..3 {
+            let mut batch = Batch::new();
+            for index in 0..3 {
+                match index == faulty {
+                    true => batch.queue(INSERT, (index, index)).unwrap(),
+                    false => batch.queue(INSERT, (index,)).unwrap(),
+                }
+            }
+            let error = pool.send_batch(&batch).map(drop).unwrap_err();
+            let named = format!("statement {} of the batch", faulty + 1);
+            assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, &named);
+        }
+        assert_eq!((count(&pool, "t"), pool.stats().connects), (0, 1));
+    });
+}
+
+#[test]
 fn dqlite_keeps_the_rows_before_a_fail_and_the_last_id() {
     let cluster = Cluster::start(1);
     let pool = Pool::open(&format!("dqlite://{}/app?{OPTIONS}", cluster.address(0))).unwrap();

@@ -36,7 +36,7 @@ FEATURES = {
 # The driver refuses these.
 EXCLUDED = {("session_reset=always", "multiplexing=on")}
 # These act in the program's place at many calls, and get this many more turns alone.
-EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2, "multiplexing=on": 1}, "postgres": {RECEIPTS: 6}}
+EXTRA_TURNS = {"dqlite": {"group_commit=pool": 4, RECEIPTS: 2}, "postgres": {RECEIPTS: 6}}
 
 
 def value_of(features: Features, subject: str) -> str | None:

@@ -22,6 +22,42 @@ use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
 impl DqliteSession {
     /// Sends all statements of a batch at once. Those that are not prepared yet are prepared in a round trip before.
     pub(super) fn begin_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        let kinds = self.prepare_and_check(items, call)?;
+        if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
+            self.send_settings(call)?;
+        }
+        let mut later = kinds.iter().map(|(_, kind)| kind);
+        if self.transaction.is_blank()
+            && (later.find(|kind| kind.takes_snapshot || kind.facts.effect == Effect::End))
+                .is_some_and(|kind| kind.has_counts() || kind.facts.defines)
+        {
+            self.take_lock(call)?;
+        }
+        let savepoints = self.savepoints_of(kinds.iter().copied(), call)?;
+        let (part, rest) = kinds.split_at(savepoints.len());
+        if !rest.is_empty() {
+            // A fault in any statement keeps all from being sent.
+            self.check_requests(&kinds)?;
+        }
+        self.send_part(part, savepoints)?;
+        let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
+        self.steps.replace_unsent(rest.iter().map(owned).collect());
+        Ok(())
+    }
+
+    /// See [`check_batch`](crate::pool::driver::Session::check_batch).
+    pub(super) fn find_fault(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        let kinds = self.prepare_and_check(items, call)?;
+        self.channel.stream.expect(ResponsePattern::One);
+        self.check_requests(&kinds)
+    }
+
+    /// Prepares the statements, checks their values, and returns each with its kind.
+    fn prepare_and_check<'a>(
+        &mut self,
+        items: &'a [BatchItem],
+        call: &Call<'_>,
+    ) -> Result<Vec<(&'a BatchItem, Kind)>> {
         let mut kinds: Vec<(&BatchItem, Kind)> = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             let kind = match kinds.last() {
@@ -55,30 +91,16 @@ impl DqliteSession {
                 })
                 .map_err(|error| error.with_item(index))?;
         }
-        if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
-            self.send_settings(call)?;
-        }
-        let mut later = kinds.iter().map(|(_, kind)| kind);
-        if self.transaction.is_blank()
-            && (later.find(|kind| kind.takes_snapshot || kind.facts.effect == Effect::End))
-                .is_some_and(|kind| kind.has_counts() || kind.facts.defines)
-        {
-            self.take_lock(call)?;
-        }
-        let savepoints = self.savepoints_of(kinds.iter().copied(), call)?;
-        let (part, rest) = kinds.split_at(savepoints.len());
-        if !rest.is_empty() {
-            // A fault in any statement keeps all from being sent.
-            let start = self.channel.stream.queued();
-            let queued = self.queue_batch(&kinds, vec![None; kinds.len()]);
-            self.channel.unqueue(start);
-            self.steps.withdraw();
-            queued?;
-        }
-        self.send_part(part, savepoints)?;
-        let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
-        self.steps.replace_unsent(rest.iter().map(owned).collect());
-        Ok(())
+        Ok(kinds)
+    }
+
+    /// Writes the request of each statement, and sends none.
+    fn check_requests(&mut self, kinds: &[(&BatchItem, Kind)]) -> Result<()> {
+        let start = self.channel.stream.queued();
+        let queued = self.queue_batch(kinds, vec![None; kinds.len()]);
+        self.channel.unqueue(start);
+        self.steps.withdraw();
+        queued
     }
 
     /// Takes the write lock for the open transaction, so that a batch can wait for it as a whole, before any of it is sent.

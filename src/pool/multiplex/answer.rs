@@ -228,6 +228,10 @@ impl Session for Answer {
         Err(only_one())
     }
 
+    fn check_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
+        Err(only_one())
+    }
+
     fn next_step(&mut self, _: &Call<'_>) -> Option<Result<BatchStep>> {
         None
     }

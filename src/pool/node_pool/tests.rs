@@ -180,6 +180,10 @@ impl Session for Idler {
         unreachable!()
     }
 
+    fn check_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
+        unreachable!()
+    }
+
     fn next_step(&mut self, _: &Call<'_>) -> Option<Result<BatchStep>> {
         None
     }

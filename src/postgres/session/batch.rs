@@ -58,22 +58,7 @@ impl PostgresSession {
     /// Prepares the statements that are worth it in one round trip, then sends all statements, with as few Syncs as
     /// [`SyncPlan`] allows.
     pub(crate) fn send_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        let (mut kinds, mut has_defined) = (Vec::with_capacity(items.len()), false);
-        for equal in items.chunk_by(has_same_text) {
-            let index = kinds.len();
-            let kind = self.kind_within(&Text::new(&equal[0].sql), index + 1 < items.len());
-            let kind = kind.map_err(|error| error.with_item(index))?;
-            if kind.uuids.is_some() {
-                let checked = self.check_literals_of(&equal[0], kind, has_defined, call);
-                checked.map_err(|error| error.with_item(index))?;
-            }
-            has_defined |= kind.facts.defines;
-            kinds.extend(equal.iter().map(|item| (item, kind)));
-        }
-        for (item, kind) in &kinds {
-            self.note_sent(kind);
-            self.forget_if_narrow(&item.sql, &item.params);
-        }
+        let kinds = self.kinds_of(items, call)?;
         for equal in items.chunk_by(has_same_text) {
             let sql = &Text::new(&equal[0].sql);
             if self.is_picodata() && self.misses_own_writes(sql) {
@@ -86,21 +71,7 @@ impl PostgresSession {
         {
             self.wait_for_leader(call)?;
         }
-        self.drain(call)?;
-        let mut renewed = HashSet::new();
-        let steps = loop {
-            let others = self.prepare_others(&kinds, &once, call)?;
-            let (index, error) = match self.queue_batch(&kinds, &once, others) {
-                Ok(steps) => break steps,
-                Err(refused) => refused,
-            };
-            let (item, _) = kinds[index];
-            let has_changed = renewed.insert(&*item.sql)
-                && (self.has_other_types(item, call)).map_err(|error| error.with_item(index))?;
-            if !has_changed {
-                return Err(error.with_item(index));
-            }
-        };
+        let steps = self.write_batch(&kinds, &once, true, call)?;
         // What the socket does not accept now is sent while responses are received.
         self.channel.send_now();
         // If the first statement was sent, each statement reports its own outcome.
@@ -117,6 +88,66 @@ impl PostgresSession {
         Ok(())
     }
 
+    /// See [`check_batch`](Session::check_batch).
+    pub(crate) fn find_fault(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.begin(call)?;
+        self.finish_reset(call)?;
+        let kinds = self.kinds_of(items, call)?;
+        let once = self.prepare_batch(&kinds, call)?;
+        self.write_batch(&kinds, &once, false, call).map(drop)
+    }
+
+    /// Checks the texts, and returns each statement with its kind.
+    fn kinds_of<'a>(
+        &mut self,
+        items: &'a [BatchItem],
+        call: &Call<'_>,
+    ) -> Result<Vec<(&'a BatchItem, Kind)>> {
+        let (mut kinds, mut has_defined) = (Vec::with_capacity(items.len()), false);
+        for equal in items.chunk_by(has_same_text) {
+            let index = kinds.len();
+            let kind = self.kind_within(&Text::new(&equal[0].sql), index + 1 < items.len());
+            let kind = kind.map_err(|error| error.with_item(index))?;
+            if kind.uuids.is_some() {
+                let checked = self.check_literals_of(&equal[0], kind, has_defined, call);
+                checked.map_err(|error| error.with_item(index))?;
+            }
+            has_defined |= kind.facts.defines;
+            kinds.extend(equal.iter().map(|item| (item, kind)));
+        }
+        for (item, kind) in &kinds {
+            self.note_sent(kind);
+            self.forget_if_narrow(&item.sql, &item.params);
+        }
+        Ok(kinds)
+    }
+
+    /// Writes the requests of all statements, with new types where the old ones do not take a value. They stay queued if
+    /// `is_to_be_sent`.
+    fn write_batch(
+        &mut self,
+        kinds: &[(&BatchItem, Kind)],
+        once: &HashMap<String, Arc<Prepared>>,
+        is_to_be_sent: bool,
+        call: &Call<'_>,
+    ) -> Result<VecDeque<BatchStatement>> {
+        self.drain(call)?;
+        let mut renewed = HashSet::new();
+        loop {
+            let others = self.prepare_others(kinds, once, call)?;
+            let (index, error) = match self.queue_batch(kinds, once, others, is_to_be_sent) {
+                Ok(steps) => return Ok(steps),
+                Err(refused) => refused,
+            };
+            let (item, _) = kinds[index];
+            let has_changed = renewed.insert(&*item.sql)
+                && (self.has_other_types(item, call)).map_err(|error| error.with_item(index))?;
+            if !has_changed {
+                return Err(error.with_item(index));
+            }
+        }
+    }
+
     /// Queues the requests of all statements. `once` has the prepared statements that are not cached, and `others`
     /// those for values that need their own types.
     ///
@@ -128,6 +159,7 @@ impl PostgresSession {
         kinds: &[(&BatchItem, Kind)],
         once: &HashMap<String, Arc<Prepared>>,
         mut others: Replacements,
+        is_to_be_sent: bool,
     ) -> Result<VecDeque<BatchStatement>, (usize, Error)> {
         let (options, dialect) = (Arc::clone(&self.options), self.dialect);
         let in_transaction = self.in_transaction();
@@ -190,6 +222,9 @@ impl PostgresSession {
                     kind: *kind,
                     prepared,
                 });
+            }
+            if !is_to_be_sent {
+                requests.withdraw();
             }
             Ok(steps)
         })?;

@@ -248,8 +248,13 @@ impl Session for BlockSession {
         {
             return self.inner.start_batch(items, call);
         }
+        self.inner.check_batch(items, call)?;
         self.unsent.extend(items.iter().cloned());
         Ok(())
+    }
+
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.inner.check_batch(items, call)
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {

@@ -18,6 +18,7 @@ impl ReceiptSession {
         if self.count_unchanged(items.iter()) == items.len() {
             return self.send(items, call);
         }
+        self.inner()?.check_batch(items, call)?;
         self.batch.put_back(items.to_vec());
         Ok(())
     }
