@@ -164,11 +164,14 @@ func sqlWorks(d dialect, sources []source, plan plan) []work {
 	}
 }
 
-// unlocked retries a write while another one holds the lock, which go-dqlite leaves to the program.
+// unlocked retries a write while another one or a checkpoint holds the lock, which go-dqlite leaves to the program.
 func unlocked(write func() error) error {
 	for {
 		err := write()
-		if err == nil || !strings.Contains(err.Error(), "database is locked") {
+		if err == nil {
+			return nil
+		}
+		if text := err.Error(); !strings.Contains(text, "database is locked") && !strings.Contains(text, "checkpoint in progress") {
 			return err
 		}
 		time.Sleep(time.Millisecond)
