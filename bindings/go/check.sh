@@ -13,7 +13,6 @@ fi
 compile() {
     go list -export -deps -test "$@" >/dev/null
 }
-compile -tags quorate_static ./quorate
 (cd libraries && compile ./bun ./crdb ./gorm ./sqlx)
 
 # The code that Go 1.27 and later versions read rows with is covered too.

@@ -5,12 +5,9 @@ set -eu
 cd "$(dirname "$0")"
 
 # The tests also cover the code that Go 1.27 and later versions read rows with.
-installed=${GOTOOLCHAIN:-auto}
 export GOTOOLCHAIN=go1.27.5+auto
 # A result that was cached says nothing about the library, which Go does not look at.
 go test -race -count=1 -timeout 300s ./...
-# The same linked with the static library, and built by the installed version of Go.
-GOTOOLCHAIN=$installed go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
 # The modules that replace go-dqlite and picodata-go, and that for OpenTelemetry.
 for module in replace/* otelquorate; do
     (cd "$module" && go test -race -count=1 -timeout 300s ./...)

@@ -6,7 +6,7 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-check python-test python-test-on python-suite python-bench test-logins wheel bench-wheel
+.PHONY: python-check python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel
 
 python-check:
 	@scripts/install-deps.sh python
@@ -15,14 +15,18 @@ python-check:
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
 
-# Against real servers: the tests, the wheel in a clean environment, and SQLAlchemy's suite.
+# Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
 python-test: python-check
 	$(DEBUG_BUILD)
-	$(MAKE) --no-print-directory wheel
-	cd bindings/python && ../../$(PYTHON) -m pytest -q
+	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py
 	$(MAKE) --no-print-directory python-suite
 	$(MAKE) --no-print-directory libraries-quick-python
 	$(MAKE) --no-print-directory django-quick
+
+python-package-test: wheel
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	cd bindings/python && ../../$(PYTHON) -m pytest -q tests/test_package.py
 
 # The tests with another Python: make python-test-on INTERPRETER=python3.9. A wheel has to be there for its own tests.
 python-test-on:
@@ -62,9 +66,9 @@ wheel: engine
 bench-wheel: wheel
 	python3 benches/wheels.py $(BESIDE) target/wheels/quorate-*.whl
 
-.PHONY: bindings-prefix go-check go-test
+.PHONY: bindings-prefix debug-library go-check go-test go-package-test
 
-# The library installed as a user has it, for the tests of the bindings.
+# The library installed as a user has it, for packages and benchmarks.
 BINDINGS_PREFIX := $(CURDIR)/target/prefix
 WITH_LIBRARY := PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib'
 
@@ -74,14 +78,32 @@ bindings-prefix:
 	$(DEBUG_BUILD)
 	PREFIX='$(BINDINGS_PREFIX)' DESTDIR= sh scripts/install.sh
 
-go-check: bindings-prefix
+# The unoptimised library, where pkg-config and the loader find it. Go's cache does not know what pkg-config prints, but it knows
+# CGO_CFLAGS.
+DEBUG_LIBRARY := $(CURDIR)/target/debug-library
+WITH_DEBUG_LIBRARY := CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(DEBUG_LIBRARY)' LD_LIBRARY_PATH='$(DEBUG_LIBRARY)'
+
+debug-library: $(DEBUG_LIBRARY)/quorate.pc
+	$(DEBUG_BUILD)
+
+$(DEBUG_LIBRARY)/quorate.pc: scripts/quorate.pc.in
+	@mkdir -p '$(@D)'
+	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so.0'
+	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(CURDIR)/target/debug|' -e 's|@VERSION@|0|' $< >'$@'
+
+go-check: debug-library
 	@scripts/install-deps.sh go
-	$(WITH_LIBRARY) sh bindings/go/check.sh
+	$(WITH_DEBUG_LIBRARY) sh bindings/go/check.sh
 
 go-test: go-check
-	$(WITH_LIBRARY) sh bindings/go/test.sh
-	sh scripts/check-go-package.sh
+	$(WITH_DEBUG_LIBRARY) sh bindings/go/test.sh
 	$(MAKE) --no-print-directory libraries-quick-go
+
+# With the static library, and the installed version of Go.
+go-package-test: bindings-prefix
+	@scripts/install-deps.sh go
+	cd bindings/go && $(WITH_LIBRARY) go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
+	sh scripts/check-go-package.sh
 
 # Programs over the libraries that people use, on each database that they are for: docs/libraries.md. With QUORATE_LIBDQLITE
 # they run on another dqlite than the engine.
@@ -101,9 +123,9 @@ libraries: bindings-prefix
 
 libraries-quick: libraries-quick-go libraries-quick-python
 
-libraries-quick-go: bindings-prefix
+libraries-quick-go: debug-library
 	@scripts/install-deps.sh go
-	cd bindings/go/libraries && $(WITH_LIBRARY) go test -count=1 -timeout 120s ./bun ./crdb ./gorm ./sqlx
+	cd bindings/go/libraries && $(WITH_DEBUG_LIBRARY) go test -count=1 -timeout 120s ./bun ./crdb ./gorm ./sqlx
 
 libraries-quick-python:
 	@scripts/install-deps.sh python

@@ -1,60 +1,61 @@
-# `make test`, its stages and their order, and `make quick`. Included by the Makefile.
+# `make test` and `make test-builds`, their stages and their order, and `make quick`. Included by the Makefile.
 #
 # Tests mostly wait for servers, and compilers never wait. So two or three stages of tests run at a time, and what is compiled or
 # linted runs beside them, at the lowest priority.
 #
-#     test-programs, engine -+- rust-test -------------------------------------------------------------- go-test
-#                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
-#                            |     +----------------------------------------------------------------+
-#                            |     +- portable-quick - faults-quick - equivalence-quick - python-test
-#                            +- build - go-check
-#     rust-test, faults-quick, build - ffi-test
-#     rust-test, go-check - lint - conformance-lint
+# `make test` runs the tests of all languages on one build of the library, the unoptimised one:
 #
-# `make test-toolchains` has the stages that compile everything once more with another compiler, or for another system.
+#     test-programs, engine -+- rust-test -+- go-test
+#                            +- go-check --+
+#                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
+#                                  +----------------------------------------------------------------+
+#                                  +- portable-quick - faults-quick - equivalence-quick - python-test
+#
+# `make test-builds` has all that compiles it once more: optimised and packed, for clippy, and with other compilers.
+#
+#     test-programs, engine -+- build, ffi-threads - ffi-test, package-test
+#                            +- lint - conformance-lint - check-toolchains
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
 # How many stages run at a time. With 1, each has the machine alone.
 STAGES ?= 4
 
-.PHONY: test test-toolchains test-long quick rust-test c-test test-programs old-engine-quick test-old-engine test-debian-13 test-engines
-.PHONY: test-damage test-portable portable-quick equivalence equivalence-quick
+.PHONY: test test-builds test-long quick rust-test c-test test-programs old-engine-quick test-old-engine test-debian-13 test-engines
+.PHONY: package-test test-damage test-portable portable-quick equivalence equivalence-quick
 
-test: LAST_STAGES := python-test ffi-test go-test conformance-lint
-test: export FFI_MODES = compile plain asan valgrind
-test-toolchains: LAST_STAGES := check-toolchains ffi-threads
+test: LAST_STAGES := python-test go-test
+test-builds: export FFI_MODES = compile plain asan valgrind
+test-builds: LAST_STAGES := ffi-test package-test check-toolchains
 
 # The tests do without the optimisations that take most of a release build.
-test test-toolchains: export CARGO_PROFILE_RELEASE_LTO = off
-test test-toolchains: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
-test test-toolchains: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
-test test-toolchains: export CARGO_PROFILE_RELEASE_DEBUG = false
-test test-toolchains: install-deps
+test-builds: export CARGO_PROFILE_RELEASE_LTO = off
+test-builds: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
+test-builds: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
+test-builds: export CARGO_PROFILE_RELEASE_DEBUG = false
+test test-builds: install-deps
 	@rm -f target/stages/times
 	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) $(LAST_STAGES:%=stage/%); status=$$?; \
 		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
 		echo "make $@: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/rust-test stage/old-engine-quick stage/build: stage/test-programs stage/engine
+stage/rust-test stage/old-engine-quick stage/go-check stage/build stage/lint stage/ffi-threads: stage/test-programs stage/engine
 stage/picodata-recordings: stage/old-engine-quick
 stage/conformance: stage/picodata-recordings
 stage/manual-test: stage/conformance
 stage/portable-quick: stage/manual-test
 stage/faults-quick: stage/portable-quick
 stage/equivalence-quick: stage/faults-quick
-stage/python-test: stage/equivalence-quick stage/build
-stage/ffi-test: stage/rust-test stage/faults-quick stage/build
+stage/python-test: stage/equivalence-quick
 stage/go-test: stage/rust-test stage/go-check
-stage/go-check: stage/build
-# clippy holds the lock of the debug build, which rust-test needs between its steps.
-stage/lint: stage/go-check stage/rust-test
-stage/conformance-lint: stage/lint stage/conformance
-stage/ffi-threads: stage/engine
+stage/ffi-test stage/package-test: stage/build stage/ffi-threads
+stage/conformance-lint: stage/lint
+stage/check-toolchains: stage/conformance-lint
 
 stage/test-programs stage/rust-test: HOW = shown
 stage/old-engine-quick stage/picodata-recordings stage/conformance stage/manual-test stage/portable-quick: HOW = logged
-stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test stage/ffi-threads: HOW = logged
+stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test: HOW = logged
+stage/ffi-threads stage/package-test: HOW = logged
 stage/engine stage/build stage/go-check stage/lint stage/conformance-lint stage/check-toolchains: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
@@ -141,6 +142,9 @@ equivalence equivalence-quick:
 	python3 tests/equivalence/run.py $(EQUIVALENCE)
 
 c-test: ffi-test
+
+# The wheel and the archive for Go, each in a place that has nothing else.
+package-test: python-package-test go-package-test
 
 quick: python-check engine
 	@scripts/install-deps.sh rust

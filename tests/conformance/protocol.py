@@ -104,7 +104,7 @@ class Runner:
             "QUORATE_LIBRARY": str(ROOT / "target/debug/libquorate.so"),
             **inherited,
             "PYTHONPATH": os.environ.get("QUORATE_PYTHON_PACKAGE", str(ROOT / "bindings/python/src")),
-            "LD_LIBRARY_PATH": os.pathsep.join(filter(None, [str(ROOT / "target/conformance"), os.getenv("LD_LIBRARY_PATH")])),
+            "LD_LIBRARY_PATH": os.pathsep.join(filter(None, [str(ROOT / "target/debug-library"), os.getenv("LD_LIBRARY_PATH")])),
             "HOME": str(home),
             "TZ": "UTC",
         }

@@ -7,14 +7,12 @@ SECONDS ?= 60
 SEED ?= 1
 # All unless set.
 DATABASE ?=
-# Beside the debug library, under the name that programs ask the loader for.
-FAULTS_LIBRARY := $(CURDIR)/target/faults
 
 .PHONY: faults faults-quick faults-clients faults-operator faults-judge faults-lint
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
-		LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) $(OPTIONS) || exit 1; \
+		python3 tests/faults/run.py $$database --seconds $(SECONDS) --seed $(SEED) $(OPTIONS) || exit 1; \
 	done
 
 faults-operator: faults-judge
@@ -31,23 +29,18 @@ faults-quick: faults-judge
 	python3 -m unittest discover --start-directory tests/faults/operations
 	@if unshare --net --mount ip link add one type veth peer name other 2>/dev/null; then \
 		$(MAKE) --no-print-directory faults-clients && \
-		printf '%s\n' $(QUICK_FAULTS) | LD_LIBRARY_PATH='$(FAULTS_LIBRARY)' xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10 && \
+		printf '%s\n' $(QUICK_FAULTS) | xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10 && \
 		python3 tests/faults/operations/campaign.py $(QUICK_OPERATOR); \
 	else \
 		echo "NOT RUN: the fault campaign, which needs root for a network of its own" >&2; \
 	fi
 
-faults-clients:
+faults-clients: $(DEBUG_LIBRARY)/quorate.pc
 	@scripts/install-deps.sh faults
 	$(DEBUG_BUILD) --example faults_client
 	@mkdir -p target/faults
-	ln -sf ../debug/libquorate.so target/faults/libquorate.so.0
 	$(CC) -std=c11 -O1 -g -Wall -Wextra -Werror -Iinclude tests/faults/client.c -Ltarget/debug -lquorate -o target/faults/c
-	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(CURDIR)/target/debug|' -e 's|@VERSION@|0|' scripts/quorate.pc.in \
-		>target/faults/quorate.pc
-	@# Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
-	cd tests/faults/go && CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(FAULTS_LIBRARY)' \
-		go build -o ../../../target/faults/go .
+	cd tests/faults/go && $(WITH_DEBUG_LIBRARY) go build -o ../../../target/faults/go .
 
 faults-judge:
 	@scripts/install-deps.sh faults

@@ -75,7 +75,7 @@ COMMANDS = {
 
 
 def environment(arguments: argparse.Namespace) -> dict[str, str]:
-    found = dict(os.environ, QUORATE_LIBRARY=str(DEBUG / "libquorate.so"), LD_LIBRARY_PATH=str(ROOT / "target/faults"))
+    found = dict(os.environ, QUORATE_LIBRARY=str(DEBUG / "libquorate.so"), LD_LIBRARY_PATH=str(ROOT / "target/debug-library"))
     found["PYTHONPATH"] = str(ROOT / "bindings/python/src")
     found["QUORATE_FAULTS_TIMEOUT"] = str(arguments.timeout)
     if arguments.repeat_unknown:

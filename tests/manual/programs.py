@@ -106,7 +106,7 @@ def run(page: Page, command: list[str], folder: Path, url: str) -> bool:
         "PYTHONPATH": str(ROOT / "bindings/python/src"),
         "QUORATE_LIBRARY": str(DEBUG / "libquorate.so"),
         "QUORATE_PROGRAM": str(DEBUG / "quorate"),
-        "LD_LIBRARY_PATH": str(ROOT / "target/conformance"),
+        "LD_LIBRARY_PATH": str(ROOT / "target/debug-library"),
     }
     done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=120)
     has_passed = done.returncode == 0 and re.fullmatch(page.output, done.stdout) is not None
