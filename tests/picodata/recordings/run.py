@@ -12,6 +12,8 @@ import re
 import subprocess
 import sys
 import tempfile
+import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,7 +27,7 @@ import quorate  # noqa: E402
 import transcript  # noqa: E402
 from cluster import STANDIN, loopback  # noqa: E402
 from listeners import Listener, Player, Recorder  # noqa: E402
-from real_picodata import PASSWORD, RealPicodata, program  # noqa: E402
+from real_picodata import DEADLINE, PASSWORD, RealPicodata, program  # noqa: E402
 from transcript import STEP, Step  # noqa: E402
 
 HOST: str = loopback()
@@ -49,8 +51,13 @@ def result_of(pool: quorate.Pool, sql: str, parameters: list[object]) -> str:
     return text if 0 < len(text) <= LONGEST and "_pico_" not in sql else f"{len(shown)} rows"
 
 
-def perform(steps: list[Step], listen: Callable[[int], Listener], command: Callable[[str], None]) -> list[Step]:
-    """Make the calls of a recording. `listen` returns a server for a session with the instance of an index."""
+def perform(steps: list[Step], listen: Callable[[int], Listener], command: Callable[[str], str | None]) -> list[Step]:
+    """Make the calls of a recording.
+
+    `listen` returns a server for a session with the instance of an index. If `command` returns a text, the next call is
+    repeated until its answer has that text.
+    """
+    awaited = None
     done = [Step(step.line) for step in steps]
     sessions: dict[str, tuple[quorate.Pool, Listener]] = {}
     with contextlib.ExitStack() as pools:
@@ -63,12 +70,19 @@ def perform(steps: list[Step], listen: Callable[[int], Listener], command: Calla
                 pool.ping()
                 sessions[name] = pool, listener
             elif step.line.startswith("! "):
-                command(step.line[2:])
+                awaited = command(step.line[2:])
             elif call := STEP.fullmatch(step.line):
                 pool, listener = sessions[call["session"] or "main"]
                 is_replay = isinstance(listener, Player)
-                listener.answers = step.answers[:-1] if is_replay else []
-                result = result_of(pool, call["sql"], json.loads(f"[{call['parameters'] or ''}]"))
+                end = time.monotonic() + DEADLINE
+                while True:
+                    listener.answers = step.answers[:-1] if is_replay else []
+                    result = result_of(pool, call["sql"], json.loads(f"[{call['parameters'] or ''}]"))
+                    if not awaited or awaited in "".join(listener.answers):
+                        break
+                    if time.monotonic() > end:
+                        raise TimeoutError(f"no answer to {step.line} has had {awaited!r}")
+                awaited = None
                 # A replay has what the driver has asked for.
                 new.answers = step.answers[: len(step.answers) - 1 - len(listener.answers)] if is_replay else listener.answers
                 new.answers.append(f"= {result}")
@@ -141,6 +155,16 @@ def check(paths: list[Path]) -> int:
     return failures
 
 
+def switch_masters(cluster: RealPicodata, has_ended: threading.Event) -> None:
+    """Make one replica after the other the master of its replicaset."""
+    for index in itertools.cycle(range(cluster.count)):
+        cluster.make_master(index)
+        while index not in cluster.masters() and not has_ended.wait(0.1):
+            pass
+        if has_ended.wait(0.5):
+            return
+
+
 def record(path: Path, folder: Path, port: int) -> int:
     """Make the calls of a recording on a new cluster, and write them with their answers into `folder`."""
     steps = transcript.read(path)
@@ -148,18 +172,29 @@ def record(path: Path, folder: Path, port: int) -> int:
         cluster = RealPicodata(Path(directory), HOST, transcript.setting(steps, "cluster") or "1")
         cluster.first_port, cluster.buckets = port, 3000
 
-        def command(line: str) -> None:
+        has_ended = threading.Event()
+        switches = threading.Thread(target=switch_masters, args=(cluster, has_ended))
+
+        def command(line: str) -> str | None:
             word, _, rest = line.partition(" ")
+            if word == "switch":
+                if not switches.is_alive():
+                    switches.start()
+                return rest.removeprefix("until ")
             if word == "until":
                 cluster.wait_for(rest, lambda: cluster.ask(cluster.alive()[0], rest) or None)
             else:
                 getattr(cluster, word)(int(rest))
+            return None
 
         try:
             cluster.start()
             rows = cluster.rows('SELECT "uuid", replicaset_uuid, raft_id FROM _pico_instance ORDER BY raft_id')
             found = perform(steps, lambda index: Recorder(HOST, cluster.address(index)), command)
         finally:
+            has_ended.set()
+            if switches.is_alive():
+                switches.join()
             cluster.end()
     # What differs from run to run, or belongs to the machine.
     uuids = dict.fromkeys([row[0] for row in rows] + [row[1] for row in rows])
