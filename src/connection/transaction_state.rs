@@ -25,6 +25,9 @@ use crate::value::params::ParamsRef;
 /// `OP_AutoCommit`). A commit that is refused for another reason has another code.
 pub(super) const AUTOCOMMIT_ERROR: i32 = 1;
 
+/// SQLITE_BUSY, which is the lowest byte of its extended codes too.
+const BUSY_ERROR: i32 = 5;
+
 /// The text that is added to an error whose transaction was not applied.
 const NOTHING_APPLIED: &str = "nothing of the transaction was applied";
 
@@ -247,11 +250,12 @@ impl RecoveringSession {
 
     /// Reports whether SQLite may have rolled back the transaction because of an error. A statement that was refused
     /// because the node does not lead was never started: the transaction is unchanged, or was lost with the database
-    /// of the connection.
+    /// of the connection. A lock ends no transaction either (`sqlite3VdbeHalt` in vdbeaux.c).
     fn may_have_rolled_back(&self, error: &Error) -> bool {
-        let not_begun =
-            error.kind() == ErrorKind::NotLeader && error.outcome() == Outcome::Rejected;
-        error.code().is_some() && !not_begun && self.pool.config.dialect() == Dialect::Sqlite
+        let is_harmless = error.outcome() == Outcome::Rejected
+            && (error.kind() == ErrorKind::NotLeader
+                || error.code().is_some_and(|code| code & 0xff == BUSY_ERROR));
+        error.code().is_some() && !is_harmless && self.pool.config.dialect() == Dialect::Sqlite
     }
 
     /// Records that a statement of a batch was applied, or may have been: at once, if an earlier one has ended the

@@ -707,3 +707,38 @@ fn an_error_names_its_row_among_many() {
     drop(connection);
     assert_eq!(count(&db), 0);
 }
+
+#[test]
+fn a_lock_leaves_no_doubt_about_the_statements_behind_it() {
+    /// The answer "database is locked": a header, a code, and the text in whole words.
+    const LOCKED: u64 = 8 + 8 + 24;
+    let db = database();
+    let proxy = Proxy::start(db.address());
+    let mut config = db.config().clone();
+    let through = proxy.address().to_owned();
+    config.set_dial(move |_, _| Ok(TcpStream::connect(&through)?.into()));
+    let pool = Pool::with_config(config).unwrap();
+    let mut batch = Batch::new();
+    for id in 1..=2 {
+        batch
+            .queue("INSERT OR REPLACE INTO t VALUES (?, 0)", [id])
+            .unwrap();
+    }
+    let mut connection = pool.acquire().unwrap();
+    connection.send_batch(&batch).unwrap().close().unwrap();
+    let mut transaction = connection.begin(TransactionMode::Deferred).unwrap();
+    transaction
+        .query_row::<i64>("SELECT count(*) FROM t", ())
+        .unwrap();
+    let _holder = db.begin(TransactionMode::Immediate).unwrap();
+    proxy.cut_after(LOCKED);
+    let mut results = transaction.send_batch(&batch).unwrap();
+    let [first, second] = [(); 2].map(|()| results.exec().unwrap_err());
+    assert_error(&first, ErrorKind::Busy, Outcome::Rejected, "locked");
+    assert_error(
+        &second,
+        ErrorKind::Disconnected,
+        Outcome::NotSent,
+        "nothing of the transaction was applied",
+    );
+}
