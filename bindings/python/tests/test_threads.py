@@ -1,105 +1,25 @@
-"""Threads: their speed, and the objects that they may share."""
+"""Threads: that they wait at the same time, and the objects that they may share."""
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import threading
 import time
-from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
 
-from clusters import ROOT, Cluster, wait_for
+from clusters import wait_for
 
 
-@pytest.fixture
-def slow() -> Iterator[str]:
-    """The connection string of a single node, and the address of a proxy through which it takes 5 ms to reply.
-
-    The proxy is a process of its own, since its threads would take time from this interpreter.
-    """
-    cluster = Cluster("dqlite", 1)
-    address = cluster.tell("address 0")
-    program = (
-        "import sys; sys.path.insert(0, sys.argv[1]); from delay import Delay;"
-        "proxy = Delay(sys.argv[2], 0.005); print(proxy.address, flush=True); sys.stdin.read()"
-    )
-    here = ROOT / "bindings/python/tests"
-    proxy = subprocess.Popen(
-        [sys.executable, "-c", program, str(here), address], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-    )
-    assert proxy.stdin is not None and proxy.stdout is not None
-    place = proxy.stdout.readline().strip()
-    # The node reports its own address as the leader's, so only a dial function leads connections to the proxy.
-    yield f"{cluster.url} {place}"
-    proxy.stdin.close()
-    proxy.wait(10)
-    cluster.end()
-
-
-def rate(pool: quorate.Pool, threads: int, seconds: float = 1.0) -> float:
-    """Return the number of SELECTs that the threads run in a second."""
-    counts = [0] * threads
-    end = time.monotonic() + seconds
-
-    def work(index: int) -> None:
-        with pool.connection(autocommit=True) as connection:
-            while time.monotonic() < end:
-                connection.execute("SELECT ?", (index,)).fetchone()
-                counts[index] += 1
-
-    workers = [threading.Thread(target=work, args=(index,)) for index in range(threads)]
-    for worker in workers:
-        worker.start()
-    for worker in workers:
-        worker.join()
-    return sum(counts) / seconds
-
-
-def test_ten_threads_are_at_least_three_times_as_fast_as_one(slow: str) -> None:
-    url, place = slow.split()
-    with quorate.Pool(url, dial=to(place)) as pool:
-        rate(pool, 10, 0.2)
-        one, ten = rate(pool, 1), rate(pool, 10)
-    print(f"one thread: {one:.0f} SELECTs a second, ten: {ten:.0f} ({ten / one:.1f} times)")
-    assert one < 200, "the server answers sooner than in 5 ms"
-    assert ten >= 3 * one
-
-
-def test_a_busy_thread_runs_while_ten_wait(slow: str) -> None:
-    url, place = slow.split()
-    stop = threading.Event()
-    counted = [0]
-
-    def count() -> None:
-        while not stop.is_set():
-            counted[0] += 1
-
-    with quorate.Pool(url, dial=to(place)) as pool:
-        busy = threading.Thread(target=count)
-        busy.start()
-        time.sleep(0.5)
-        alone = counted[0]
-        counted[0] = 0
-        rate(pool, 10, 0.5)
-        stop.set()
-        busy.join()
-    print(f"the busy thread: {alone} steps alone, {counted[0]} beside ten that wait")
-    assert counted[0] > alone / 10
-
-
-def to(place: str) -> quorate.DialFunction:
-    """Return a function that dials `place` instead of the requested address."""
-    import socket
-
-    host, _, port = place.rpartition(":")
-
-    def dial(address: str, timeout: float | None) -> socket.socket:
-        return socket.create_connection((host, int(port)), timeout)
-
-    return dial
+def test_ten_threads_wait_for_the_server_at_once_while_another_runs(picodata: str) -> None:
+    waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 7410 AND NOT granted"
+    with quorate.Pool(picodata, pool_max_conns=11) as pool, ThreadPoolExecutor(10) as threads:
+        with pool.connection() as holder:
+            holder.execute("SELECT pg_advisory_xact_lock(7410)")
+            calls = [threads.submit(pool.query_row, "SELECT ?::int FROM pg_advisory_xact_lock(7410)", (n,)) for n in range(10)]
+            wait_for(lambda: holder.execute(waiting).fetchone() == (10,))
+        assert [call.result() for call in calls] == list(zip(range(10)))
 
 
 def test_threads_wait_for_their_turn_on_a_connection(picodata: str) -> None:
