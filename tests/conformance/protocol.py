@@ -100,11 +100,12 @@ class Runner:
         self.command = COMMANDS[language]
         # No setting of the user's may reach a connection string.
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+        libraries = [str(ROOT / "target/debug-library"), os.getenv("LD_LIBRARY_PATH")]
         self.environment = {
             "QUORATE_LIBRARY": str(ROOT / "target/debug/libquorate.so"),
             **inherited,
             "PYTHONPATH": os.environ.get("QUORATE_PYTHON_PACKAGE", str(ROOT / "bindings/python/src")),
-            "LD_LIBRARY_PATH": os.pathsep.join(filter(None, [str(ROOT / "target/debug-library"), os.getenv("LD_LIBRARY_PATH")])),
+            "LD_LIBRARY_PATH": os.pathsep.join(filter(None, libraries)),
             "HOME": str(home),
             "TZ": "UTC",
         }
