@@ -13,7 +13,7 @@
 #
 # `make test-builds` has all that compiles it once more: optimised and packed, for clippy, and with other compilers.
 #
-#     test-programs, engine -+- build, ffi-threads - ffi-test, package-test
+#     test-programs, engine -+- build - ffi-threads - ffi-test, package-test
 #                            +- lint - conformance-lint - check-toolchains
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
@@ -39,7 +39,7 @@ test test-builds: install-deps
 		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
 		echo "make $@: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/rust-test stage/old-engine-quick stage/go-check stage/build stage/lint stage/ffi-threads: stage/test-programs stage/engine
+stage/rust-test stage/old-engine-quick stage/go-check stage/build stage/lint: stage/test-programs stage/engine
 stage/picodata-recordings: stage/old-engine-quick
 stage/conformance: stage/picodata-recordings
 stage/manual-test: stage/conformance
@@ -48,7 +48,8 @@ stage/faults-quick: stage/portable-quick
 stage/equivalence-quick: stage/faults-quick
 stage/python-test: stage/equivalence-quick
 stage/go-test: stage/rust-test stage/go-check
-stage/ffi-test stage/package-test: stage/build stage/ffi-threads
+stage/ffi-threads: stage/build
+stage/ffi-test stage/package-test: stage/ffi-threads
 stage/conformance-lint: stage/lint
 stage/check-toolchains: stage/conformance-lint
 
