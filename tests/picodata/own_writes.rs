@@ -1,9 +1,10 @@
 //! A pool finds what it has written to a global table, also on an instance that is behind.
 
-use crate::common::picodata::{PicodataCluster, Release};
+use crate::common::picodata::{Fault, PicodataCluster, Release};
 use quorate::{Batch, Connection, Pool};
 
 const COUNT: &str = "SELECT count(*) FROM setting";
+const BARRIER: &str = "SET quorate_catch_up";
 
 /// Returns a cluster of two instances, a pool, and a connection of it to each.
 fn start(release: Release, options: &str) -> (PicodataCluster, Pool, [Connection; 2]) {
@@ -35,11 +36,16 @@ fn batch(sql: &str) -> Batch {
     batch
 }
 
+/// Returns how often an instance has run the texts that contain `part`.
+fn runs(cluster: &PicodataCluster, index: usize, part: &str) -> usize {
+    let runs = cluster.counters(index).runs.into_iter();
+    let own = runs.filter(|(text, _)| text.contains(part));
+    own.map(|(_, runs)| runs).sum()
+}
+
 /// Returns how often an instance was asked for its index, or got a barrier.
 fn questions(cluster: &PicodataCluster, index: usize) -> usize {
-    let runs = cluster.counters(index).runs.into_iter();
-    let own = runs.filter(|(text, _)| text.contains("appliedIndex") || text.starts_with("SET"));
-    own.map(|(_, runs)| runs).sum()
+    runs(cluster, index, "appliedIndex") + runs(cluster, index, BARRIER)
 }
 
 #[test]
@@ -153,4 +159,31 @@ fn a_read_leaves_an_instance_that_stays_behind() {
     while questions(&cluster, 1) == 0 {
         assert_eq!(pool.query_row::<(i64,)>(COUNT, ()).unwrap(), (1,));
     }
+}
+
+/// The driver does less for a server that tells no index, so one error must not be taken for that.
+#[test]
+fn an_instance_that_has_failed_to_tell_its_index_is_asked_again() {
+    for failing in [0, 1] {
+        let (cluster, _pool, [mut writer, mut reader]) = start(Release::V26_2, "");
+        let error = "sbroad: box error: Timeout exceeded".to_owned();
+        cluster.inject(failing, "appliedIndex", Fault::Refuse("XX000", error), 1);
+        for id in 1..=3 {
+            cluster.lag(1, 3);
+            writer
+                .exec("INSERT INTO setting VALUES ($1)", [id])
+                .unwrap();
+            assert_eq!(count(&mut reader, COUNT), id);
+        }
+        assert_eq!(runs(&cluster, 1, BARRIER), 1, "{failing}");
+    }
+}
+
+#[test]
+fn an_old_instance_is_asked_for_its_index_once() {
+    let (cluster, _pool, [mut writer, _]) = start(Release::V26, "");
+    writer.exec("INSERT INTO setting VALUES (1)", ()).unwrap();
+    let before = cluster.counters(0).statements;
+    writer.exec("INSERT INTO setting VALUES (2)", ()).unwrap();
+    assert_eq!(cluster.counters(0).statements, before + 1);
 }

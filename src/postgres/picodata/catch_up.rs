@@ -13,6 +13,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::postgres::error::Failure;
 use crate::postgres::kind::Kind;
+use crate::postgres::picodata::outcome::is_not_planned;
 use crate::postgres::picodata::own_writes::{GlobalWrite, Masters, Unplaced, Writes};
 use crate::postgres::response::Progress;
 use crate::postgres::session::PostgresSession;
@@ -97,24 +98,29 @@ impl PostgresSession {
         let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
         while !self.applied.includes(writes) {
             self.drain(call)?;
-            if writes.unplaced != Unplaced::None || self.applied.is_old {
-                let number = self.options.own_writes.count();
-                self.run_internal(BARRIER, call)?;
-                self.applied.number = number;
-                if let Some(index) = self.read_index(call)? {
-                    (self.options.own_writes).place(index, |writes| writes.number <= number);
-                }
-            } else if self
-                .read_index(call)?
-                .is_some_and(|index| index < writes.index)
-            {
-                if patience.has_passed() {
-                    return Ok(false);
-                }
-                backoff.pause(call)?;
+            let index = match writes.unplaced {
+                Unplaced::None => self.read_index(call)?,
+                _ => None,
+            };
+            match index {
+                None => self.take_barrier(call)?,
+                Some(index) if index >= writes.index => {}
+                Some(_) if patience.has_passed() => return Ok(false),
+                Some(_) => backoff.pause(call)?,
             }
         }
         Ok(true)
+    }
+
+    /// Waits until the instance has applied all writes that were acknowledged so far.
+    fn take_barrier(&mut self, call: &Call<'_>) -> Result<()> {
+        let number = self.options.own_writes.count();
+        self.run_internal(BARRIER, call)?;
+        self.applied.number = number;
+        if let Some(index) = self.read_index(call)? {
+            (self.options.own_writes).place(index, |writes| writes.number <= number);
+        }
+        Ok(())
     }
 
     /// Records a statement that has succeeded with this count in its tag. The index is read unless more results follow.
@@ -170,6 +176,8 @@ impl PostgresSession {
             Err(failure) if !failure.is_answer() => {
                 return Err(failure.error.with_outcome(Outcome::NotSent));
             }
+            // The next question may succeed.
+            Err(failure) if !is_not_planned(&failure.error) => return Ok(None),
             read => read.ok().flatten(),
         };
         self.applied.is_old = index.is_none();

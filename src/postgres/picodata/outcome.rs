@@ -344,6 +344,12 @@ pub(crate) fn is_change_of_master(error: &Error) -> bool {
         && text_proves(told, Reach::OneRow)
 }
 
+/// Reports whether the server has failed to read or plan a text. PostgreSQL has the class 42 for that.
+pub(super) fn is_not_planned(error: &Error) -> bool {
+    let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
+    error.sqlstate().is_some_and(|code| code.starts_with("42")) || begins(&told.text, NOT_PLANNED)
+}
+
 /// Reports whether a statement has exceeded the server's limit for its rows or its steps.
 pub(crate) fn is_over_limit(error: &Error) -> bool {
     let mut limits = [TOO_MANY_ROWS, TOO_MANY_STEPS].into_iter();
