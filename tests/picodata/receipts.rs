@@ -99,6 +99,17 @@ fn batches_and_many_rows_are_settled_one_by_one() {
 }
 
 #[test]
+fn a_wrong_parameter_keeps_the_whole_batch_from_being_sent() {
+    let (_cluster, pool) = start();
+    let mut batch = Batch::new();
+    batch.queue(ADD, [1]).unwrap();
+    batch.queue(ADD, [1, 2]).unwrap();
+    let sent = pool.send_batch(&batch).and_then(|results| results.close());
+    assert_eq!(sent.unwrap_err().outcome(), Outcome::NotSent);
+    assert_eq!(counter(&pool), 0);
+}
+
+#[test]
 fn results_and_errors_are_those_of_the_write_alone() {
     let (cluster, pool) = start();
     let before = blocks(&cluster);
