@@ -48,7 +48,6 @@ use crate::dqlite::session::consistency::ReadProof;
 use crate::dqlite::session::effects::SchemaChanges;
 use crate::dqlite::session::guard::Guards;
 use crate::dqlite::session::kind::{Hazard, Kind};
-use crate::dqlite::session::operands::adapted_items;
 use crate::dqlite::session::pending::{Ahead, Steps};
 use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
@@ -389,17 +388,11 @@ impl Session for DqliteSession {
         self.proof.obtain(self.transaction.is_open(), call)?;
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
-        let items = self.native_items(items)?;
-        let items = self.answered_items(&items);
-        let items = adapted_items(&items, &self.texts)?;
-        self.begin_batch(&items, call)
+        self.with_adapted(items, |session, items| session.begin_batch(items, call))
     }
 
     fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        let items = self.native_items(items)?;
-        let items = self.answered_items(&items);
-        let items = adapted_items(&items, &self.texts)?;
-        self.find_fault(&items, call)
+        self.with_adapted(items, |session, items| session.find_fault(items, call))
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {

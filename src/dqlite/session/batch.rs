@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::adapted_items;
 use crate::dqlite::session::pending::Step;
 use crate::dqlite::session::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Statement, one_statement};
@@ -20,6 +21,18 @@ use crate::sql::Effect;
 use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
 
 impl DqliteSession {
+    /// Calls `then` with the statements in the form in which the node gets them.
+    pub(super) fn with_adapted(
+        &mut self,
+        items: &[BatchItem],
+        then: impl FnOnce(&mut Self, &[BatchItem]) -> Result<()>,
+    ) -> Result<()> {
+        let items = self.native_items(items)?;
+        let items = self.answered_items(&items);
+        let items = adapted_items(&items, &self.texts)?;
+        then(self, &items)
+    }
+
     /// Sends all statements of a batch at once. Those that are not prepared yet are prepared in a round trip before.
     pub(super) fn begin_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         let kinds = self.prepare_and_check(items, call)?;
