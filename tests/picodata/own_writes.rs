@@ -1,7 +1,7 @@
 //! A pool finds what it has written to a global table, also on an instance that is behind.
 
 use crate::common::picodata::{Fault, PicodataCluster, Release};
-use quorate::{Batch, Connection, Pool};
+use quorate::{Batch, Connection, Outcome, Pool};
 
 const COUNT: &str = "SELECT count(*) FROM setting";
 const BARRIER: &str = "SET quorate_catch_up";
@@ -186,4 +186,61 @@ fn an_old_instance_is_asked_for_its_index_once() {
     let before = cluster.counters(0).statements;
     writer.exec("INSERT INTO setting VALUES (2)", ()).unwrap();
     assert_eq!(cluster.counters(0).statements, before + 1);
+}
+
+#[test]
+fn a_read_sees_a_write_that_was_applied_although_its_outcome_is_unknown() {
+    const INSERT: &str = "INSERT INTO setting VALUES (1)";
+    let writes: [fn(&mut Connection) -> quorate::Result<()>; 3] = [
+        |on| on.exec(INSERT, ()).map(drop),
+        |on| on.query(INSERT, ())?.close(),
+        |on| on.send_batch(&batch(INSERT))?.close(),
+    ];
+    let unclear = Fault::RunAndRefuse("XX000", "sbroad: box error: Timeout exceeded".to_owned());
+    for release in [Release::V26, Release::V26_2] {
+        for write in writes {
+            for fault in [Fault::RunAndClose, unclear.clone()] {
+                let (cluster, _pool, [mut writer, mut reader]) = start(release, "");
+                cluster.lag(1, 3);
+                cluster.inject(0, INSERT, fault.clone(), 1);
+                assert_eq!(write(&mut writer).unwrap_err().outcome(), Outcome::Unknown);
+                for _ in 0..2 {
+                    assert_eq!(count(&mut reader, COUNT), 1, "{release:?} {fault:?}");
+                }
+                assert_eq!(runs(&cluster, 1, BARRIER), 1);
+            }
+        }
+    }
+}
+
+/// The loss of raft's leader is a common cause of such an outcome, and queries need no leader.
+#[test]
+fn a_write_with_an_unknown_outcome_keeps_no_read_from_running() {
+    let refused = Fault::Refuse("XX000", "failed to connect to address".to_owned());
+    for (release, fault) in [(Release::V26, refused), (Release::V26_2, Fault::Stall)] {
+        let (cluster, pool, [mut writer, reader]) = start(release, "timeout=20s");
+        cluster.inject(0, "INSERT", Fault::Close, 1);
+        let error = writer.exec("INSERT INTO setting VALUES (1)", ());
+        assert_eq!(error.unwrap_err().outcome(), Outcome::Unknown);
+        drop((writer, reader));
+        for index in [0, 1] {
+            cluster.inject(index, BARRIER, fault.clone(), usize::MAX);
+        }
+        for _ in 0..4 {
+            assert_eq!(pool.query_row::<(i64,)>(COUNT, ()).unwrap(), (0,));
+        }
+        assert_eq!(runs(&cluster, 0, BARRIER) + runs(&cluster, 1, BARRIER), 1);
+    }
+}
+
+#[test]
+fn a_join_waits_for_the_masters_after_an_unknown_outcome() {
+    let (cluster, _pool, [_held, mut own]) = start(Release::V26_2, "");
+    own.exec("INSERT INTO item VALUES (1)", ()).unwrap();
+    cluster.lag(0, 3);
+    let unclear = Fault::RunAndRefuse("XX000", "sbroad: box error: Timeout exceeded".to_owned());
+    cluster.inject(1, "INSERT", unclear, 1);
+    own.exec("INSERT INTO setting VALUES (1)", ()).unwrap_err();
+    let join = "SELECT count(*) FROM item JOIN setting ON item.id = setting.id";
+    assert_eq!(count(&mut own, join), 1);
 }

@@ -3,6 +3,9 @@
 //! From 26.2 on, an instance tells the index that it has applied, without asking any other. If the index of a write is not
 //! known, SET serves as a barrier: the instance gets the leader's index and waits for it, before it finds that there is
 //! nothing to do (`reenterable_schema_change_request` in `sql.rs`). That needs a leader, and leaves a line in the server's log.
+//!
+//! A write with an unknown outcome gets a barrier too, so that a reader finds it if raft has committed it. But queries need no
+//! leader, and its loss is a common cause of that outcome. So if that barrier fails, the pool waits for the write no longer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +37,7 @@ impl PostgresSession {
         self.options.own_writes.count() > 0
             && self.to_be_seen(sql).is_some_and(|(writes, on_masters)| {
                 !self.applied.includes(writes)
+                    || self.applied.number < writes.in_doubt
                     || on_masters && self.masters_without(writes).is_some()
             })
     }
@@ -42,7 +46,7 @@ impl PostgresSession {
     fn to_be_seen(&self, sql: &Text<'_>) -> Option<(Writes, bool)> {
         let is_call = is_call(sql);
         let writes = (self.options.own_writes).seen_by((!is_call).then_some(sql.as_str()));
-        if writes.number == 0 || sql.is_own() {
+        if writes == Writes::default() || sql.is_own() {
             return None;
         }
         let on_masters = is_call || may_name_several_tables(sql);
@@ -64,11 +68,13 @@ impl PostgresSession {
     /// [`ErrorKind::Connect`] if the instance stays behind. The session is given up then, so that the call goes on elsewhere.
     #[cold]
     pub(crate) fn await_own_writes(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<()> {
-        let Some((writes, on_masters)) = self.to_be_seen(sql) else {
-            return Ok(());
-        };
         let half = call.deadline.remaining().map_or(PATIENCE, |left| left / 2);
-        if !self.catch_up(writes, Deadline::after(half.min(PATIENCE)), call)? {
+        let patience = Deadline::after(half.min(PATIENCE));
+        if (self.to_be_seen(sql)).is_some_and(|(writes, _)| self.applied.number < writes.in_doubt) {
+            self.try_barrier(patience, call)?;
+        }
+        let (writes, on_masters) = self.to_be_seen(sql).unwrap_or_default();
+        if self.channel.is_broken || !self.catch_up(writes, patience, call)? {
             self.give_up();
             return Err(Error::new(
                 ErrorKind::Connect,
@@ -119,8 +125,30 @@ impl PostgresSession {
         self.applied.number = number;
         if let Some(index) = self.read_index(call)? {
             (self.options.own_writes).place(index, |writes| writes.number <= number);
+            self.options.own_writes.end_doubts(number, Some(index));
         }
         Ok(())
+    }
+
+    /// Takes the barrier for writes whose outcome is unknown. If `patience` ends first, the session is given up.
+    fn try_barrier(&mut self, patience: Deadline, call: &Call<'_>) -> Result<()> {
+        let number = self.options.own_writes.count();
+        self.drain(call)?;
+        if let Err(error) = self.take_barrier(&call.at_most(patience)) {
+            call.check()?;
+            (self.options.logger).debug(format_args!(
+                "waiting for a write to a global table whose outcome is unknown: {error}"
+            ));
+            self.options.own_writes.end_doubts(number, None);
+        }
+        Ok(())
+    }
+
+    /// Records a statement that has failed.
+    pub(crate) fn note_failure(&self, sql: &str, kind: &Kind, error: &Error) {
+        if kind.global_write != GlobalWrite::No && error.outcome() == Outcome::Unknown {
+            (self.options.own_writes).add_in_doubt(&written_table(sql).unwrap_or_default());
+        }
     }
 
     /// Records a statement that has succeeded with this count in its tag. The index is read unless more results follow.

@@ -52,6 +52,8 @@ pub(crate) struct Writes {
     /// An index of raft's log that none exceeds, but for those that are `unplaced`.
     pub(super) index: u64,
     pub(super) unplaced: Unplaced,
+    /// The number of the last write whose outcome is unknown, or 0. The other fields do not include it.
+    pub(super) in_doubt: u64,
 }
 
 /// The sessions that have written, and have not read the index of their instance since.
@@ -74,6 +76,7 @@ impl Writes {
                 (one, other) if one == other => one,
                 _ => Unplaced::Several,
             },
+            in_doubt: self.in_doubt.max(other.in_doubt),
         }
     }
 }
@@ -124,16 +127,44 @@ impl OwnWrites {
 
     /// Records a write of the session `writer`, which is 0 before its first one. `index` is that of its instance afterwards.
     pub(super) fn add(&self, table: &str, index: Option<u64>, writer: &mut u64) {
+        self.record(table, |number| {
+            if *writer == 0 {
+                *writer = number;
+            }
+            Writes {
+                number,
+                index: index.unwrap_or(0),
+                unplaced: index.map_or(Unplaced::Of(*writer), |_| Unplaced::None),
+                in_doubt: 0,
+            }
+        });
+    }
+
+    /// Records a write whose outcome is unknown.
+    pub(super) fn add_in_doubt(&self, table: &str) {
+        self.record(table, |number| Writes {
+            in_doubt: number,
+            ..Writes::default()
+        });
+    }
+
+    /// Ends the doubt about the writes up to `number`. With the index of a later barrier, they count as acknowledged.
+    pub(super) fn end_doubts(&self, number: u64, index: Option<u64>) {
+        for (_, writes) in self.tables.write().iter_mut() {
+            if (1..=number).contains(&writes.in_doubt) {
+                let number = std::mem::take(&mut writes.in_doubt);
+                if let Some(index) = index {
+                    writes.number = writes.number.max(number);
+                    writes.index = writes.index.max(index);
+                }
+            }
+        }
+    }
+
+    fn record(&self, table: &str, numbered: impl FnOnce(u64) -> Writes) {
         let mut tables = self.tables.write();
         let number = self.count.fetch_add(1, Ordering::AcqRel) + 1;
-        if *writer == 0 {
-            *writer = number;
-        }
-        let new = Writes {
-            number,
-            index: index.unwrap_or(0),
-            unplaced: index.map_or(Unplaced::Of(*writer), |_| Unplaced::None),
-        };
+        let new = numbered(number);
         let find = |table| tables.iter().position(|(name, _)| name == table);
         let table = match tables.len() < TABLES || find(table).is_some() {
             true => table,

@@ -359,7 +359,13 @@ impl PostgresSession {
         passed_over.map_err(|failure| self.step_failed(failure, &statement, &response))?;
         // Responses that arrived before the connection broke can still be read.
         let first = response.next(&mut self.channel, call);
-        let first = first.map_err(|failure| self.step_failed(failure, &statement, &response))?;
+        let first = first.map_err(|failure| self.step_failed(failure, &statement, &response));
+        if let Err(error) = &first
+            && self.is_picodata()
+        {
+            self.note_failure(&statement.sql, &self.told_kind(&statement), error);
+        }
+        let first = first?;
         self.batch.note_answered(&statement);
         let count = match first {
             Progress::End(count) => Some(count),
@@ -367,11 +373,7 @@ impl PostgresSession {
         };
         let result = self.completed(&kind, &response, count.unwrap_or(0))?;
         if let Some(count) = count.filter(|_| self.is_picodata()) {
-            let mut told = statement.prepared.as_ref().map_or(kind, |known| known.kind);
-            if statement.prepared.is_none() {
-                told.learn(&statement.sql, &self.channel.unasked.tables);
-            }
-            self.note_success(&statement.sql, &told, count, call);
+            self.note_success(&statement.sql, &self.told_kind(&statement), count, call);
         }
         let columns = std::mem::take(&mut response.columns);
         let shape = match &statement.prepared {
@@ -407,6 +409,16 @@ impl PostgresSession {
             true => Ok(BatchStep::Rows),
             false => Ok(BatchStep::Done(result)),
         }
+    }
+
+    /// Returns the kind of the statement whose response is being read, with what the server has told of its tables.
+    fn told_kind(&self, statement: &BatchStatement) -> Kind {
+        if let Some(known) = &statement.prepared {
+            return known.kind;
+        }
+        let mut kind = statement.kind;
+        kind.learn(&statement.sql, &self.channel.unasked.tables);
+        kind
     }
 
     #[cold]

@@ -185,6 +185,9 @@ impl PostgresSession {
 
     /// Returns the error of a statement that was to run.
     pub(crate) fn error_of(&self, sql: &str, prepared: &Prepared, failure: Failure) -> Error {
+        if self.is_picodata() {
+            self.note_failure(sql, &prepared.kind, &failure.error);
+        }
         let style = prepared.style(self.options.placeholders);
         placed(failure.error, sql, (style, self.dialect))
     }
@@ -250,13 +253,15 @@ impl PostgresSession {
         self.note_sent(&kind);
         let response = self.send_text(sql).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
-        match self.finish(&mut response, call) {
-            Ok(count) => {
-                if self.is_picodata() {
-                    self.note_success(sql, &kind, count, call);
-                }
-                self.completed(&kind, &response, count)
+        let finished = self.finish(&mut response, call);
+        if self.is_picodata() {
+            match &finished {
+                Ok(count) => self.note_success(sql, &kind, *count, call),
+                Err(failure) => self.note_failure(sql, &kind, &failure.error),
             }
+        }
+        match finished {
+            Ok(count) => self.completed(&kind, &response, count),
             Err(Failure { error, .. }) if kind.facts.has_several() && response.has_kept() => {
                 Err(error.context(
                     "one of several statements failed, and those before it may have been applied",
