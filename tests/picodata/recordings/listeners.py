@@ -12,6 +12,8 @@ from transcript import encoded, shown
 
 Message = tuple[bytes, bytes]
 READY = message(b"Z", b"I")
+# The line of a request that the driver has given up before the server answered.
+NO_ANSWER = "no answer"
 
 
 class Listener:
@@ -60,6 +62,11 @@ class Recorder(Listener):
             request = [(b"", startup)]
             while True:
                 server.sendall(b"".join(message(*one) for one in request))
+                answers, place = self.answers, len(self.answers)
+                answers.append(NO_ANSWER)
+                if not responses.peek() or self.answers is not answers:
+                    return
+                del answers[place]
                 response = self.read_response([tag for tag, _ in request], responses)
                 # The index of raft's log differs from run to run.
                 if b"appliedIndex" in request[0][1] and self.answers[-1] == "tag SELECT 1":
@@ -88,7 +95,12 @@ class Player(Listener):
         client.sendall(message(b"R", bytes(4)) + message(b"S", b"client_encoding\0UTF8\0") + READY)
         while True:
             response = b""
-            for one in self.read_request(requests):
+            request = self.read_request(requests)
+            if self.answers[:1] == [NO_ANSWER]:
+                del self.answers[0]
+                requests.read()
+                return
+            for one in request:
                 messages = self.answer(one)
                 response += b"".join(messages)
                 if any(sent.startswith(b"E") for sent in messages):
