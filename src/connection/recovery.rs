@@ -242,7 +242,11 @@ impl RecoveringSession {
             retries.refused_by.push(endpoint);
             return self.move_to_another_master(error, call, &retries.refused_by);
         }
-        if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected && !gone {
+        if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected {
+            if gone {
+                // The next session may be with another endpoint.
+                retries.writer = None;
+            }
             let timeout = busy_timeout.unwrap_or_else(|| self.pool.config.busy_timeout());
             let waited = retries.wait_for_lock(timeout, call);
             return waited.map_err(|_| error);

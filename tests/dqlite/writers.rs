@@ -1,12 +1,14 @@
 //! Threads of one pool that want the write lock at the same time.
 
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use quorate::{ErrorKind, Outcome, Result, TransactionMode};
+use quorate::{ErrorKind, Outcome, Pool, Result, TransactionMode};
 
 use crate::common::database::TestDatabase;
+use crate::common::proxy::Proxy;
 use crate::common::wait_for;
 
 const INSERT: &str = "INSERT INTO t VALUES (1)";
@@ -91,4 +93,60 @@ fn each_writer_that_gives_up_has_the_error_of_the_server() {
     drop(holder);
     db.exec(INSERT, ()).unwrap();
     assert_eq!(db.query_row::<i64>("SELECT sum(n) FROM t", ()).unwrap(), 1);
+}
+
+/// Has `write` meet a lock, and ends its connection after each word of the first answers in turn. The lock is released
+/// then, long before `busy_timeout`.
+fn with_each_cut_of_the_refusal(options: &str, write: impl Fn(&Pool) -> Result<()> + Sync) {
+    /// More than the answers to a write that is refused and rolled back.
+    const ANSWERS: u64 = 160;
+    let db = database("");
+    if !db.is_new() {
+        // A write has no savepoint there, so nothing is sent between a refusal and the next attempt.
+        return;
+    }
+    let proxy = Proxy::start(db.address());
+    let patient = db.pool_with(&format!("busy_timeout=1m&refresh=off&{options}"));
+    let mut config = patient.config().clone();
+    let through = proxy.address().to_owned();
+    config.set_dial(move |_, _| Ok(TcpStream::connect(&through)?.into()));
+    let pool = Pool::with_config(config).unwrap();
+    let rows = || db.query_row::<i64>("SELECT count(*) FROM t", ()).unwrap();
+    let mut applied = 0;
+    for bytes in (8..=ANSWERS).step_by(8) {
+        // So that the next answers are those to the write itself.
+        write(&pool).unwrap();
+        let before = rows();
+        let holder = db.begin(TransactionMode::Immediate).unwrap();
+        proxy.cut_after(bytes);
+        let written = thread::scope(|scope| {
+            let writer = scope.spawn(|| write(&pool));
+            wait_for("the cut", Duration::from_secs(30), || {
+                (!proxy.is_armed()).then_some(())
+            });
+            drop(holder);
+            writer.join().unwrap()
+        });
+        let case = format!("{options}, {bytes} bytes: {written:?}");
+        match written {
+            Ok(()) => {
+                applied += 1;
+                assert_eq!(rows(), before + 1, "{case}");
+            }
+            // The refusal itself was lost.
+            Err(error) => assert_eq!(error.kind(), ErrorKind::Disconnected, "{case}"),
+        }
+    }
+    assert!(applied > 0, "{options}");
+}
+
+#[test]
+fn a_write_waits_for_the_lock_although_its_connection_ends_after_the_refusal() {
+    for options in ["", "exactly_once=on"] {
+        with_each_cut_of_the_refusal(options, |pool| pool.exec(INSERT, ()).map(drop));
+        with_each_cut_of_the_refusal(options, |pool| {
+            let returning = format!("{INSERT} RETURNING n");
+            pool.query_row::<i64>(returning, ()).map(drop)
+        });
+    }
 }

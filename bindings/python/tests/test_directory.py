@@ -147,8 +147,8 @@ WRITER = """
 
 def test_processes_share_the_node_and_take_it_over(own: str) -> None:
     make(own)
-    # The first process runs the node, and is killed while it writes. Processes do not take turns at the lock.
-    own += "?node_process=caller&busy_timeout=25s"
+    # The first process runs the node, and is killed while it writes.
+    own += "?node_process=caller"
     first = programs.start(WRITER, own, 10**6)
     assert programs.line(first) == "open"
     others = [programs.start(WRITER, own, 100) for _ in range(2)]
