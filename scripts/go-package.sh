@@ -18,7 +18,7 @@ name=quorate-go-$version
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/$name" "$2"
-tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude=test.sh --exclude=check.sh --exclude=./compat --exclude=./libraries \
+tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude='*.sh' --exclude=./compat --exclude=./libraries \
     --exclude=./internal/examples --exclude=./internal/readme --exclude=./internal/testcluster -c . | tar -x -C "$work/$name"
 cp LICENSE-* "$work/$name"
 [ ! -e "$1/licenses" ] || cp -R "$1/licenses" "$work/$name/LICENSE-ENGINE"

@@ -66,7 +66,7 @@ wheel: engine
 bench-wheel: wheel
 	python3 benches/wheels.py $(BESIDE) target/wheels/quorate-*.whl
 
-.PHONY: bindings-prefix debug-library go-check go-test go-package-test
+.PHONY: bindings-prefix debug-library go-check go-compile go-test go-package-test
 
 # The library installed as a user has it, for packages and benchmarks.
 BINDINGS_PREFIX := $(CURDIR)/target/prefix
@@ -95,7 +95,11 @@ go-check: debug-library
 	@scripts/install-deps.sh go
 	$(WITH_DEBUG_LIBRARY) sh bindings/go/check.sh
 
-go-test: go-check
+go-compile: debug-library
+	@scripts/install-deps.sh go
+	$(WITH_DEBUG_LIBRARY) sh bindings/go/compile.sh
+
+go-test: go-compile
 	$(WITH_DEBUG_LIBRARY) sh bindings/go/test.sh
 	$(MAKE) --no-print-directory libraries-quick-go
 

@@ -5,16 +5,16 @@
 #
 # `make test` runs the tests of all languages on one build of the library, the unoptimised one:
 #
-#     test-programs, engine -+- rust-test -+- go-test
-#                            +- go-check --+
+#     test-programs, engine -+- rust-test --+- go-test
+#                            +- go-compile -+
 #                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
 #                                  +----------------------------------------------------------------+
 #                                  +- portable-quick - faults-quick - equivalence-quick - python-test
 #
-# `make test-builds` has all that compiles it once more: optimised and packed, for clippy, and with other compilers.
+# `make test-builds` has all that compiles it once more: optimised and packed, for the linters, and with other compilers.
 #
 #     test-programs, engine -+- build - ffi-threads - ffi-test, package-test
-#                            +- lint - conformance-lint - check-toolchains
+#                            +- lint - go-check - conformance-lint - check-toolchains
 
 # How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
 RUST_TEST_THREADS ?= $(shell nproc)
@@ -39,7 +39,7 @@ test test-builds: install-deps
 		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
 		echo "make $@: $$(($$(date +%s) - start)) s"; exit $$status
 
-stage/rust-test stage/old-engine-quick stage/go-check stage/build stage/lint: stage/test-programs stage/engine
+stage/rust-test stage/old-engine-quick stage/go-compile stage/build stage/lint: stage/test-programs stage/engine
 stage/picodata-recordings: stage/old-engine-quick
 stage/conformance: stage/picodata-recordings
 stage/manual-test: stage/conformance
@@ -47,23 +47,24 @@ stage/portable-quick: stage/manual-test
 stage/faults-quick: stage/portable-quick
 stage/equivalence-quick: stage/faults-quick
 stage/python-test: stage/equivalence-quick
-stage/go-test: stage/rust-test stage/go-check
+stage/go-test: stage/rust-test stage/go-compile
 stage/ffi-threads: stage/build
 stage/ffi-test stage/package-test: stage/ffi-threads
-stage/conformance-lint: stage/lint
+stage/go-check: stage/lint
+stage/conformance-lint: stage/go-check
 stage/check-toolchains: stage/conformance-lint
 
 stage/test-programs stage/rust-test: HOW = shown
 stage/old-engine-quick stage/picodata-recordings stage/conformance stage/manual-test stage/portable-quick: HOW = logged
 stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test: HOW = logged
 stage/ffi-threads stage/package-test: HOW = logged
-stage/engine stage/build stage/go-check stage/lint stage/conformance-lint stage/check-toolchains: HOW = idle
+stage/engine stage/build stage/go-compile stage/lint stage/go-check stage/conformance-lint stage/check-toolchains: HOW = idle
 
 # After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
 # repeating an earlier one.
 stage/%:
 	@scripts/run-stage.sh $(HOW) $* $(if $(filter test-programs,$*),,DEBUG_BUILD=true) \
-		$(if $(filter engine,$*),,ENGINE_BUILD=true) $(if $(filter go-test,$*),--assume-old=go-check)
+		$(if $(filter engine,$*),,ENGINE_BUILD=true) $(if $(filter go-test,$*),--assume-old=go-compile)
 
 test-programs:
 	cargo test --all-features --no-run

@@ -1,0 +1,15 @@
+#!/bin/sh
+# Puts the packages of the tests into Go's cache. `make test` does that while other tests wait for servers.
+set -eu
+cd "$(dirname "$0")"
+
+compile() {
+    go list -export -deps -test "$@" >/dev/null
+}
+
+(cd libraries && compile ./bun ./crdb ./gorm ./sqlx)
+# As in test.sh.
+export GOTOOLCHAIN=go1.27.5+auto
+for module in . replace/* otelquorate compat; do
+    (cd "$module" && compile -race ./...)
+done
