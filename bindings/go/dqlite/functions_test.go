@@ -205,3 +205,51 @@ func TestADialFunctionGetsAContextThatEndsWithTheCall(t *testing.T) {
 		t.Errorf("took %v", took)
 	}
 }
+
+// unwatched is a context that ends without telling the functions that wait for it, as if their goroutines had not run yet.
+type unwatched struct {
+	context.Context
+	done chan struct{}
+}
+
+func (u unwatched) Done() <-chan struct{} { return u.done }
+
+func (u unwatched) AfterFunc(func()) func() bool { return func() bool { return true } }
+
+func (u unwatched) Err() error {
+	select {
+	case <-u.done:
+		return context.Canceled
+	default:
+		return nil
+	}
+}
+
+func TestACallEndsOnceItsDialFunctionHasSeenItCancelled(t *testing.T) {
+	cluster := testcluster.Dqlite(t)
+	type key struct{}
+	call := unwatched{context.WithValue(context.Background(), key{}, "of the call"), make(chan struct{})}
+	var dials atomic.Int32
+	d, err := dqlite.NewDriver(storeOf(t, cluster), dqlite.WithConnectionTimeout(20*time.Second),
+		dqlite.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
+			if ctx.Value(key{}) == nil || dials.Add(1) > 1 {
+				return tcp(ctx, address)
+			}
+			close(call.done)
+			return nil, call.Err()
+		}))
+	must(t, err)
+	db := openDB(t, d, "app")
+	// With the leader known and its connection taken, the call dials by itself.
+	taken, err := db.Conn(context.Background())
+	must(t, err)
+	defer taken.Close()
+	must(t, taken.PingContext(context.Background()))
+	if err := db.PingContext(call); !errors.Is(err, context.Canceled) || dials.Load() != 1 {
+		t.Errorf("%v after %d dials", err, dials.Load())
+	}
+	// The next call gets another handle than the one that was fired.
+	next, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	must(t, db.PingContext(next))
+}

@@ -149,6 +149,8 @@ type canceller struct {
 	socket atomic.Pointer[socket]
 	// hasWaited reports whether the handle was given the time of a wait; see describe.
 	hasWaited bool
+	// isFired reports whether fireIfCancelled has fired the handle, which then cannot be reused.
+	isFired atomic.Bool
 }
 
 // cancellers holds every canceller, by its handle.
@@ -163,6 +165,17 @@ func contextOf(native *C.quorate_cancel) context.Context {
 		}
 	}
 	return context.Background()
+}
+
+// fireIfCancelled fires the handle of a running call whose context was cancelled. A callback that got the context calls it
+// before it returns: the goroutine that watches the context may run later, and the library would try again meanwhile.
+func fireIfCancelled(native *C.quorate_cancel) {
+	if found, ok := cancellers.Load(native); ok {
+		if c := found.(*canceller); c.ctx.Err() == context.Canceled {
+			c.isFired.Store(true)
+			C.quorate_cancel_fire(native, nil)
+		}
+	}
 }
 
 // idle holds handles that were never fired, for reuse.
@@ -204,8 +217,12 @@ func (c *canceller) free() {
 	C.quorate_cancel_free(c.native)
 }
 
-// reuse takes back a handle that was not fired and that is no longer watched.
+// reuse takes back a handle that is no longer watched.
 func (c *canceller) reuse() {
+	if c.isFired.Load() {
+		c.free()
+		return
+	}
 	c.ctx = nil
 	select {
 	case idle <- c:

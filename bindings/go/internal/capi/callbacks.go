@@ -147,6 +147,7 @@ func bytesText(bytes C.quorate_bytes) string {
 //export quorateGoDial
 func quorateGoDial(handle C.uintptr_t, address *C.char, length C.size_t, timeout C.int64_t, current *C.quorate_cancel) C.int32_t {
 	dial := cgo.Handle(handle).Value().(DialFunc)
+	defer fireIfCancelled(current)
 	ctx, cancel := contextOf(current), func() {}
 	if timeout != C.QUORATE_TIMEOUT_NONE {
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
@@ -240,6 +241,7 @@ func descriptor(conn net.Conn) (int, error) {
 //export quorateGoStoreGet
 func quorateGoStoreGet(handle C.uintptr_t, list *C.quorate_nodes, current *C.quorate_cancel) C.int32_t {
 	store := cgo.Handle(handle).Value().(NodeStore)
+	defer fireIfCancelled(current)
 	var nodes []Node
 	var err error
 	if !guard("the store of nodes", func() { nodes, err = store.Get(contextOf(current)) }) {
