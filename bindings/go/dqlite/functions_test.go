@@ -248,8 +248,46 @@ func TestACallEndsOnceItsDialFunctionHasSeenItCancelled(t *testing.T) {
 	if err := db.PingContext(call); !errors.Is(err, context.Canceled) || dials.Load() != 1 {
 		t.Errorf("%v after %d dials", err, dials.Load())
 	}
-	// The next call gets another handle than the one that was fired.
+	// The handle that was fired goes to no later call. There are more calls than idle handles.
 	next, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	must(t, db.PingContext(next))
+	for i := 0; i < 100; i++ {
+		must(t, db.PingContext(next))
+	}
+}
+
+// storeWithGet is a store whose Get is a function.
+type storeWithGet struct {
+	dqlite.ServerStore
+	get func(context.Context) ([]dqlite.ServerInfo, error)
+}
+
+func (s storeWithGet) Get(ctx context.Context) ([]dqlite.ServerInfo, error) { return s.get(ctx) }
+
+func TestACallEndsOnceItsStoreHasSeenItCancelled(t *testing.T) {
+	nodes := storeOf(t, testcluster.Dqlite(t))
+	type key struct{}
+	// If the pool's own thread is first to look for the leader, the call does not read the store.
+	testcluster.Eventually(t, "a call that reads the store", func() bool {
+		call := unwatched{context.WithValue(context.Background(), key{}, "of the call"), make(chan struct{})}
+		var reads atomic.Int32
+		d, err := dqlite.NewDriver(storeWithGet{nodes, func(ctx context.Context) ([]dqlite.ServerInfo, error) {
+			if ctx.Value(key{}) == nil || reads.Add(1) > 1 {
+				return nodes.Get(context.Background())
+			}
+			close(call.done)
+			return nil, call.Err()
+		}}, dqlite.WithConnectionTimeout(20*time.Second))
+		must(t, err)
+		db := openDB(t, d, "app")
+		defer db.Close()
+		err = db.PingContext(call)
+		if reads.Load() == 0 {
+			return false
+		}
+		if !errors.Is(err, context.Canceled) || reads.Load() != 1 {
+			t.Errorf("%v after %d reads", err, reads.Load())
+		}
+		return true
+	})
 }

@@ -149,8 +149,6 @@ type canceller struct {
 	socket atomic.Pointer[socket]
 	// hasWaited reports whether the handle was given the time of a wait; see describe.
 	hasWaited bool
-	// isFired reports whether fireIfCancelled has fired the handle, which then cannot be reused.
-	isFired atomic.Bool
 }
 
 // cancellers holds every canceller, by its handle.
@@ -170,11 +168,8 @@ func contextOf(native *C.quorate_cancel) context.Context {
 // fireIfCancelled fires the handle of a running call whose context was cancelled. A callback that got the context calls it
 // before it returns: the goroutine that watches the context may run later, and the library would try again meanwhile.
 func fireIfCancelled(native *C.quorate_cancel) {
-	if found, ok := cancellers.Load(native); ok {
-		if c := found.(*canceller); c.ctx.Err() == context.Canceled {
-			c.isFired.Store(true)
-			C.quorate_cancel_fire(native, nil)
-		}
+	if contextOf(native).Err() == context.Canceled {
+		C.quorate_cancel_fire(native, nil)
 	}
 }
 
@@ -219,7 +214,8 @@ func (c *canceller) free() {
 
 // reuse takes back a handle that is no longer watched.
 func (c *canceller) reuse() {
-	if c.isFired.Load() {
+	// fireIfCancelled may have fired it.
+	if c.ctx.Err() != nil {
 		c.free()
 		return
 	}
