@@ -32,8 +32,12 @@ type Beginner interface {
 //
 // Transaction retries until ctx ends, or for 30 seconds if ctx has no deadline.
 func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body func(tx *sql.Tx) error) error {
-	return retry.Run(ctx, isRetryable, func(ctx context.Context) error {
+	// If the deadline passes just before an attempt, database/sql returns the error of the context without a call of the driver.
+	var isTooLate bool
+	isUndone := func(err error) bool { return isTooLate || isRetryable(err) }
+	return retry.Run(ctx, isUndone, func(ctx context.Context) error {
 		tx, err := db.BeginTx(ctx, opts)
+		isTooLate = err == context.DeadlineExceeded && ctx.Err() != nil
 		if err != nil {
 			return err
 		}

@@ -119,3 +119,33 @@ func TestATransactionThatTheProgramAbortsRunsOnce(t *testing.T) {
 		t.Errorf("%d rows of transactions that were given up", n)
 	}
 }
+
+// lateBeginner refuses the first transaction, and asks database/sql for the second when the deadline has just passed.
+type lateBeginner struct {
+	db      *sql.DB
+	refusal error
+	asked   bool
+}
+
+func (b *lateBeginner) BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error) {
+	if !b.asked {
+		b.asked = true
+		return nil, b.refusal
+	}
+	<-ctx.Done()
+	return b.db.BeginTx(ctx, opts)
+}
+
+func TestADeadlineJustBeforeAnAttemptKeepsTheCause(t *testing.T) {
+	db, err := sql.Open("quorate", "dqlite://127.0.0.1:1/unused")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+	defer cancel()
+	beginner := &lateBeginner{db: db, refusal: &quorate.Error{Retryable: true}}
+	if err := quorate.Transaction(ctx, beginner, nil, func(*sql.Tx) error { return nil }); err != beginner.refusal {
+		t.Fatal(err)
+	}
+}
