@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::embedded::node::image::Image;
 use crate::embedded::node::patches::system::imports::Object;
+use crate::logging::Logger;
 
 /// The name by which the dynamic linker knows libdqlite 1.x.
 const SONAME: &str = "libdqlite.so.0";
@@ -25,14 +26,16 @@ pub(super) fn choose() -> PathBuf {
 
 /// Returns the engine beside `own`, the file of this library or program: in a wheel, or in cargo's `target`.
 fn beside(own: &Path) -> Option<PathBuf> {
-    Some(own.parent()?.join("engine").join(SONAME)).filter(|path| path.is_file())
+    in_folder(&own.parent()?.join("engine"), Some(own))
 }
 
-/// Returns the engine that the static library has inside.
+/// Returns the engine that this program or library has inside.
 fn inside() -> Option<PathBuf> {
     let image = Image::linked()?;
     let warn = |error: &_| {
-        log::warn!(target: "quorate", "cannot use the engine inside this program, so another libdqlite is looked for: {error}");
+        Logger::default().warn_anyway(&format!(
+            "cannot use the engine inside this program, so another libdqlite is looked for: {error}"
+        ));
     };
     image.file().inspect_err(warn).ok()
 }
@@ -52,16 +55,23 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
         Some(rustix::process::geteuid().as_raw()),
         own.and_then(owner),
     ];
-    // Without links, and with every folder above it, so that the path cannot change before it is opened.
-    let path = folder.join(SONAME).canonicalize().ok()?;
-    let is_trusted = |part: &Path| owner(part).is_some_and(|one| trusted.contains(&Some(one)));
-    if let Some(part) = path.ancestors().find(|part| !is_trusted(part)) {
-        log::warn!(
-            target: "quorate",
+    let named = folder.join(SONAME);
+    // Without links, so that the path cannot change before it is opened.
+    let path = named.canonicalize().ok()?;
+    // Whoever owns a folder above `own` can replace that too.
+    let own = own.and_then(|own| own.canonicalize().ok());
+    let is_above_own = |part: &&Path| own.as_ref().is_some_and(|own| own.starts_with(part));
+    let link_owner = |part: &Path| fs::symlink_metadata(part).map(|file| file.uid());
+    let is_trusted = |part: &Path| link_owner(part).is_ok_and(|one| trusted.contains(&Some(one)));
+    let foreign = (path.ancestors().filter(|part| !is_above_own(part)))
+        .chain([folder, &named])
+        .find(|part| !is_trusted(part));
+    if let Some(part) = foreign {
+        Logger::default().warn_anyway(&format!(
             "the engine {} is not used, because {} belongs to another user; name it in QUORATE_LIBDQLITE if you trust it",
             path.display(),
             part.display()
-        );
+        ));
         return None;
     }
     Some(path)
@@ -69,6 +79,8 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::{lchown, symlink};
+
     use super::*;
 
     /// Makes a prefix with a program, a library and an engine, and returns the file of the engine.
@@ -95,18 +107,36 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_in_a_folder_of_a_stranger_is_not_used() {
+    fn an_engine_is_not_used_if_a_stranger_has_any_part_of_its_path() {
         if !rustix::process::geteuid().is_root() {
-            crate::postgres::tests::basic::not_run("only root can give a file to another user");
-            return;
+            return crate::postgres::tests::basic::not_run(
+                "only root can give a file to another user",
+            );
         }
-        let prefix = tempfile::tempdir().unwrap();
-        install(prefix.path());
-        let program = prefix.path().join("bin/quorate");
-        std::os::unix::fs::chown(prefix.path().join("lib"), Some(4321), None).unwrap();
-        assert_eq!(in_prefix(&program), None);
-        // Whoever owns the program is no stranger.
-        std::os::unix::fs::chown(&program, Some(4321), None).unwrap();
-        assert!(in_prefix(&program).is_some());
+        type Search = fn(&Path) -> Option<PathBuf>;
+        let cases: [(Search, &str); 8] = [
+            (in_prefix, "lib"),
+            (in_prefix, "lib/quorate"),
+            (in_prefix, "lib/quorate/engine"),
+            (in_prefix, "lib/quorate/engine/libdqlite.so.0"),
+            (beside, "bin/engine"),
+            (beside, "lib"),
+            (beside, "lib/quorate/engine"),
+            (beside, "lib/quorate/engine/libdqlite.so.0"),
+        ];
+        for (search, part) in cases {
+            let prefix = tempfile::tempdir().unwrap();
+            let engine = install(prefix.path());
+            symlink("../lib/quorate/engine", prefix.path().join("bin/engine")).unwrap();
+            let program = prefix.path().join("bin/quorate");
+            // The owner of a folder above the program could replace the program.
+            lchown(prefix.path(), Some(1234), None).unwrap();
+            assert_eq!(search(&program), Some(engine), "{part}");
+            lchown(prefix.path().join(part), Some(4321), None).unwrap();
+            assert_eq!(search(&program), None, "{part}");
+            // Whoever owns the program is no stranger.
+            lchown(&program, Some(4321), None).unwrap();
+            assert!(search(&program).is_some(), "{part}");
+        }
     }
 }
