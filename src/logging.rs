@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io::Write;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, ErrorField};
 use crate::topology::{Change, Instance, InstanceState};
@@ -149,6 +150,9 @@ impl fmt::Display for Notice {
     }
 }
 
+/// The start of the warning of a node whose dqlite can lose writes.
+pub(crate) const OLD_DQLITE: &str = "this node runs dqlite ";
+
 pub(crate) type NoticeFn = dyn Fn(&Notice) + Send + Sync;
 type LogFn = dyn Fn(LogLevel, &str) + Send + Sync;
 type EventFn = dyn Fn(Event<'_>) + Send + Sync;
@@ -218,6 +222,16 @@ impl Logger {
         }
         // There is no other place to tell of a failure.
         let _ = std::io::stderr().write_all(format!("quorate: {message}\n").as_bytes());
+    }
+
+    /// Writes a message of a node, which may run in another process.
+    pub(crate) fn pass_on(&self, level: LogLevel, message: &str) {
+        static IS_TOLD: AtomicBool = AtomicBool::new(false);
+        // A program may open a directory any number of times, and its libdqlite stays the same.
+        if message.starts_with(OLD_DQLITE) && !IS_TOLD.swap(true, Ordering::Relaxed) {
+            return self.warn_anyway(message);
+        }
+        self.write(level, format_args!("{message}"));
     }
 
     pub(crate) fn write(&self, level: LogLevel, message: fmt::Arguments<'_>) {

@@ -127,3 +127,37 @@ fn a_leader_that_cannot_write_to_its_log_loses_no_later_write() {
     let count: i64 = wait_for("a read", DEADLINE, || pool.query_row(later, ()).ok());
     assert_ne!(count, 0);
 }
+
+#[test]
+fn a_program_without_a_logger_is_warned_once_of_dqlite_1_11() {
+    const DIRECTORY: &str = "QUORATE_TEST_OLD_DIRECTORY";
+    const NAME: &str = "a_program_without_a_logger_is_warned_once_of_dqlite_1_11";
+    if let Ok(url) = std::env::var(DIRECTORY) {
+        for _ in 0..2 {
+            let pool = Pool::open(&url).unwrap();
+            pool.exec("CREATE TABLE IF NOT EXISTS t (a)", ()).unwrap();
+            pool.close().unwrap();
+        }
+        return;
+    }
+    let is_old = Cluster::start_with(1, &["--library", "libdqlite.so.0"]).version() < (1, 12, 0);
+    let address = format!("&address={}:9001", loopback());
+    for process in ["caller", "separate"] {
+        for address in ["", &address] {
+            let directory = TempDir::new();
+            let path = directory.path().display();
+            let url = format!("dqlite://{path}/main?node_process={process}&node_linger=0{address}");
+            let done = Command::new(std::env::current_exe().unwrap())
+                .args([NAME, "--nocapture"])
+                .env(DIRECTORY, &url)
+                .env("QUORATE_LIBDQLITE", "libdqlite.so.0")
+                .env("QUORATE_PROGRAM", program_path())
+                .output()
+                .unwrap();
+            let said = String::from_utf8(done.stderr).unwrap();
+            assert!(done.status.success(), "{url}: {said}");
+            let warnings = said.matches("quorate: this node runs dqlite 1.11").count();
+            assert_eq!(warnings, usize::from(is_old), "{url}: {said}");
+        }
+    }
+}

@@ -204,8 +204,8 @@ impl Warnings {
         let warnings = Warnings::default();
         let told = warnings.clone();
         config.set_log(move |level, text| {
-            if text.starts_with("slow statement: ") {
-                // The option log_slow has asked for it, whether or not anything fails.
+            if text.starts_with("slow statement: ") || text.starts_with("this node runs dqlite ") {
+                // These matter whether or not anything fails.
                 tell(&format!("quorate: {text}"));
             } else if level <= LogLevel::Warn {
                 told.texts.lock().insert(text.to_owned());

@@ -135,6 +135,9 @@ enum Event {
 }
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    if log::set_logger(&Library).is_ok() {
+        log::set_max_level(log::LevelFilter::Warn);
+    }
     let work = options.work()?;
     let parent = getppid();
     if options.die_with_parent {
@@ -179,7 +182,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         }
         Work::Node(builder, cluster) => {
             let node = builder.start()?;
-            for (level, message) in node.messages() {
+            // The warnings among them have gone through `Library`.
+            let notes = node.messages().iter();
+            for (level, message) in notes.filter(|(level, _)| *level > LogLevel::Warn) {
                 log(*level, message);
             }
             let (id, address) = (node.id(), node.address().to_owned());
@@ -205,6 +210,27 @@ fn log(level: LogLevel, message: &str) {
     if level < LogLevel::Debug {
         tell(&format!("quorate: {}: {message}", level.as_str()));
     }
+}
+
+/// Prints the warnings and errors that the library gives to the `log` facade.
+struct Library;
+
+impl log::Log for Library {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        metadata.target() == "quorate"
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        let level = match record.level() {
+            log::Level::Error => LogLevel::Error,
+            _ => LogLevel::Warn,
+        };
+        if self.enabled(record.metadata()) {
+            log(level, &record.args().to_string());
+        }
+    }
+
+    fn flush(&self) {}
 }
 
 /// Waits for a signal, and announces the node once it has joined its cluster. Fails if the node stops by itself.

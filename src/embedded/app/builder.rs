@@ -310,12 +310,6 @@ impl AppBuilder {
         let node = node.moved(identity.has_moved).start_in(directory)?;
 
         let mut client = self.client;
-        for (level, message) in node.messages() {
-            match level {
-                LogLevel::Warn => client.logger.warn(format_args!("{message}")),
-                _ => client.logger.info(format_args!("{message}")),
-            }
-        }
         if identity.stays_alone {
             client.logger.warn(format_args!(
                 "the node in {} does not join {}: it has a cluster of its own, as after a recovery. If those nodes have \

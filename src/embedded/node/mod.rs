@@ -1,7 +1,7 @@
 //! A dqlite server inside this process: libdqlite's node, opened at run time.
 //!
 //! libdqlite (`libdqlite.so.0`) is not linked but opened at its first use, so a program that is only a client does
-//! not need it. It is the engine that quorate's packages bring, or else the system's (`docs/engine.md`). The environment
+//! not need it. It is the engine that this crate builds or a package brings, or else the system's (`docs/engine.md`). The environment
 //! variable `QUORATE_LIBDQLITE` or [`NodeBuilder::library`] names another file.
 //!
 //! ```no_run
@@ -190,7 +190,7 @@ impl Node {
     }
 
     /// Returns what the node's operator should be told of its start: that its port is open to anybody, or that damaged
-    /// files were set aside. An app logs these messages.
+    /// files were set aside. These messages are logged too.
     pub fn messages(&self) -> &[(LogLevel, String)] {
         &self.messages
     }

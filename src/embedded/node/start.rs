@@ -60,7 +60,7 @@ impl NodeBuilder {
         if self.dial.is_none() {
             startup.note_address(&self.address);
         }
-        startup.note_version(library.version(), &self.address);
+        startup.note_version(library.version());
         startup.found(&own)?;
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
         // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
@@ -106,6 +106,9 @@ impl NodeBuilder {
             local_address: bind_address,
             directory,
         };
+        for (level, message) in node.messages() {
+            self.logger.pass_on(*level, message);
+        }
         // This comes last, because a directory in which no node has run yet has no owner.
         identity::note(&node.directory, node.id, &node.address)?;
         Ok(node)

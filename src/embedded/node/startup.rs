@@ -207,15 +207,10 @@ impl Startup {
         })
     }
 
-    /// Notes what the node at `address` risks with this version of libdqlite.
-    pub(super) fn note_version(&mut self, version: Version, address: &str) {
-        // A node at an abstract socket has no cluster, and starts whenever a program opens its directory.
-        let level = match address.starts_with('@') {
-            true => LogLevel::Info,
-            false => LogLevel::Warn,
-        };
+    /// Notes what the node risks with this version of libdqlite.
+    pub(super) fn note_version(&mut self, version: Version) {
         self.messages
-            .extend(version::risk(version).map(|text| (level, text)));
+            .extend(version::risk(version).map(|text| (LogLevel::Warn, text)));
     }
 
     /// Makes the node stop after a failed write to its log, if it has that patch.

@@ -2,6 +2,7 @@
 #![allow(unsafe_code)]
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::logging::OLD_DQLITE;
 
 /// The major, minor and release number.
 pub(super) type Version = (u32, u32, u32);
@@ -46,7 +47,7 @@ pub(super) fn risk(version: Version) -> Option<String> {
     let (major, minor, release) = version;
     (version < (1, 12, 0)).then(|| {
         format!(
-            "this node runs dqlite {major}.{minor}.{release}: a slow statement holds up all clients and replication, and a \
+            "{OLD_DQLITE}{major}.{minor}.{release}: a slow statement holds up all clients and replication, and a \
              leader whose disk is full has to stop, or its cluster loses acknowledged writes; use the dqlite that comes with \
              the packages of quorate"
         )
