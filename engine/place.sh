@@ -1,20 +1,16 @@
 #!/bin/sh
 # Builds the engine into target/engine, and links it beside each program and library that cargo builds, where a node looks first.
-# Where the sources cannot be had, it says so and succeeds. Run by `make engine`.
+#
+#     place.sh required    for packages and installations: fails without the sources
+#     place.sh wanted      for the demonstration and the tests: says so loudly, and succeeds
+#
+# With ENGINE=system there is none, and nodes run on the system's libdqlite.
 set -eu
-cd "$(dirname "$0")/.."
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/common.sh"
+cd "$here/.."
 [ "$(uname)" = Linux ] || exit 0
 target=${CARGO_TARGET_DIR:-target}
-status=0
-engine/build.sh "$target/engine" || status=$?
-if [ $status = 3 ] && [ -e "$target/engine" ]; then
-    echo "the engine was not built anew: nodes run on the one in $target/engine" >&2
-elif [ $status = 3 ]; then
-    echo "NO ENGINE: it was not built, so nodes run on the system's libdqlite (docs/old-servers.md)" >&2
-    exit 0
-elif [ $status != 0 ]; then
-    exit $status
-fi
 for profile in debug release; do
     mkdir -p "$target/$profile/deps" "$target/$profile/examples"
     [ -L "$target/$profile/engine" ] || ln -s ../engine "$target/$profile/engine"
@@ -22,3 +18,19 @@ for profile in debug release; do
         [ -L "$target/$profile/$folder/engine" ] || ln -s ../../engine "$target/$profile/$folder/engine"
     done
 done
+
+if [ "${ENGINE:-}" != system ]; then
+    status=0
+    engine/build.sh "$target/engine" || status=$?
+    [ $status = $UNAVAILABLE ] || exit $status
+    [ "$1" = wanted ] ||
+        fail "it is not built. To go on without it, on the system's libdqlite (docs/old-servers.md), give make ENGINE=system."
+fi
+# One of an earlier commit may not fit this library.
+rm -rf "$target/engine"
+cat >&2 <<END
+****************************************************************************************************
+NO ENGINE: dqlite $(pinned dqlite 2) with quorate's patches is not built. Nodes run on the system's libdqlite.
+Debian 12's is 1.11.1, which can lose acknowledged writes (docs/old-servers.md).
+****************************************************************************************************
+END

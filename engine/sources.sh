@@ -1,89 +1,84 @@
 #!/bin/sh
-# Fetches and unpacks the sources of the engine into a new folder. Run by build.sh. The status is 3 if they cannot be had.
+# Prints the folder that has the pinned sources, unpacked, verified and without our changes. The status is 3 if they cannot be had.
 #
-#     sources.sh FOLDER
-#
-# FOLDER has dqlite/, sqlite/, libuv/ and lz4/, Debian's source package of dqlite in package/, and two lists: `components`
-# with the version and the origin of each, and `checksums`.
+# It has dqlite/, sqlite/, libuv/ and lz4/, with only the files that the build reads, and dqlite's whole archive in package/.
+# In the crate and the sdist it is `sources` beside this script, and otherwise in the cache.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/versions"
-. "$here/../scripts/debian-apt.sh"
-folder=$1
+. "$here/common.sh"
+wanted=$(pinned tree 2)
 
-command -v dpkg-source >/dev/null || unavailable "this system has no dpkg-source (the package dpkg-dev)"
-work=$(mktemp -d)
+if [ -e "$here/sources" ]; then
+    [ "$(sums_in "$here/sources" | sum)" = "$wanted" ] ||
+        fail "$here/sources is refused: it does not have the SHA-256 that engine/versions pins; unpack the package again"
+    echo "$here/sources"
+    exit
+fi
+
+open_cache
+tree=$cache/sources-$(pins | short_sum)
+is_whole() {
+    [ -d "$tree" ] && [ "$(sums_in "$tree" | sum)" = "$wanted" ]
+}
+# A folder that the user names is looked at even if the cache has all.
+if [ -n "${QUORATE_ENGINE_SOURCES:-}" ] || ! is_whole; then
+    sh "$here/fetch.sh" "$cache/archives"
+fi
+if is_whole; then
+    echo "$tree"
+    exit
+fi
+
+work=$cache/unpacking
 trap 'rm -rf "$work"' EXIT
-# apt downloads as a user of its own.
-chmod 755 "$work"
-apt_prepare "$work/apt" deb-src "$(dpkg --print-architecture)" "$DQLITE_SUITE" "$SQLITE_SUITE" "$LIBRARIES_SUITE"
-echo "fetching with apt-get source: dqlite ($DQLITE_SUITE), sqlite3 ($SQLITE_SUITE), libuv1 and lz4 ($LIBRARIES_SUITE)" >&2
-apt update --error-on=any || unavailable "apt-get update has failed"
+rm -rf "$work" "$tree"
+mkdir -p "$work/tree/package"
+cd "$work"
 
-# fetch PACKAGE SUITE: into $work/PACKAGE. Sets $version.
-fetch() {
-    mkdir "$work/$1"
-    (cd "$work/$1" && apt source --download-only --only-source "$1/$2") || return
-    version=$(sed -n 's/^Version: //p' "$work/$1"/*.dsc | head -n 1)
-}
-
-# unpack NAME PACKAGE SUITE, with Debian's patches. apt has checked the files against the signed index.
+# unpack NAME FILE...: the archive into NAME/, and these files of it into tree/NAME/.
 unpack() {
-    fetch "$2" "$3" || unavailable "apt-get source $2 has failed"
-    dpkg-source --no-check --no-copy --extract "$work/$2"/*.dsc "$folder/$1" >/dev/null
-    echo "$1 ${version%-*} Debian's source package $2 $version" >>"$folder/components"
+    name=$1
+    shift
+    mkdir "$name"
+    tar -C "$name" --strip-components 1 --no-same-owner -xf "$cache/archives/$(pinned "$name" 3)"
+    [ $# != 0 ] || return 0
+    mkdir "tree/$name"
+    tar -C "$name" -cf - "$@" | tar -C "tree/$name" --no-same-owner -xf -
 }
-
-mkdir "$folder" "$folder/sqlite"
-unpack dqlite dqlite "$DQLITE_SUITE"
-cp -R "$work/dqlite" "$folder/package"
-unpack libuv libuv1 "$LIBRARIES_SUITE"
-unpack lz4 lz4 "$LIBRARIES_SUITE"
-
-host=$(rustc -vV | sed -n 's/^host: //p')
-crate=$(cargo metadata --quiet --locked --format-version 1 --filter-platform "$host" --manifest-path "$here/../Cargo.toml" |
-    sed -n 's|.*"manifest_path":"\([^"]*/libsqlite3-sys[^"/]*\)/Cargo.toml".*|\1|p')
-[ -n "$crate" ] || { echo "cargo does not say where the crate libsqlite3-sys is" >&2; exit 1; }
-cp "$crate/sqlite3/sqlite3.c" "$crate/sqlite3/sqlite3.h" "$crate/sqlite3/sqlite3ext.h" "$folder/sqlite"
-origin="the crate ${crate##*/}"
+unpack dqlite LICENSE Makefile.am include src
+unpack libuv LICENSE LICENSE-extra include src
+rm -r tree/libuv/src/win
+unpack lz4 lib
+unpack sqlite
+unpack grammar
+cp "$cache/archives/$(pinned dqlite 3)" tree/package
 
 # Debian's SQLite has ORDER BY and LIMIT in UPDATE and DELETE. That is an option of the parser generator, and the crate has the
-# parser without it. So the parser is generated anew from Debian's grammar. The rest of Debian's SQLite is never taken: dqlite may
-# not run on it.
+# parser without it. So the parser is generated anew, from a grammar that gives the crate's parser without the option.
+"${HOST_CC:-cc}" -w -o lemon grammar/tool/lemon.c
 # parser [OPTION]: prints it as an amalgamation has it.
 parser() {
-    (cd "$work/grammar/src" && ../lemon -q -l -T../tool/lempar.c "$@" parse.y)
-    sed 's|^#include "sqliteInt.h"||' "$work/grammar/src/parse.c"
+    (cd grammar/src && ../../lemon -q -l -T../tool/lempar.c "$@" parse.y) || exit
+    sed 's|^#include "sqliteInt.h"||' grammar/src/parse.c
 }
 code() {
     sed -e 's/^SQLITE_PRIVATE //' -e 's/[[:space:]]*$//' -e '/#include/d' -e '/^\/\*\*.* parse\.c \*/d' -e '/^$/d'
 }
-# tables PARSER: prints its rules, its constants and its tables.
-tables() {
-    grep -E '::=|^#define|^ */\* *[0-9]+ \*/|^ *-?[0-9]+, */\*' "$1"
-}
-# limited: writes the crate's parser with the option to $work/parser.c, if Debian's grammar has the same rules.
-limited() {
-    mkdir "$work/grammar" &&
-        tar -C "$work/grammar" --strip-components 1 -xf "$work"/sqlite3/sqlite3_*.orig.tar.* &&
-        cc -o "$work/grammar/lemon" "$work/grammar/tool/lemon.c" &&
-        parser >"$work/plain.c" && parser -DSQLITE_ENABLE_UPDATE_DELETE_LIMIT >"$work/parser.c" || exit
-    sed -n '/Begin file parse\.c/,/End of parse\.c/p' "$folder/sqlite/sqlite3.c" >"$work/crate.c"
-    [ "$(code <"$work/plain.c")" != "$(code <"$work/crate.c")" ] || return 0
-    # Another version has other code for some rules, so only what the option changes is taken.
-    mv "$work/parser.c" "$work/limit.c"
-    sed -i 's/[[:space:]]*$//' "$work/plain.c" "$work/limit.c"
-    [ "$(tables "$work/plain.c")" = "$(tables "$work/crate.c")" ] &&
-        diff3 --merge "$work/crate.c" "$work/plain.c" "$work/limit.c" >"$work/parser.c"
-}
-if fetch sqlite3 "$SQLITE_SUITE" && limited; then
-    {
-        echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'
-        sed -e "/Begin file parse\.c/r $work/parser.c" -e '/Begin file parse\.c/,/End of parse\.c/d' "$crate/sqlite3/sqlite3.c"
-    } >"$folder/sqlite/sqlite3.c"
-    origin="$origin, with the grammar of Debian's source package sqlite3 $version"
-else
-    origin="$origin, without LIMIT in UPDATE and DELETE"
-fi
-echo "sqlite $(sed -n 's/^#define SQLITE_VERSION *"\(.*\)"/\1/p' "$folder/sqlite/sqlite3.h") $origin" >>"$folder/components"
-(cd "$work" && sha256sum dqlite/* libuv1/* lz4/* && cd "$folder" && sha256sum sqlite/*) >"$folder/checksums"
+amalgamation=sqlite/sqlite3/sqlite3.c
+in_amalgamation='/Begin file parse\.c/,/End of parse\.c/'
+[ "$(parser | code)" = "$(sed -n "${in_amalgamation}p" $amalgamation | code)" ] ||
+    fail "the grammar $(pinned grammar 2) does not give the parser of SQLite $(pinned sqlite 2); pin one that does"
+parser -DSQLITE_ENABLE_UPDATE_DELETE_LIMIT >parser.c
+mkdir tree/sqlite
+cp sqlite/sqlite3/sqlite3.h sqlite/sqlite3/sqlite3ext.h tree/sqlite
+{
+    echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'
+    sed -e '/Begin file parse\.c/r parser.c' -e "${in_amalgamation}d" $amalgamation
+} >tree/sqlite/sqlite3.c
+
+# cargo leaves hidden files out of a crate.
+find tree -name '.*' -type f -exec rm {} +
+actual=$(sums_in tree | sum)
+[ "$actual" = "$wanted" ] || fail "the unpacked sources have the SHA-256 $actual, and the line \`tree\` of engine/versions has $wanted"
+mv tree "$tree"
+echo "$tree"

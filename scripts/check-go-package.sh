@@ -28,11 +28,21 @@ if [ -e "$root/target/engine" ]; then
     cp "$root/bindings/go/testdata/sqlite_version.go" version
     PKG_CONFIG=/nonexistent go build -o sqlite-version ./version
     found=$(env -u QUORATE_LIBDQLITE ./sqlite-version "dqlite://$work/version/main?node_process=caller")
-    grep -q "^sqlite $found " ../quorate-go-*/LICENSE-ENGINE/README || {
+    grep -q "^sqlite $found " ../quorate-go-*/LICENSE-ENGINE || {
         echo "a program of the archive runs SQLite $found, which is not that of the engine" >&2
         exit 1
     }
 fi
+
+# vendors_licence MODULE
+vendors_licence() {
+    [ -e "$root/target/engine" ] || return 0
+    go mod vendor
+    grep -q 'GNU LESSER GENERAL PUBLIC LICENSE' "vendor/$1/LICENSE-ENGINE"
+    tar -tf "vendor/$1/LICENSE-ENGINE-source.tar.gz" | grep -q '^source/dqlite_'
+    rm -r vendor
+}
+vendors_licence github.com/quorate/quorate/bindings/go
 
 # A program for go-dqlite needs one line. So does each further replacement, and all link together with our own packages.
 mkdir "$work/mover"
@@ -47,6 +57,7 @@ move() {
 }
 go mod edit -replace "github.com/canonical/go-dqlite/v3=$packed/go-dqlite"
 move
+vendors_licence github.com/canonical/go-dqlite/v3
 go mod edit -replace "github.com/quorate/quorate/bindings/go=$packed"
 printf 'package main\nimport _ "github.com/quorate/quorate/bindings/go/dqlite/app"\n' >imports.go
 for module in "$packed"/replace/*; do

@@ -21,7 +21,6 @@ DESTDIR=$root PREFIX=/usr LIBDIR=/usr/lib/$triplet sh scripts/install.sh
 strip --strip-unneeded "$root/usr/bin/quorate" "$root/usr/lib/$triplet/libquorate.so.$version"
 chmod 644 "$root/usr/lib/$triplet/libquorate.so.$version"
 engine=$root/usr/lib/$triplet/quorate/engine
-[ -e "$engine" ] || echo "the package has no engine, and recommends the system's libdqlite" >&2
 gzip -9n "$root/usr/share/man/man1/quorate.1"
 # Where Debian's zsh looks.
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
@@ -66,6 +65,6 @@ Description: blocking driver and shell for dqlite, Picodata and PostgreSQL
  quorate: a shell, checks of clusters, and nodes and backups of dqlite, with
  systemd units for both.
 END
-# libdqlite is opened by programs that run a node, as those with a database in a directory do. Clients do without it.
-[ -e "$engine" ] || echo 'Recommends: libdqlite0' >>"$root/DEBIAN/control"
+# With ENGINE=system. Only programs that run a node open libdqlite, and 1.11 can lose acknowledged writes.
+[ -e "$engine" ] || echo 'Recommends: libdqlite0 (>= 1.18.2)' >>"$root/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$root" target/packages

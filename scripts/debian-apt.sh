@@ -5,6 +5,8 @@
 # The packages come from the mirror that this system's apt uses for Debian, or from DEBIAN_MIRROR, and apt checks their signatures.
 # The script ends with the status 3 on a system that has no apt, no such mirror, or no keys of Debian.
 
+. "$(dirname "$0")/../engine/debian-mirror.sh"
+
 unavailable() {
     echo "cannot fetch from Debian: $1" >&2
     exit 3
@@ -15,15 +17,7 @@ apt_prepare() {
     command -v apt-get >/dev/null || unavailable "this system has no apt-get"
     keys=/usr/share/keyrings/debian-archive-keyring.gpg
     [ -e $keys ] || unavailable "install the package debian-archive-keyring"
-    mirror=${DEBIAN_MIRROR:-}
-    if [ -z "$mirror" ] && grep -qx ID=debian /etc/os-release; then
-        own_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-        # Other archives have a suite of this name too. Debian's own also has its updates.
-        uris=$(apt-get --print-uris update)
-        mirror=$(for name in "$own_suite-updates" "$own_suite"; do
-            echo "$uris" | sed -n "s|^'\(.*\)/dists/$name/InRelease'.*|\1|p"
-        done | head -n 1)
-    fi
+    mirror=$(debian_mirror)
     [ -n "$mirror" ] || unavailable "apt knows no mirror of Debian; name one in DEBIAN_MIRROR"
 
     apt_state=$1 apt_kind=$2 apt_architecture=$3

@@ -21,7 +21,11 @@ mkdir -p "$work/$name" "$2"
 tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude='*.sh' --exclude=./compat --exclude=./libraries \
     --exclude=./internal/examples --exclude=./internal/readme --exclude=./internal/testcluster -c . | tar -x -C "$work/$name"
 cp LICENSE-* "$work/$name"
-[ ! -e "$1/licenses" ] || cp -R "$1/licenses" "$work/$name/LICENSE-ENGINE"
+if [ -e "$1/licenses" ]; then
+    # `go mod vendor` copies the files whose names begin with LICENSE, and no folders.
+    (cd "$1/licenses" && tail -n +1 README dqlite GPL-3 libuv lz4) >"$work/$name/LICENSE-ENGINE"
+    tar -C "$1/licenses" --owner=0 --group=0 --sort=name -czf "$work/$name/LICENSE-ENGINE-source.tar.gz" source
+fi
 
 capi=$work/$name/internal/capi
 platforms=

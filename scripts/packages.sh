@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds the packages that need no Rust where they are used, into target/packages: the Go packages with static libraries, and a
-# wheel for each architecture. Run by `make packages`.
+# Builds what a release publishes, into target/packages: the Go packages with static libraries, a wheel for each architecture,
+# the crate and the sdist. Run by `make packages`.
 #
 #     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; the four of Linux and the two of macOS unless named
 #
@@ -11,6 +11,9 @@ set -eu
 cd "$(dirname "$0")/.."
 
 PATH=$PWD/target/packages-tools/bin:$PATH
+export QUORATE_ENGINE=system
+[ "${ENGINE:-}" != system ] || { echo "the packages of a release always have the engine; leave out ENGINE=system" >&2; exit 2; }
+sh scripts/source-packages.sh target/packages
 llvm=$(rustc --print sysroot)/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')/bin
 # The oldest macOS that Go supports.
 export MACOSX_DEPLOYMENT_TARGET="${MACOSX_DEPLOYMENT_TARGET:-12.0}"
@@ -59,7 +62,7 @@ for target in "$@"; do
     else
         engine=$PWD/target/engine-$machine
         export ENGINE_CC="python-zig cc -target $machine-linux-gnu.2.28"
-        ENGINE_RELEASE=1 engine/build.sh "$engine"
+        engine/build.sh "$engine"
         image=$libraries/image.o
         engine/image.sh "$engine" "$image"
         [ -e "$libraries/licenses" ] || cp -R "$engine/licenses" "$libraries"
@@ -85,3 +88,4 @@ for target in "$@"; do
 done
 rm -f "$libraries"/*.o
 sh scripts/go-package.sh "$libraries" target/packages
+sh scripts/list-packages.sh target/packages

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes what install.sh copies, of what cargo has built, in target/release/stage: both libraries without debug information,
 # and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
-# The engine, where it is built, is copied there and also put inside the static library.
+# The engine, unless ENGINE=system has left it out, is copied there and also put inside the static library.
 #
 # On Linux, the static library exports what the shared one does: its members are linked into one object in which all other
 # symbols are local, so that a program may bring an SQLite, or another Rust library, of its own. cargo-c has no step for this.
@@ -24,6 +24,10 @@ Darwin) made_of=$(stat -f '%N %i %z %m' "$@" 2>/dev/null) || true ;;
 esac
 [ "$made_of" = "$(cat "$stage/made-of" 2>/dev/null)" ] && exit 0
 
+if [ $shared = libquorate.so ] && [ ! -e "$engine" ] && [ "${ENGINE:-}" != system ]; then
+    echo "the engine is not built: run make engine, or give make ENGINE=system to go on without it" >&2
+    exit 1
+fi
 rm -rf "$stage"
 mkdir -p "$stage"
 if [ $shared = libquorate.dylib ]; then

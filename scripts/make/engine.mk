@@ -1,9 +1,25 @@
 # The engine: dqlite and SQLite as every package has them (docs/engine.md). Included by the Makefile.
+#
+#     make install ENGINE=system    without it, for the system's libdqlite
 
-# Without its tools, place.sh says that there is no engine, and the build goes on.
-ENGINE_BUILD := { scripts/install-deps.sh engine; engine/place.sh; }
+ifeq ($(origin ENGINE),command line)
+ifneq ($(filter-out system,$(ENGINE)),)
+$(error ENGINE is "$(ENGINE)"; the only value is "system")
+endif
+endif
+export ENGINE
 
-.PHONY: engine
+# make puts the engine beside what cargo builds, so build.rs need not build one inside.
+export QUORATE_ENGINE := system
+
+# For the demonstration and the tests, which go on without the sources and say so.
+ENGINE_BUILD := scripts/install-deps.sh engine && engine/place.sh wanted
+
+.PHONY: engine engine-if-possible
 
 engine:
+	@scripts/install-deps.sh engine
+	@engine/place.sh required
+
+engine-if-possible:
 	@$(ENGINE_BUILD)

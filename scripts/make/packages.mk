@@ -1,8 +1,8 @@
-# The packages for those who have no Rust. Included by the Makefile.
+# The packages. Included by the Makefile.
 
-.PHONY: packages deb
+.PHONY: packages deb release
 
-# For each architecture of Linux and of macOS a wheel, and the Go packages with static libraries, into target/packages.
+# For each architecture of Linux and of macOS a wheel, the Go packages with static libraries, the crate and the sdist, into target/packages.
 packages:
 	@scripts/install-deps.sh packages
 	scripts/packages.sh
@@ -11,3 +11,11 @@ packages:
 deb: build
 	@scripts/install-deps.sh deb
 	sh scripts/deb.sh
+
+# All packages of the version that TAG names, and no others.
+release:
+	@test '$(TAG)' = "v$$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)" || \
+		{ echo 'TAG is "$(TAG)", and not v followed by the version in Cargo.toml' >&2; exit 2; }
+	rm -rf target/packages
+	$(MAKE) --no-print-directory deb
+	$(MAKE) --no-print-directory packages

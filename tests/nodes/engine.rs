@@ -65,8 +65,6 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
     }
     let clusters = [Cluster::start(1), Cluster::start_with(1, &SYSTEM)];
     let [engine, system] = clusters.each_ref().map(open);
-    let components = fs::read_to_string(build_directory().join("engine/components")).unwrap();
-    let has_limit = !components.contains("without LIMIT");
 
     let ours = options(&engine);
     for (name, value) in options(&system) {
@@ -74,7 +72,6 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
             "COMPILER" | "OMIT_LOOKASIDE" | "STRICT_SUBTYPE" => {}
             // Debian 12 has none. It would let a statement write pages behind dqlite's back.
             "ENABLE_DBPAGE_VTAB" => {}
-            "ENABLE_UPDATE_DELETE_LIMIT" if !has_limit => {}
             _ if name.starts_with("MAX_") => assert!(ours[&name] >= value, "{name}"),
             _ => assert_eq!(ours.get(&name), Some(&value), "{name}"),
         }
@@ -90,18 +87,14 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
     }
 
     // What an option alone does not bring, and what Debian 12 has without one.
-    let mut statements = vec![
+    let statements = [
         "CREATE TABLE t AS SELECT value AS n FROM json_each('[1, 2, 3, 4]')",
         "CREATE VIEW v AS SELECT n FROM t",
         "CREATE TABLE ids AS SELECT rowid FROM v",
         "INSERT INTO t SELECT 5 WHERE \"text\" = 'text'",
+        "DELETE FROM t ORDER BY n DESC LIMIT 1",
+        "UPDATE t SET n = -n ORDER BY n LIMIT 2 OFFSET 1",
     ];
-    if has_limit {
-        statements.push("DELETE FROM t ORDER BY n DESC LIMIT 1");
-        statements.push("UPDATE t SET n = -n ORDER BY n LIMIT 2 OFFSET 1");
-    } else {
-        quorate_testing::not_run("LIMIT in UPDATE and DELETE, without which the engine was built");
-    }
     let [ours, theirs] = [engine, system].map(|pool| {
         for sql in &statements {
             pool.exec(*sql, ()).unwrap();

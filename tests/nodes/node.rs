@@ -405,8 +405,9 @@ fn the_error_of_a_missing_library_names_the_fix() {
     assert_eq!(output.status.code(), Some(1), "{message}");
     assert!(message.contains("none.so"), "{message}");
     assert!(
-        message
-            .contains("install the package libdqlite0 (Debian, Ubuntu) or set QUORATE_LIBDQLITE"),
+        message.contains(
+            "use a package of quorate that has it, or name its file in QUORATE_LIBDQLITE"
+        ),
         "{message}"
     );
 }

@@ -152,7 +152,7 @@ fn a_missing_library_is_named_with_its_package() {
         .unwrap();
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(text(&output.stdout), "");
-    assert!(text(&output.stderr).contains("install the package libdqlite0"));
+    assert!(text(&output.stderr).contains("a node needs the engine"));
     assert_nothing_left(&directory);
 }
 

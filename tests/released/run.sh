@@ -36,7 +36,7 @@ patch --quiet --strip 1 <"$root/tests/released/changes.patch"
 sed -i -E '/^\[(\[(bench|example|test)\]|workspace|dev-dependencies)\]/,/^$/d' Cargo.toml
 git -C "$root" show "$released:Cargo.toml" | sed -n -E '/^\[(\[(example|test)\]|workspace|dev-dependencies)\]/,/^$/p' >>Cargo.toml
 export CARGO_TARGET_DIR="$work/target"
-engine/place.sh
+engine/place.sh required
 cargo build --all-features --lib --bins --examples
 
 # install_with HEADER: a prefix with the debug library.

@@ -378,7 +378,7 @@ def test_a_missing_library_is_named(own: str) -> None:
     program = "import quorate, sys; quorate.connect(sys.argv[1])"
     surroundings = {**os.environ, "QUORATE_LIBDQLITE": "/nowhere/libdqlite.so.0"}
     done = subprocess.run([sys.executable, "-c", program, own], env=surroundings, capture_output=True, text=True)
-    assert "install the package libdqlite0" in done.stderr
+    assert "a node needs the engine" in done.stderr
 
 
 def test_sqlalchemy_has_paths_as_for_sqlite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

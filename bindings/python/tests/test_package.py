@@ -84,8 +84,8 @@ def test_the_wheel_has_the_program(clean: Path, tmp_path: Path) -> None:
 def test_the_wheel_has_an_engine_that_needs_only_libc(clean: Path, tmp_path: Path) -> None:
     (package,) = clean.parents[1].glob("lib/*/site-packages/quorate")
     engine = package / "engine"
-    if not (ROOT / "target/engine").exists():
-        pytest.skip("the sources of the engine cannot be had on this system")
+    if os.environ.get("ENGINE") == "system":
+        pytest.skip("ENGINE=system leaves it out")
     assert "LGPL" in (engine / "licenses/dqlite").read_text("utf-8")
     assert (engine / "licenses/GPL-3").exists()
     assert list(engine.glob("licenses/source/dqlite_*.orig.tar.*"))
@@ -143,6 +143,7 @@ def test_an_sdist_has_the_sources_of_the_library(sources: Path) -> None:
     with tarfile.open(made) as archive:
         names = {name.partition("/")[2] for name in archive.getnames()}
     assert {"setup.py", "src/quorate/__init__.py", "crate/Cargo.toml", "crate/Cargo.lock", "crate/src/lib.rs"} <= names
+    assert {"crate/engine/build.sh", "crate/engine/sources/sqlite/sqlite3.c"} <= names
 
 
 @pytest.mark.parametrize("kind", ["dqlite", "picodata"])

@@ -18,6 +18,7 @@ trap 'rm -rf "$work"' EXIT
 # A copy, since setuptools leaves files beside the sources, and would pack old ones again.
 mkdir "$work/package"
 cp -R "$package/src" "$package/pyproject.toml" "$package/setup.py" "$package/README.md" "$root"/LICENSE-* "$work/package"
+rm -rf "$work/package/src/quorate/engine"
 find "$work" \( -name __pycache__ -o -name '*.egg-info' \) -prune -exec rm -rf {} +
 cp "$1" "$work/package/src/quorate/libquorate.so"
 install -m 755 "$2" "$work/package/src/quorate/quorate"
@@ -42,8 +43,9 @@ engine=${4:-}
 if [ -e "$engine" ]; then
     cp -R "$engine/." "$content/quorate/engine"
     rm "$content/quorate/engine/key"
-elif [ -z "${3:-}" ]; then
-    echo "the wheel has no engine, and needs the system's libdqlite" >&2
+elif $is_linux && [ "${ENGINE:-}" != system ]; then
+    echo "the engine is not built: run make engine, or give make ENGINE=system to go on without it" >&2
+    exit 1
 fi
 # The command `quorate`. pip writes the interpreter into the first line.
 mkdir -p "$content/${content##*/}.data/scripts"

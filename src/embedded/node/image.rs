@@ -1,11 +1,11 @@
-//! The engine inside a program that is linked with `libquorate.a`, which has no folder of ours beside it.
+//! The engine inside a program that has no folder of ours beside it.
 //!
-//! `engine/image.sh` makes an object of the engine's file, and the packages link it into the static library. In all other builds
-//! its symbol is undefined.
+//! A crate that cargo builds has it from `build.rs`. For `libquorate.a`, `engine/image.sh` makes an object of the engine's file,
+//! which the packages link into that library. In all other builds its symbol is undefined.
 #![allow(unsafe_code)]
 
+use std::io;
 use std::path::PathBuf;
-use std::{io, slice};
 
 /// The content of the engine's file.
 pub(super) struct Image {
@@ -15,13 +15,21 @@ pub(super) struct Image {
 
 impl Image {
     /// Returns the image, if one was linked in.
+    #[cfg(engine_inside)]
+    pub(super) fn linked() -> Option<Image> {
+        let bytes = include_bytes!(concat!(env!("OUT_DIR"), "/engine/libdqlite.so.0"));
+        Some(Image { bytes })
+    }
+
+    /// Returns the image, if one was linked in.
+    #[cfg(not(engine_inside))]
     pub(super) fn linked() -> Option<Image> {
         let header = header();
         // SAFETY: the object has the size, and then that many constant bytes.
         unsafe {
             let size = *header.as_ref()?;
             Some(Image {
-                bytes: slice::from_raw_parts(header.add(1).cast(), size as usize),
+                bytes: std::slice::from_raw_parts(header.add(1).cast(), size as usize),
             })
         }
     }
@@ -51,6 +59,7 @@ impl Image {
 }
 
 /// Returns the address of the weak symbol `engine_image_of_quorate`, or null. Stable Rust cannot declare a weak symbol.
+#[cfg(not(engine_inside))]
 fn header() -> *const u32 {
     #[allow(unused_mut, unused_assignments)]
     let mut address = std::ptr::null();

@@ -161,7 +161,7 @@ impl Library {
             Error::new(
                 ErrorKind::Node,
                 format!(
-                    "cannot open {}: {}; install the package libdqlite0 (Debian, Ubuntu) or set {PATH_VARIABLE}",
+                    "cannot open {}: {}; a node needs the engine: use a package of quorate that has it, or name its file in {PATH_VARIABLE}",
                     name.display(),
                     cause(&error)
                 ),

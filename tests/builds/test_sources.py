@@ -1,0 +1,172 @@
+"""Where the sources of the engine come from, what is refused, and how they are changed."""
+
+import hashlib
+import itertools
+import re
+import shutil
+
+import pytest
+
+from conftest import ROOT
+
+RIGHT, WRONG = b"the right bytes", b"the wrong bytes"
+REMOTE = ["debian/pool/part/part.tar", "upstream/v1.tar", "snapshot/0123"]
+
+
+@pytest.fixture
+def small(checkout):
+    """A checkout with one small source."""
+    url = checkout.site.url
+    entry = f"part 1 part.tar {hashlib.sha256(RIGHT).hexdigest()}\n    debian:pool/part\n"
+    checkout.versions.write_text(f"{entry}    {url}/{REMOTE[1]}\n    {url}/{REMOTE[2]}\n")
+    return checkout
+
+
+@pytest.mark.parametrize(("cached", "mirror", "upstream", "snapshot"), itertools.product([None, WRONG, RIGHT], repeat=4))
+def test_the_first_place_with_the_right_bytes_is_taken(small, tmp_path, cached, mirror, upstream, snapshot):
+    if cached:
+        (small.cache / "archives").mkdir(parents=True)
+        (small.cache / "archives/part.tar").write_bytes(cached)
+    for path, content in zip(REMOTE, [mirror, upstream, snapshot]):
+        if content:
+            small.site.put(path, content)
+    done = small.run("fetch.sh", tmp_path / "out")
+    places = [cached, mirror, upstream, snapshot]
+    tried = places[: places.index(RIGHT) + 1] if RIGHT in places else places
+    assert list(dict.fromkeys(small.site.asked)) == [f"/{path}" for path in REMOTE[: len(tried) - 1]]
+    assert done.stderr.count("is refused: its SHA-256") == tried.count(WRONG)
+    if RIGHT in places:
+        assert (done.returncode, (tmp_path / "out/part.tar").read_bytes()) == (0, RIGHT)
+    else:
+        assert (done.returncode, list((tmp_path / "out").iterdir())) == (3, [])
+        assert "QUORATE_ENGINE_SOURCES" in done.stderr
+
+
+def test_a_named_folder_comes_first_and_is_not_passed_over(small, tmp_path):
+    small.site.put(REMOTE[0], RIGHT)
+    named = small.root / "my sources"
+    assert "not a folder" in small.run("fetch.sh", tmp_path / "out", QUORATE_ENGINE_SOURCES=named).stderr
+    named.mkdir()
+    for content, status in [(RIGHT, 0), (WRONG, 1)]:
+        (named / "part.tar").write_bytes(content)
+        assert small.run("fetch.sh", tmp_path / "out", QUORATE_ENGINE_SOURCES=named.name).returncode == status
+    assert small.site.asked == []
+
+
+def test_nothing_is_fetched_for_an_offline_cargo(small, tmp_path):
+    assert small.run("fetch.sh", tmp_path / "out", CARGO_NET_OFFLINE="true").returncode == 3
+    assert small.site.asked == []
+
+
+def test_the_password_of_a_mirror_is_not_shown(small, tmp_path):
+    mirror = small.site.url.replace("://", "://user:hidden@")
+    done = small.run("fetch.sh", tmp_path / "out", DEBIAN_MIRROR=mirror)
+    assert done.returncode == 3
+    assert "hidden" not in done.stdout + done.stderr
+
+
+def entries():
+    return re.findall(r"^(\w+) \S+ (\S+) \w{64}\n((?:    .*\n)+)", (ROOT / "engine/versions").read_text(), re.M)
+
+
+@pytest.mark.parametrize("file", [file for _, file, _ in entries()])
+def test_a_source_with_one_changed_byte_is_refused(checkout, archives, tmp_path, file):
+    shutil.copytree(archives, tmp_path / "named")
+    content = bytearray((archives / file).read_bytes())
+    # In gzip, this is a byte of the time, which no program that unpacks it would notice.
+    content[5] ^= 1
+    (tmp_path / "named" / file).write_bytes(content)
+    done = checkout.run("place.sh", "wanted", QUORATE_ENGINE_SOURCES=tmp_path / "named")
+    assert done.returncode == 1
+    assert f"{file} is refused" in done.stderr
+
+
+def test_the_lasting_addresses_alone_give_the_pinned_tree(checkout, archives, tmp_path):
+    for _, file, places in entries():
+        content, last = (archives / file).read_bytes(), places.split()[-1]
+        if last.startswith("cargo:"):
+            (tmp_path / ".cargo/registry/cache/any").mkdir(parents=True)
+            (tmp_path / ".cargo/registry/cache/any" / file).write_bytes(content)
+        else:
+            # Debian's snapshots name a file by its SHA-1.
+            assert last.endswith(f"/file/{hashlib.sha1(content).hexdigest()}")
+            checkout.site.put(last.removeprefix("https://"), content)
+    done = checkout.run("sources.sh")
+    assert done.returncode == 0, done.stderr
+    # A tree that was changed in the cache is unpacked again.
+    (changed,) = checkout.cache.glob("sources-*/dqlite/src/fsm.c")
+    before = changed.read_bytes()
+    changed.write_bytes(before + b"\n")
+    assert checkout.run("sources.sh").returncode == 0
+    assert changed.read_bytes() == before
+
+
+@pytest.fixture
+def packed(checkout, sources):
+    """A checkout with the sources inside, as the crate has them."""
+    shutil.copytree(sources, checkout.root / "engine/sources")
+    return checkout
+
+
+def test_a_changed_byte_in_the_sources_of_a_package_is_refused(packed, tmp_path):
+    assert packed.run("sources.sh").returncode == 0
+    with open(packed.root / "engine/sources/lz4/lib/lz4.c", "r+b") as file:
+        file.write(b" ")
+    done = packed.run("build.sh", tmp_path / "engine")
+    assert (done.returncode, packed.site.asked) == (1, [])
+    assert "is refused" in done.stderr
+
+
+def test_without_the_sources_only_the_demonstration_and_the_tests_go_on(checkout):
+    stale = checkout.root / "target/engine"
+    stale.mkdir(parents=True)
+    (stale / "key").write_text("of another commit")
+    required = checkout.run("place.sh", "required")
+    assert required.returncode == 1
+    assert all(cure in required.stderr for cure in ("dqlite_1.", "QUORATE_ENGINE_SOURCES", "ENGINE=system"))
+    for done in (checkout.run("place.sh", "wanted"), checkout.run("place.sh", "required", ENGINE="system")):
+        assert (done.returncode, stale.exists()) == (0, False)
+        assert "NO ENGINE" in done.stderr
+
+
+def change(checkout, name, edit):
+    """Save a change of dqlite's fsm.c, and return the file of the change."""
+    folder = checkout.root / name
+    assert checkout.run("change.sh", "open", name, folder).returncode == 0
+    file = folder / "dqlite/src/fsm.c"
+    file.write_text("".join(edit(file.read_text().splitlines(keepends=True))))
+    assert checkout.run("change.sh", "save", name, folder).returncode == 0
+    shutil.rmtree(folder)
+    return checkout.root / f"engine/changes/{name}.change"
+
+
+def test_changes_have_only_our_lines_and_apply_together(packed, sources, tmp_path):
+    shutil.rmtree(packed.root / "engine/changes")
+    lines = (sources / "dqlite/src/fsm.c").read_text().splitlines(keepends=True)
+    first = change(packed, "first", lambda old: ["at 1 drop 1\n", *old[:20], "\\n & %s\n", "\n", *old[23:], "# end\n"])
+    change(packed, "second", lambda old: old[:40] + old[50:])
+    assert [line for line in first.read_text().splitlines() if not line.startswith(("file ", "at ")) and line] == [
+        "+at 1 drop 1", "+\\n & %s", "+", "+# end"
+    ]
+    shutil.copytree(sources, tmp_path / "tree")
+    assert packed.run("change.sh", "apply", tmp_path / "tree").returncode == 0
+    expected = ["at 1 drop 1\n", *lines[:20], "\\n & %s\n", "\n", *lines[23:40], *lines[50:], "# end\n"]
+    assert (tmp_path / "tree/dqlite/src/fsm.c").read_text() == "".join(expected)
+    # That is no longer the file for which they were written.
+    assert "another version" in packed.run("change.sh", "apply", tmp_path / "tree").stderr
+
+    change(packed, "third", lambda old: old[:45] + old[46:])
+    shutil.copytree(sources, tmp_path / "again")
+    done = packed.run("change.sh", "apply", tmp_path / "again")
+    assert done.returncode == 1
+    assert "is also changed by" in done.stderr
+
+
+def test_each_change_and_each_linked_file_has_its_reason_and_its_row():
+    patches = ROOT / "src/embedded/node/patches"
+    table = (patches / "README.md").read_text()
+    for file in (ROOT / "engine/changes").iterdir():
+        assert file.read_text().startswith("# "), file
+        assert re.search(rf"^\|.*`{re.escape(file.name)}`", table, re.M), file
+    for file in (patches / "linked").glob("*.c"):
+        assert f"`{file.name}`" in table
