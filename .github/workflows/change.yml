@@ -1,0 +1,25 @@
+# Each change. The steps only call make, so a failure can be repeated on any machine.
+name: change
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+concurrency:
+  group: change-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      # Debian 12 has the old dqlite with which the tests compare. The fault campaign makes network namespaces.
+      image: rust:1-bookworm
+      options: --privileged --init
+    env:
+      CARGO_INCREMENTAL: 0
+    steps:
+      - uses: actions/checkout@v4
+      - run: make nightly-rust
+      - run: make test-all SKIPS=fail
