@@ -14,7 +14,6 @@ case " $modes " in *" threads "*) library=$(sh ffi-tests/threads-library.sh) ;; 
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-ffi-XXXXXX")
 nodes=
 servers=
-skipped=
 finish() {
     # The servers end when their standard input does.
     exec 3>&-
@@ -28,7 +27,7 @@ trap finish EXIT
 trap 'exit 1' INT TERM
 
 if [ -z "${QUORATE_PREFIX:-}" ]; then
-    cargo build --release
+    cargo build --release --lib --bin quorate
     PREFIX=$work/prefix sh scripts/install.sh
     QUORATE_PREFIX=$work/prefix
 fi
@@ -183,8 +182,7 @@ for mode in $modes; do
         ;;
     threads)
         if [ -z "$library" ]; then
-            echo "SKIPPED: threads under ThreadSanitizer: there is no nightly toolchain that can build for it" >&2
-            skipped="$skipped threads-under-ThreadSanitizer"
+            scripts/not-run.sh "the C programs under ThreadSanitizer" "there is no nightly Rust that can build for it"
             continue
         fi
         for program in threads random; do
@@ -206,6 +204,3 @@ for mode in $modes; do
         ;;
     esac
 done
-if [ -n "$skipped" ]; then
-    echo "NOT RUN:$skipped" >&2
-fi

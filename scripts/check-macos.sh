@@ -8,8 +8,7 @@ target=aarch64-apple-darwin
 if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
     echo "installing with rustup: Rust's library for $target"
     if ! rustup target add $target; then
-        echo "NOT RUN: the check for macOS"
-        exit 0
+        exec scripts/not-run.sh "the check for macOS" "rustup cannot install $target"
     fi
 fi
 CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true cargo clippy --target $target --lib --bins -- -D warnings

@@ -14,8 +14,7 @@ done
 if [ -z "${toolchain:-}" ]; then
     echo "installing with rustup: Rust $version, the oldest that is supported"
     if ! rustup toolchain install "$version" --profile minimal; then
-        echo "not checked with Rust $version, which cannot be installed here"
-        exit 0
+        exec scripts/not-run.sh "the check with the oldest Rust" "rustup cannot install $version"
     fi
     toolchain=$version
 fi

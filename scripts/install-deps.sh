@@ -36,9 +36,9 @@ need_libdqlite() {
 
 need_engine() {
     need_compiler
-    # Without apt there are no sources to build it from.
-    has apt-get || return 0
-    has dpkg-source || need "dpkg-source, which unpacks the sources of the engine" dpkg-dev
+    [ "$(uname)" = Linux ] && [ "${ENGINE:-}" != system ] || return 0
+    has xz || need "xz, which unpacks a source of the engine" xz-utils
+    [ -n "${QUORATE_ENGINE_SOURCES:-}" ] || has curl || has wget || need "curl, which fetches the sources of the engine" "curl ca-certificates"
 }
 
 need_pkg_config() {
@@ -250,7 +250,7 @@ make_mdbook() {
 
 make_wheel_tools() {
     # auditwheel asks for a later patchelf than Debian 12 has.
-    make_tools wheel-tools "auditwheel>=6.8.2 patchelf wheel"
+    make_tools wheel-tools "auditwheel>=6.8.2 build patchelf wheel"
 }
 
 # What compiles and links for other architectures and libcs.
@@ -408,7 +408,15 @@ libraries)
     need_venv
     ;;
 suites) need_venv ;;
-test | all)
+workflows) ;;
+test)
+    need_engine
+    need_shells
+    need_judges
+    need_go
+    need_test_servers
+    ;;
+all)
     need_engine
     need_shells
     need_judges
@@ -423,7 +431,7 @@ test | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
     exit 2
     ;;
 esac
@@ -438,13 +446,17 @@ after_packages() {
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;
-    go | faults | peers) make_go ;;
+    go | faults | peers | workflows) make_go ;;
     libraries)
         make_go
         make_python_environment libraries-venv libraries/requirements.txt
         ;;
     suites) make_python_environment suites-venv suites/requirements.txt ;;
-    test | all)
+    test)
+        make_go
+        make_promtool
+        ;;
+    all)
         make_go
         make_python_environment python-venv requirements.txt
         make_cargo_deny

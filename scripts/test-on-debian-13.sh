@@ -12,8 +12,7 @@ engine=$PWD/target/debian-13${DQLITE_FORK:+-$DQLITE_FORK}
 status=0
 scripts/debian-engine.sh trixie "$engine" || status=$?
 if [ $status = 3 ]; then
-    echo "NOT RUN: the tests with Debian 13's libdqlite"
-    exit 0
+    exec scripts/not-run.sh "the tests with Debian 13's libdqlite" "it cannot be fetched"
 fi
 [ $status = 0 ] || exit $status
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts the packages of the tests into Go's cache. `make test` does that while other tests wait for servers.
+# Puts the packages of the tests into Go's cache. `make test-all` does that while other tests wait for servers.
 set -eu
 cd "$(dirname "$0")"
 

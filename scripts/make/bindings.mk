@@ -6,7 +6,7 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-check python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel
+.PHONY: python-check python-own python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel
 
 python-check:
 	@scripts/install-deps.sh python
@@ -14,14 +14,16 @@ python-check:
 	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
+	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py
 
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
-python-test: python-check
+python-test: python-check python-own python-suite libraries-quick-python django-quick
+
+# PYTEST has further arguments. `make test-picodata` runs the tests that need a real Picodata.
+python-own:
+	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py
-	$(MAKE) --no-print-directory python-suite
-	$(MAKE) --no-print-directory libraries-quick-python
-	$(MAKE) --no-print-directory django-quick
+	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py -m 'not real_picodata' $(PYTEST)
 
 python-package-test: wheel
 	@scripts/install-deps.sh python
@@ -66,13 +68,13 @@ wheel: engine
 bench-wheel: wheel
 	python3 benches/wheels.py $(BESIDE) target/wheels/quorate-*.whl
 
-.PHONY: bindings-prefix debug-library go-check go-compile go-test go-package-test
+.PHONY: bindings-prefix debug-library go-check go-compile go-own go-test go-package-test
 
 # The library installed as a user has it, for packages and benchmarks.
 BINDINGS_PREFIX := $(CURDIR)/target/prefix
 WITH_LIBRARY := PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib'
 
-bindings-prefix:
+bindings-prefix: engine
 	@scripts/install-deps.sh install
 	cargo build --release --lib --bin quorate
 	$(DEBUG_BUILD)
@@ -99,9 +101,11 @@ go-compile: debug-library
 	@scripts/install-deps.sh go
 	$(WITH_DEBUG_LIBRARY) sh bindings/go/compile.sh
 
-go-test: go-compile
-	$(WITH_DEBUG_LIBRARY) sh bindings/go/test.sh
-	$(MAKE) --no-print-directory libraries-quick-go
+go-test: go-own libraries-quick-go
+
+# GO_SKIP is a pattern for tests to leave out; GO_RUN one for those to run, in the packages GO_FOLDERS.
+go-own: go-compile
+	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh $(GO_FOLDERS)
 
 # With the static library, and the installed version of Go.
 go-package-test: bindings-prefix
@@ -122,7 +126,7 @@ libraries: bindings-prefix
 	cd bindings/go/libraries && go generate ./... && $(WITH_LIBRARY) go vet ./...
 	cd bindings/go/libraries && $(WITH_LIBRARY) go test -count=1 -timeout 300s -v ./... >$(LIBRARIES_LOG) || \
 		{ cat $(LIBRARIES_LOG); exit 1; }
-	@grep -E '^ *--- |SKIPPED' $(LIBRARIES_LOG)
+	@grep -E '^ *--- |NOT RUN' $(LIBRARIES_LOG)
 	cd bindings/python/libraries && $(LIBRARIES_PYTHON) -m pytest -q -rs
 
 libraries-quick: libraries-quick-go libraries-quick-python
@@ -131,11 +135,12 @@ libraries-quick-go: debug-library
 	@scripts/install-deps.sh go
 	cd bindings/go/libraries && $(WITH_DEBUG_LIBRARY) go test -count=1 -timeout 120s ./bun ./crdb ./gorm ./sqlx
 
+# Only the environment of `make libraries` has DuckDB.
 libraries-quick-python:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	cd bindings/python/libraries && ../../../$(PYTHON) -m pytest -q test_alembic.py test_documented.py test_frames.py \
-		test_sqlalchemy.py
+		test_sqlalchemy.py -k 'not duckdb'
 
 # Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
 .PHONY: suites suites-sqlite3 suite-psycopg

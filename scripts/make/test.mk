@@ -1,83 +1,53 @@
-# `make test` and `make test-builds`, their stages and their order, and `make quick`. Included by the Makefile.
+# The tiers of tests (tests/README.md), and the targets of the tests in Rust. Included by the Makefile.
 #
-# Tests mostly wait for servers, and compilers never wait. So two or three stages of tests run at a time, and what is compiled or
-# linted runs beside them, at the lowest priority.
-#
-# `make test` runs the tests of all languages on one build of the library, the unoptimised one:
-#
-#     test-programs, engine -+- rust-test --+- go-test
-#                            +- go-compile -+
-#                            +- old-engine-quick - picodata-recordings - conformance - manual-test -+
-#                                  +----------------------------------------------------------------+
-#                                  +- portable-quick - faults-quick - equivalence-quick - python-test
-#
-# `make test-builds` has all that compiles it once more: optimised and packed, for the linters, and with other compilers.
-#
-#     test-programs, engine -+- build - ffi-threads - ffi-test, package-test
-#                            +- lint - go-check - conformance-lint - check-toolchains
+#     make test ONLY='rust-nodes rust-dqlite'    these stages of tests/stages/stages.py, after a run has built them
+#     make test JOBS=1                           one stage of tests at a time
+#     make test SKIPS=fail                       a test that cannot run is a failure
 
-# How many tests of Rust run at a time. More than one for each processor would starve the servers that they start.
+# How many tests of Rust run at a time in the targets below.
 RUST_TEST_THREADS ?= $(shell nproc)
-# How many stages run at a time. With 1, each has the machine alone.
-STAGES ?= 4
+RUN_STAGES = python3 tests/stages/run.py --skips $(or $(SKIPS),print) --only '$(ONLY)' $(if $(JOBS),--jobs $(JOBS))
 
-.PHONY: test test-builds test-long quick rust-test c-test test-programs old-engine-quick test-old-engine test-debian-13 test-engines
-.PHONY: package-test test-damage test-portable portable-quick equivalence equivalence-quick
+.PHONY: test test-all test-rest test-online test-nightly test-long quick rust-test c-test test-programs test-old-engine
+.PHONY: test-debian-13 test-engines package-test test-damage test-portable equivalence equivalence-quick test-sources test-installs
 
-test: LAST_STAGES := python-test go-test
-test-builds: export FFI_MODES = compile plain asan valgrind
-test-builds: LAST_STAGES := ffi-test package-test check-toolchains
+test:
+	@scripts/install-deps.sh test
+	@$(RUN_STAGES) test
 
-# The tests do without the optimisations that take most of a release build.
-test-builds: export CARGO_PROFILE_RELEASE_LTO = off
-test-builds: export CARGO_PROFILE_RELEASE_CODEGEN_UNITS = 16
-test-builds: export CARGO_PROFILE_RELEASE_OPT_LEVEL = 1
-test-builds: export CARGO_PROFILE_RELEASE_DEBUG = false
-test test-builds: install-deps
-	@rm -f target/stages/times
-	@start=$$(date +%s); $(MAKE) --no-print-directory --jobs $(STAGES) $(LAST_STAGES:%=stage/%); status=$$?; \
-		echo; cat target/stages/times; grep -h '^NO ENGINE' target/stages/engine.log; \
-		echo "make $@: $$(($$(date +%s) - start)) s"; exit $$status
+test-all: install-deps
+	@$(RUN_STAGES) test rest online
 
-stage/rust-test stage/old-engine-quick stage/go-compile stage/build stage/lint: stage/test-programs stage/engine
-stage/picodata-recordings: stage/old-engine-quick
-stage/conformance: stage/picodata-recordings
-stage/manual-test: stage/conformance
-stage/portable-quick: stage/manual-test
-stage/faults-quick: stage/portable-quick
-stage/equivalence-quick: stage/faults-quick
-stage/python-test: stage/equivalence-quick
-stage/go-test: stage/rust-test stage/go-compile
-stage/ffi-threads: stage/build
-stage/ffi-test stage/package-test: stage/ffi-threads
-stage/go-check: stage/lint
-stage/conformance-lint: stage/go-check
-stage/check-toolchains: stage/conformance-lint
+# The two parts of test-all that follow `make test` in CI.
+test-rest: install-deps
+	@$(RUN_STAGES) rest
 
-stage/test-programs stage/rust-test: HOW = shown
-stage/old-engine-quick stage/picodata-recordings stage/conformance stage/manual-test stage/portable-quick: HOW = logged
-stage/faults-quick stage/equivalence-quick stage/python-test stage/ffi-test stage/go-test: HOW = logged
-stage/ffi-threads stage/package-test: HOW = logged
-stage/engine stage/build stage/go-compile stage/lint stage/go-check stage/conformance-lint stage/check-toolchains: HOW = idle
+test-online:
+	@$(RUN_STAGES) online
 
-# After test-programs, no stage asks cargo for the debug build, which would wait for clippy's lock. --assume-old keeps a stage from
-# repeating an earlier one.
-stage/%:
-	@scripts/run-stage.sh $(HOW) $* $(if $(filter test-programs,$*),,DEBUG_BUILD=true) \
-		$(if $(filter engine,$*),,ENGINE_BUILD=true) $(if $(filter go-test,$*),--assume-old=go-compile)
+# The long runs. Each is a target of its own, and a failure does not stop the others.
+NIGHTLY := test-installs test-long simulation faults faults-operator equivalence test-old-engine test-portable test-damage \
+	test-logins libraries suites check-released test-released
+test-nightly:
+	$(MAKE) --keep-going $(NIGHTLY)
 
 test-programs:
-	cargo test --all-features --no-run
 	$(DEBUG_BUILD)
+	cargo test --all-features --no-run
 
 # A test of what only Linux does is in a module of this name.
 SKIP_LINUX_ONLY := --skip linux_calls::
 
-rust-test: engine
+rust-test: engine-if-possible
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
 	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- \
 		platform:: process:: net:: $(SKIP_LINUX_ONLY)
+
+# For macOS, where no node runs: the libraries and the CLI are built, and the unit tests that need no server run.
+.PHONY: test-client
+test-client: build
+	cargo test --all-features --lib -- platform:: process:: net:: sql:: value:: pool:: dqlite::wire:: $(SKIP_LINUX_ONLY)
 
 # The tests of Rust that `make test` runs with fewer rounds or combinations.
 test-long: export QUORATE_TEST_LONG = 1
@@ -85,18 +55,8 @@ test-long: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program -- every_outcome every_write a_million_rows
 
-# The modules of tests/dqlite whose results depend on the version of the engine. The others mostly wait for elections, or
-# talk to servers that play a script.
-ENGINE_TESTS := abandoned:: batch:: directory:: dump:: files:: functions:: generated:: guarded_values:: hazards:: large_writes:: \
-	partial_writes:: statements:: transactions:: values::
-
 # With the system's libdqlite, which on Debian 12 is 1.11.1.
-old-engine-quick test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
-old-engine-quick:
-	@scripts/install-deps.sh rust
-	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --test dqlite -- $(ENGINE_TESTS) --skip ed_transactions::
-	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --test program -- any_engine::
-
+test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
 test-old-engine:
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast --test dqlite --test nodes
@@ -112,13 +72,9 @@ test-cowsql: test-programs
 	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: abandoned:: failover:: values:: functions::
 
 # On Linux, what the library does on other systems (src/platform).
-test-portable portable-quick: export QUORATE_PORTABLE = calls
+test-portable: export QUORATE_PORTABLE = calls
 test-portable: conformance
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast -- $(SKIP_LINUX_ONLY)
-
-# After conformance, which has built its runners.
-portable-quick:
-	python3 tests/conformance/run.py --language c --database postgres
 
 test-damage: export QUORATE_DAMAGE_ROUNDS ?= 15
 test-damage: engine
@@ -145,10 +101,21 @@ equivalence equivalence-quick:
 
 c-test: ffi-test
 
+# Where the sources of the engine come from, and what is refused.
+test-sources:
+	@scripts/install-deps.sh python
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/stages
+
+# The crate, the sdist and a git address, each in a program outside the checkout, and a second build of the engine.
+test-installs: engine
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh wheel
+	$(PYTHON) -m pytest -v -p no:cacheprovider tests/builds/test_installs.py
+
 # The wheel and the archive for Go, each in a place that has nothing else.
 package-test: python-package-test go-package-test
 
-quick: python-check engine
+quick: python-check engine-if-possible
 	@scripts/install-deps.sh rust
 	cargo fmt --check
 	@scripts/install-deps.sh go

@@ -1,6 +1,7 @@
 //! Helpers that every test needs: waiting, and addresses and directories of its own.
 
 use std::fs;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -99,10 +100,20 @@ pub fn run_alone(test: &str) -> bool {
     false
 }
 
-/// Says that a test, or a part of it, cannot run here. The output of `eprintln!` is shown only if a test fails.
+/// Prints a line, and adds it to what `make test` prints at its end. The output of `eprintln!` is shown only if a test fails.
+pub fn report(kind: &str, reason: &str) {
+    let test = thread::current();
+    let line = format!("{kind}: {}: {reason}\n", test.name().unwrap_or("a test"));
+    io::stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = std::env::var_os("QUORATE_TEST_REPORT") {
+        let file = fs::File::options().append(true).create(true).open(path);
+        file.unwrap().write_all(line.as_bytes()).unwrap();
+    }
+}
+
+/// Says that the calling test, or a part of it, cannot run here. That fails CI.
 pub fn not_run(reason: &str) {
-    let line = format!("NOT RUN: {reason}\n");
-    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+    report("NOT RUN", reason);
 }
 
 /// Returns the directory of the build profile, such as `target/debug`. Tests, benchmarks and examples are one level

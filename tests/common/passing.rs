@@ -29,7 +29,7 @@ pub fn with_leader_transfers(options: &str, test: impl Fn(&Cluster, &Pool, &Clus
         if attempt == 3 || !(cluster.is_old() && has_failed(&cluster, &client)) {
             resume_unwind(panic);
         }
-        eprintln!("the server has failed; running the test again");
+        super::report("REPEATED", "the old server has failed at a transfer");
     }
 }
 

@@ -16,13 +16,18 @@ from pathlib import Path
 import completeness
 import servers
 from case_files import DATABASES, Case, read_cases
+from not_run import report
 from protocol import COMMANDS, Runner
 from proxy import Proxy
 from trial import Meeting, Trial
 
 # The values of `{limit}`, in milliseconds. On a busy machine a short limit can pass before the call has reached the fault, so
-# a case that uses it fails only if it fails with each.
+# a case that uses it fails only if it fails with each. Every repetition is reported.
 LIMITS = (250, 1500, 8000)
+
+
+def is_timed(case: Case) -> bool:
+    return any("within" in step.prefixes or "{limit}" in step.line for step in case.steps)
 
 
 class Suite:
@@ -51,10 +56,14 @@ class Suite:
 
     def run_case(self, case: Case, database: str, server: servers.Server, proxies: dict[str, Proxy]) -> None:
         steps = [step for step in case.steps if database in step.databases]
-        is_timed = any("within" in step.prefixes or "{limit}" in step.line for step in steps)
         failures = {language: "" for language in self.runners if language not in case.skips}
         began = time.monotonic()
-        for limit in LIMITS if is_timed else LIMITS[:1]:
+        for limit in LIMITS if is_timed(case) else LIMITS[:1]:
+            if not failures:
+                break
+            for language, why in failures.items():
+                if why:
+                    report(f"REPEATED: {case.name} [{database}, {language}], with {limit} ms: {' '.join(why.split())}")
             meeting, running = Meeting(server, len(failures)), {}
             for language in failures:
                 variables = self.variables(server, proxies[language], limit) | {"language": language}
@@ -102,6 +111,7 @@ def main() -> int:
     parser.add_argument("--language", action="append", choices=COMMANDS)
     parser.add_argument("--database", action="append", choices=DATABASES)
     parser.add_argument("--verbose", action="store_true", help="print every case, and the reasons for skips")
+    parser.add_argument("--timed", choices=["only", "no"], help="run only the cases with a short time limit, or the others")
     arguments = parser.parse_args()
     cases, began = read_cases(), time.monotonic()
     for gap in (gaps := completeness.gaps(cases)):
@@ -112,6 +122,7 @@ def main() -> int:
         suite = Suite(arguments.language or list(COMMANDS), Path(directory), arguments.verbose)
         try:
             named = [case for case in cases if any(text in case.name for text in arguments.text)]
+            named = [case for case in named if not arguments.timed or is_timed(case) == (arguments.timed == "only")]
             for database in arguments.database or DATABASES:
                 if chosen := [case for case in named if database in case.databases]:
                     suite.run(database, chosen)

@@ -93,7 +93,7 @@ fn its_transaction_is_rolled_back() {
 fn a_connection_that_is_kept_does_not_keep_its_statement() {
     let (cluster, pool) = start();
     if !cluster.is_old() && !cluster.has_own_engine() {
-        return;
+        return quorate_testing::not_run("it needs the engine or dqlite 1.11");
     }
     for in_batch in [false, true] {
         let mut connection = pool.acquire().unwrap();
@@ -151,7 +151,7 @@ fn send_query(cluster: &Cluster, before: &[&str], sql: &str) -> TcpStream {
 fn a_connection_that_is_lost_amid_rows_frees_its_lock() {
     let (cluster, pool) = start();
     if !cluster.has_own_engine() {
-        return;
+        return quorate_testing::not_run("it needs the engine");
     }
     let rows = format!("{ENDLESS} SELECT i FROM n");
     // Its rows are more than the sockets take.

@@ -44,8 +44,7 @@ fn read_from_a_replaced_leader(options: &str) {
     let for_nodes = Proxy::start_at(cluster.address(0), &inner);
     let for_reader = Proxy::start(&inner);
     if options.is_empty() && !cluster.has_own_engine() {
-        // No lease: docs/reliability.md says so.
-        return;
+        return quorate_testing::not_run("only the engine has a lease");
     }
     cluster.set_options(&[]);
     for _ in 0..2 {

@@ -67,7 +67,7 @@ fn only_a_database_in_memory_is_attached() {
         let error = db.raw().exec("ATTACH 'a' || '.db' AS f").unwrap_err();
         assert_eq!(error.code(), Some(23), "{error}");
     } else if !db.is_old() {
-        return;
+        return quorate_testing::not_run("this dqlite refuses every ATTACH");
     }
     connection.exec("ATTACH ':memory:' AS m", ()).unwrap();
     connection
@@ -83,7 +83,7 @@ fn only_a_database_in_memory_is_attached() {
 fn pragmas_can_be_read() {
     let db = TestDatabase::new("");
     if db.is_new() && !db.has_own_engine() {
-        return;
+        return quorate_testing::not_run("this dqlite refuses these pragmas");
     }
     let mode: String = db.query_row("PRAGMA locking_mode", ()).unwrap();
     assert_eq!(mode, "normal");
@@ -95,7 +95,7 @@ fn pragmas_can_be_read() {
 fn the_first_statement_of_a_connection_that_meets_a_lock_is_busy() {
     let db = TestDatabase::new("");
     if !db.is_new() {
-        return;
+        return quorate_testing::not_run("it needs dqlite 1.18.2");
     }
     db.exec("CREATE TABLE t (a)", ()).unwrap();
     let mut holder = db.acquire().unwrap();

@@ -86,7 +86,7 @@ fn a_database_that_has_just_shrunk_has_a_snapshot_and_a_dump() {
     let options = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
     let cluster = Cluster::start_with(1, &options);
     if !cluster.has_own_engine() {
-        return;
+        return quorate_testing::not_run("it needs the engine");
     }
     let url = format!("dqlite://{}/test", cluster.address(0));
     let pool = Pool::open(&url).unwrap();

@@ -805,7 +805,7 @@ fn returning_is_refused_if_it_is_not_replicated() {
 fn rows_written_with_returning_are_on_every_node() {
     let mut cluster = Cluster::start(3);
     if !cluster.is_new() {
-        return;
+        return quorate_testing::not_run("RETURNING needs dqlite 1.18.2");
     }
     let url = format!("dqlite://{}/app", cluster.addresses().join(","));
     let pool = Pool::open(&url).unwrap();

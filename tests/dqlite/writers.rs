@@ -102,8 +102,7 @@ fn with_each_cut_of_the_refusal(options: &str, write: impl Fn(&Pool) -> Result<(
     const ANSWERS: u64 = 160;
     let db = database("");
     if !db.is_new() {
-        // A write has no savepoint there, so nothing is sent between a refusal and the next attempt.
-        return;
+        return quorate_testing::not_run("before dqlite 1.18.2, a write has no savepoint");
     }
     let proxy = Proxy::start(db.address());
     let patient = db.pool_with(&format!("busy_timeout=1m&refresh=off&{options}"));

@@ -325,9 +325,8 @@ fn reads_of_dqlite_share_by_default() {
 #[test]
 fn reads_of_dqlite_do_not_wait_for_a_slow_one() {
     let database = TestDatabase::new("");
-    // Any other node runs one statement at a time.
     if !database.has_own_engine() {
-        return;
+        return quorate_testing::not_run("only the engine runs several statements at a time");
     }
     let (pool, _proxy) = on_dqlite(&database, "2");
     let count = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < ?) SELECT max(n) FROM c";

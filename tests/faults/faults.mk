@@ -19,7 +19,7 @@ faults-operator: faults-judge
 	$(DEBUG_BUILD)
 	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
 
-# For make test: short runs, where this user may make a network. They mostly wait, so two run at a time.
+# For make test-all: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
 # Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
 QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit \
@@ -32,7 +32,7 @@ faults-quick: faults-judge
 		printf '%s\n' $(QUICK_FAULTS) | xargs -L 1 -P 2 python3 tests/faults/run.py --seconds 10 && \
 		python3 tests/faults/operations/campaign.py $(QUICK_OPERATOR); \
 	else \
-		echo "NOT RUN: the fault campaign, which needs root for a network of its own" >&2; \
+		scripts/not-run.sh "the fault campaign" "it needs root for a network of its own"; \
 	fi
 
 faults-clients: $(DEBUG_LIBRARY)/quorate.pc

@@ -340,7 +340,7 @@ fn a_pinned_copy_gives_way_to_the_snapshot_of_the_leader() {
         &["--snapshot-threshold", "16", "--snapshot-trailing", "32"],
     );
     if !cluster.has_own_engine() {
-        return println!("NOT RUN: only the engine has pins");
+        return quorate_testing::not_run("only the engine has pins");
     }
     let (source, follower) = (url(&cluster, "app"), 1 - cluster.leader());
     sql(&source, &["CREATE TABLE t (a)"]);

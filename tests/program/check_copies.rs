@@ -153,7 +153,7 @@ fn recover_on_two_nodes_is_found_from_either() {
 fn a_node_that_returns_after_a_recover_is_told_by_its_history() {
     let mut cluster = Cluster::start(2);
     if !cluster.has_own_engine() {
-        return println!("NOT RUN: only the engine tells its term");
+        return quorate_testing::not_run("only the engine tells its term");
     }
     (0..2).for_each(|index| cluster.kill(index));
     let recovered = end(quorate()

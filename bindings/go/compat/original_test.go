@@ -213,7 +213,7 @@ func contextCalls() []call {
 func TestRealPicodataGetsTheSameCalls(t *testing.T) {
 	url := os.Getenv("QUORATE_TEST_PICODATA")
 	if url == "" {
-		t.Skip("QUORATE_TEST_PICODATA names no cluster")
+		testcluster.Skip(t, "QUORATE_TEST_PICODATA names no cluster")
 	}
 	values := maps.Clone(arguments)
 	values["double"], values["datetime"] = values["float8"], values["timestamptz"]

@@ -20,7 +20,7 @@ func TestABatchIsPreparedAgainAndStopsAtAnError(t *testing.T) {
 func TestRealPicodataPreparesABatchAgainAndStopsAtAnError(t *testing.T) {
 	url := os.Getenv("QUORATE_TEST_PICODATA")
 	if url == "" {
-		t.Skip("QUORATE_TEST_PICODATA names no cluster")
+		testcluster.Skip(t, "QUORATE_TEST_PICODATA names no cluster")
 	}
 	checkBatches(t, url)
 }

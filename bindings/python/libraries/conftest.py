@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 from clusters import Cluster
+from not_run import pytest_terminal_summary  # noqa: F401
 
 _numbers = itertools.count()
 

@@ -10,8 +10,14 @@ import pytest
 import sqlalchemy as sa
 
 from clusters import Cluster
+from not_run import pytest_terminal_summary  # noqa: F401
 
 _names = itertools.count()
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("real_picodata") and not os.environ.get("QUORATE_TEST_PICODATA"):
+        pytest.skip("QUORATE_TEST_PICODATA names no cluster")
 
 
 @pytest.fixture(scope="session")

@@ -16,7 +16,6 @@ from quorate.sqlalchemy.picodata import PicodataDialect
 from sqlalchemy import case, func, select
 from sqlalchemy.orm import Session, registry
 
-needs_real = pytest.mark.skipif(not os.environ.get("QUORATE_TEST_PICODATA"), reason="the stand-in has no arrays")
 numbers = sa.Table(
     "operands",
     sa.MetaData(),
@@ -141,7 +140,7 @@ def test_what_arrays_lack_is_refused() -> None:
     assert "a DECIMAL[]" in text(sa.schema.CreateTable(made))
 
 
-@needs_real
+@pytest.mark.real_picodata
 def test_arrays_are_created_written_and_reflected(connection: sa.Connection, table: str) -> None:
     values: list[tuple[Any, list[Any]]] = [
         (sa.Integer, [1, None, 3]),

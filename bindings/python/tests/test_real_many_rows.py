@@ -18,7 +18,7 @@ import quorate
 from quorate import RowOutcome
 
 URL = os.environ.get("QUORATE_TEST_PICODATA", "")
-pytestmark = pytest.mark.skipif(not URL, reason="QUORATE_TEST_PICODATA names no cluster")
+pytestmark = pytest.mark.real_picodata
 START = datetime.datetime(1999, 12, 1, tzinfo=datetime.timezone(datetime.timedelta(hours=3)))
 # What the log says when a master has refused a statement of many rows.
 REFUSED = "rows one by one"

@@ -64,7 +64,7 @@ func Postgres(t *testing.T) Database {
 func (d Database) NeedReturning(t *testing.T) {
 	t.Helper()
 	if !d.Returning {
-		t.Skip("SKIPPED: the library cannot do without RETURNING, which dqlite offers from 1.18.2 on")
+		testcluster.Skip(t, "the library cannot do without RETURNING, which dqlite offers from 1.18.2 on")
 	}
 }
 
@@ -72,7 +72,7 @@ func (d Database) NeedReturning(t *testing.T) {
 func (d Database) Need(t *testing.T, query, why string) {
 	t.Helper()
 	if _, err := d.Open(t).Exec(query); err != nil {
-		t.Skipf("SKIPPED: %s (%v)", why, err)
+		testcluster.Skip(t, why+" ("+err.Error()+")")
 	}
 }
 

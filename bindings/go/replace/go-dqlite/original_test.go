@@ -45,14 +45,11 @@ func originalSource(t *testing.T) string {
 
 // engineHeaders returns the directory that has the header of the engine's dqlite, or says that there is none.
 func engineHeaders(t *testing.T) string {
-	cache, err := os.UserCacheDir()
-	must(t, err)
-	found, _ := filepath.Glob(filepath.Join(cache, "quorate/engine/sources-*/dqlite/include"))
-	if _, err := os.Stat(engine); err != nil || len(found) == 0 {
-		fmt.Println("NOT RUN: a part of", t.Name(), "needs the engine and its sources; `make engine` builds it")
+	if _, err := os.Stat(engine); err != nil {
+		run(t, ".", "../../../../scripts/not-run.sh", t.Name(), "the part with apps needs the engine; `make engine` builds it")
 		return ""
 	}
-	return found[0]
+	return filepath.Join(run(t, ".", "../../../../engine/sources.sh"), "dqlite/include")
 }
 
 // answer is a line of testdata/calls.

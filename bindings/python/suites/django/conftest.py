@@ -2,6 +2,7 @@
 
 import django
 from django.conf import settings
+from not_run import pytest_terminal_summary  # noqa: F401
 
 # Each test adds the databases that it needs.
 settings.configure(USE_TZ=True)

@@ -4,7 +4,7 @@
 
 WITH_DJANGO := python3 bindings/python/suites/django/environments.py
 
-# For make test: the backend's own tests, and a few apps of Django's suite.
+# For make test-all: the backend's own tests, and a few apps of Django's suite.
 django-quick:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)

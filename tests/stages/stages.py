@@ -1,0 +1,140 @@
+"""The stages of each tier. Those that take long, or that others wait for, come first."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import selection
+from scheduler import Kind, Stage
+from selection import ROOT
+from selection import rust_only as only
+from selection import rust_without as without
+
+LOGS = ROOT / "target/stages"
+# What cargo has said of the test programs.
+BUILT = LOGS / "programs.json"
+# The test programs that have a stage of their own.
+RUST_PROGRAMS = ("dqlite", "nodes", "lib", "picodata", "driver", "postgres", "program")
+# The modules of tests/dqlite whose results depend on the version of dqlite. The others mostly wait for elections, or talk to
+# servers that play a script.
+BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "guarded_values", "hazards"]
+BY_VERSION += ["large_writes", "partial_writes", "statements", "transactions", "values"]
+# Where the library has other code for macOS.
+PORTABLE = ("platform", "process", "net")
+
+# The stages `library` and `engine` have built what the targets would ask for.
+MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
+# The tests do without the optimisations that take most of a release build.
+RELEASE = "CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "
+RELEASE += "CARGO_PROFILE_RELEASE_DEBUG=false"
+RUST = "python3 tests/stages/rust.py"
+ALL_RUST = (*RUST_PROGRAMS, "others")
+CONFORMANCE = "python3 tests/conformance/run.py"
+OLD = "export QUORATE_LIBDQLITE=libdqlite.so.0"
+AS_MACOS = "export QUORATE_PORTABLE=calls"
+
+
+def build(name: str, command: str, *needs: str) -> Stage:
+    return Stage(name, Kind.BUILD, command, needs)
+
+
+def test(name: str, command: str, *needs: str) -> Stage:
+    return Stage(name, Kind.TEST, command, ("engine", "library", *needs))
+
+
+def alone(name: str, command: str, *needs: str) -> Stage:
+    return Stage(name, Kind.ALONE, command, ("engine", "library", *needs))
+
+
+def rust(programs: str, *arguments: str, threads: int = 2) -> str:
+    return f"{RUST} {programs} --test-threads {threads} {' '.join(arguments)}"
+
+
+def modules(names: Iterable[str]) -> str:
+    return " ".join(f"{name}::" for name in names)
+
+
+BASE = [
+    build("library", "cargo build --all-features --lib --bin quorate --examples"),
+    build("engine", "make --no-print-directory engine-if-possible"),
+    build("test-programs", f"cargo test --all-features --no-run --message-format json-render-diagnostics >'{BUILT}'", "library"),
+    build("runners", f"{MAKE} conformance-runners", "library"),
+]
+
+TEST = [
+    *BASE,
+    *(
+        test(f"conformance-{database}", f"{CONFORMANCE} --timed no --database {database}", "runners")
+        for database in ("postgres", "dqlite", "cluster", "picodata")
+    ),
+    *(test(f"rust-{name}", rust(name, without("alone", "later")), "test-programs") for name in ALL_RUST),
+    alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
+    *(
+        alone(f"rust-{name}-alone", rust(name, only("alone"), without("later"), threads=1), "test-programs")
+        for name in reversed(ALL_RUST)
+    ),
+]
+
+REST = [
+    *BASE,
+    build("release", f"{RELEASE} make --no-print-directory build", "engine"),
+    build("go-compile", f"{MAKE} go-compile", "library"),
+    build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
+    build("lint", f"{MAKE} lint", "test-programs"),
+    build("python-check", f"{MAKE} python-check check-workflows"),
+    build("go-check", f"{MAKE} go-check", "go-compile"),
+    build("conformance-lint", f"{MAKE} conformance-lint", "runners", "go-check"),
+    test("python", f"{MAKE} python-own PYTEST=\"-k 'not ({selection.python_alone()})'\""),
+    test("faults", f"{MAKE} faults-quick"),
+    test("go", f"{MAKE} --assume-old=go-compile go-own GO_SKIP='{selection.go_alone()}'", "go-compile"),
+    test("c", f"{RELEASE} {MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
+    test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),
+    test("rust-later", rust(",".join(ALL_RUST), only("later"), without("alone")), "test-programs"),
+    test("equivalence", f"{MAKE} equivalence-quick"),
+    test("packages", f"{RELEASE} {MAKE} package-test", "release"),
+    test("c-threads", f"{RELEASE} {MAKE} ffi-threads", "release", "thread-sanitizer"),
+    test("go-libraries", f"{MAKE} libraries-quick-go", "go-compile"),
+    test(
+        "old-dqlite",
+        f"{OLD}; {rust('dqlite', modules(BY_VERSION), '--skip ed_transactions::', without('engine', 'alone'))}; "
+        + rust("program", "any_engine::"),
+        "test-programs",
+    ),
+    test(
+        "portable",
+        f"{AS_MACOS}; {CONFORMANCE} --timed no --language c --database postgres; "
+        + rust("lib", modules(PORTABLE), "--skip linux_calls::", without("alone")),
+        "runners",
+        "test-programs",
+    ),
+    test("manual", f"{MAKE} manual-test picodata-recordings", "runners"),
+    test("builds", f"{MAKE} test-sources"),
+    test("rust-documentation", "cargo test --all-features --doc", "lint"),
+    alone(
+        "go-alone",
+        f"{MAKE} --assume-old=go-compile go-own GO_RUN='{selection.go_alone()}' GO_FOLDERS='{selection.go_alone_folders()}'",
+        "go-compile",
+    ),
+    alone("rust-later-alone", rust(",".join(ALL_RUST), selection.rust_in_both("later", "alone"), threads=1), "test-programs"),
+    alone("python-alone", f"{MAKE} python-own PYTEST=\"-k '{selection.python_alone()}'\""),
+    alone(
+        "old-dqlite-alone",
+        f"{OLD}; {rust('dqlite', only('alone', [f'tests/dqlite/{name}.rs' for name in BY_VERSION]), threads=1)}",
+        "test-programs",
+    ),
+    alone(
+        "portable-alone",
+        f"{AS_MACOS}; {CONFORMANCE} --timed only --language c --database postgres; "
+        + rust("lib", only("alone", [f"src/{name}" for name in PORTABLE]), "--skip linux_calls::", threads=1),
+        "runners",
+        "test-programs",
+    ),
+]
+
+# These download from other hosts than the registries of packages.
+ONLINE = [
+    build("toolchains", f"{MAKE} check-toolchains"),
+    build("advisories", "scripts/install-deps.sh check; scripts/check-advisories.sh"),
+]
+
+TIERS = {"test": TEST, "rest": REST, "online": ONLINE}
