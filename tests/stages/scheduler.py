@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -46,6 +47,7 @@ def run(stages: list[Stage], limits: dict[Kind, int], logs: Path) -> list[Result
     waiting, names = list(stages), {stage.name for stage in stages}
     running: dict[int, tuple[Stage, subprocess.Popen[bytes], float]] = {}
     results: dict[str, Result] = {}
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
     def is_ready(stage: Stage) -> bool:
         return all(name in results and results[name].is_ok for name in stage.needs if name in names)
@@ -57,20 +59,25 @@ def run(stages: list[Stage], limits: dict[Kind, int], logs: Path) -> list[Result
         others = [*busy, *(other.kind for other in waiting if is_ready(other))]
         return stage.kind != Kind.ALONE or set(others) == {Kind.ALONE}
 
-    while True:
-        while stage := next(filter(may_start, waiting), None):
-            waiting.remove(stage)
-            print(f"== {stage.name} begins", flush=True)
-            priority = ["nice", "-n", "19"] if stage.kind == Kind.BUILD else []
-            with open(logs / f"{stage.name}.log", "wb") as log:
-                command = [*priority, "sh", "-ec", stage.command]
-                process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-            running[process.pid] = (stage, process, time.monotonic())
-        if not running:
-            return list(results.values())
-        pid, status, usage = os.wait4(-1, 0)
-        stage, process, began = running.pop(pid)
-        process.returncode = os.waitstatus_to_exitcode(status)
-        results[stage.name] = Result(stage.name, status == 0, time.monotonic() - began, usage.ru_utime + usage.ru_stime)
-        sys.stdout.buffer.write((logs / f"{stage.name}.log").read_bytes())
-        print(results[stage.name], flush=True)
+    try:
+        while True:
+            while stage := next(filter(may_start, waiting), None):
+                waiting.remove(stage)
+                print(f"== {stage.name} begins", flush=True)
+                priority = ["nice", "-n", "19"] if stage.kind == Kind.BUILD else []
+                with open(logs / f"{stage.name}.log", "wb") as log:
+                    command = [*priority, "sh", "-ec", stage.command]
+                    process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=os.setpgrp)
+                running[process.pid] = (stage, process, time.monotonic())
+            if not running:
+                return list(results.values())
+            pid, status, usage = os.wait4(-1, 0)
+            stage, process, began = running.pop(pid)
+            process.returncode = os.waitstatus_to_exitcode(status)
+            results[stage.name] = Result(stage.name, status == 0, time.monotonic() - began, usage.ru_utime + usage.ru_stime)
+            sys.stdout.buffer.write((logs / f"{stage.name}.log").read_bytes())
+            print(results[stage.name], flush=True)
+    finally:
+        # After Ctrl-C or SIGTERM, no stage goes on by itself.
+        for pid in running:
+            os.killpg(pid, signal.SIGTERM)
