@@ -22,7 +22,7 @@ def small(checkout):
     return checkout
 
 
-@pytest.mark.parametrize(("cached", "mirror", "upstream", "snapshot"), itertools.product([None, WRONG, RIGHT], repeat=4))
+@pytest.mark.parametrize(("cached", "mirror", "upstream", "snapshot"), [*itertools.product([None, WRONG, RIGHT], repeat=4)])
 def test_the_first_place_with_the_right_bytes_is_taken(small, tmp_path, cached, mirror, upstream, snapshot):
     if cached:
         (small.cache / "archives").mkdir(parents=True)
@@ -143,14 +143,14 @@ def change(checkout, name, edit):
 def test_changes_have_only_our_lines_and_apply_together(packed, sources, tmp_path):
     shutil.rmtree(packed.root / "engine/changes")
     lines = (sources / "dqlite/src/fsm.c").read_text().splitlines(keepends=True)
-    first = change(packed, "first", lambda old: ["at 1 drop 1\n", *old[:20], "\\n & %s\n", "\n", *old[23:], "# end\n"])
+    first = change(packed, "first", lambda old: ["at 1 drop 1\n", *old[:20], "\\n & %s\n", " \n", *old[23:], "# end\n"])
     change(packed, "second", lambda old: old[:40] + old[50:])
     assert [line for line in first.read_text().splitlines() if not line.startswith(("file ", "at ")) and line] == [
-        "+at 1 drop 1", "+\\n & %s", "+", "+# end"
+        "+at 1 drop 1", "+\\n & %s", "+ ", "+# end"
     ]
     shutil.copytree(sources, tmp_path / "tree")
     assert packed.run("change.sh", "apply", tmp_path / "tree").returncode == 0
-    expected = ["at 1 drop 1\n", *lines[:20], "\\n & %s\n", "\n", *lines[23:40], *lines[50:], "# end\n"]
+    expected = ["at 1 drop 1\n", *lines[:20], "\\n & %s\n", " \n", *lines[23:40], *lines[50:], "# end\n"]
     assert (tmp_path / "tree/dqlite/src/fsm.c").read_text() == "".join(expected)
     # That is no longer the file for which they were written.
     assert "another version" in packed.run("change.sh", "apply", tmp_path / "tree").stderr

@@ -19,7 +19,10 @@ fn url(seed: &str, more: &str) -> String {
 }
 
 fn open(cluster: &PicodataCluster, more: &str) -> Pool {
-    Pool::open(&url(&cluster.address(0), more)).unwrap()
+    let mut config = quorate::Config::parse(&url(&cluster.address(0), more)).unwrap();
+    // The messages are shown if a test fails.
+    config.set_log(|level, text| eprintln!("{}: {text}", level.as_str()));
+    Pool::with_config(config).unwrap()
 }
 
 /// Returns how many of `count` connections go to each address.

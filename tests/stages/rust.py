@@ -11,7 +11,7 @@ import json
 import subprocess
 import sys
 
-from stages import BUILT, RUST_PROGRAMS
+from stages import BUILT, ALL_RUST
 
 
 def programs() -> dict[str, str]:
@@ -26,7 +26,7 @@ def programs() -> dict[str, str]:
 def main() -> int:
     built, status = programs(), 0
     for word in sys.argv[1].split(","):
-        for name in sorted(set(built) - set(RUST_PROGRAMS)) if word == "others" else [word]:
+        for name in sorted(set(built) - set(ALL_RUST)) if word == "others" else [word]:
             print(f"Running {name}", flush=True)
             status |= subprocess.run([built[name], *sys.argv[2:]]).returncode != 0
     return status

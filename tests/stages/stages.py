@@ -13,8 +13,10 @@ from selection import rust_without as without
 LOGS = ROOT / "target/stages"
 # What cargo has said of the test programs.
 BUILT = LOGS / "programs.json"
-# The test programs that have a stage of their own.
-RUST_PROGRAMS = ("dqlite", "nodes", "lib", "picodata", "driver", "postgres", "program")
+# The test programs of `make test`. `others` stands for all that have no stage of their own.
+FIRST_RUST = ("dqlite", "nodes", "lib", "picodata", "driver", "postgres")
+LATER_RUST = ("program", "others")
+ALL_RUST = (*FIRST_RUST, *LATER_RUST)
 # The modules of tests/dqlite whose results depend on the version of dqlite. The others mostly wait for elections, or talk to
 # servers that play a script.
 BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "guarded_values", "hazards"]
@@ -28,7 +30,6 @@ MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
 RELEASE = "CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "
 RELEASE += "CARGO_PROFILE_RELEASE_DEBUG=false"
 RUST = "python3 tests/stages/rust.py"
-ALL_RUST = (*RUST_PROGRAMS, "others")
 CONFORMANCE = "python3 tests/conformance/run.py"
 OLD = "export QUORATE_LIBDQLITE=libdqlite.so.0"
 AS_MACOS = "export QUORATE_PORTABLE=calls"
@@ -54,29 +55,41 @@ def modules(names: Iterable[str]) -> str:
     return " ".join(f"{name}::" for name in names)
 
 
+def test_programs(targets: str) -> Stage:
+    command = f"cargo test --all-features --no-run {targets} --message-format json-render-diagnostics >'{BUILT}'"
+    return build("test-programs", command, "library")
+
+
+def rust_stages(programs: Iterable[str]) -> list[Stage]:
+    return [test(f"rust-{name}", rust(name, without("alone", "later")), "test-programs") for name in programs]
+
+
+def rust_alone(programs: Iterable[str]) -> list[Stage]:
+    chosen = f"{only('alone')} {without('later')}"
+    return [alone(f"rust-{name}-alone", rust(name, chosen, threads=1), "test-programs") for name in programs]
+
+
 BASE = [
     build("library", "cargo build --all-features --lib --bin quorate --examples"),
     build("engine", "make --no-print-directory engine-if-possible"),
-    build("test-programs", f"cargo test --all-features --no-run --message-format json-render-diagnostics >'{BUILT}'", "library"),
     build("runners", f"{MAKE} conformance-runners", "library"),
 ]
 
 TEST = [
     *BASE,
+    test_programs(" ".join("--lib" if name == "lib" else f"--test {name}" for name in FIRST_RUST)),
     *(
         test(f"conformance-{database}", f"{CONFORMANCE} --timed no --database {database}", "runners")
         for database in ("postgres", "dqlite", "cluster", "picodata")
     ),
-    *(test(f"rust-{name}", rust(name, without("alone", "later")), "test-programs") for name in ALL_RUST),
+    *rust_stages(FIRST_RUST),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
-    *(
-        alone(f"rust-{name}-alone", rust(name, only("alone"), without("later"), threads=1), "test-programs")
-        for name in reversed(ALL_RUST)
-    ),
+    *rust_alone(reversed(FIRST_RUST)),
 ]
 
 REST = [
     *BASE,
+    test_programs(""),
     build("release", f"{RELEASE} make --no-print-directory build", "engine"),
     build("go-compile", f"{MAKE} go-compile", "library"),
     build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
@@ -89,6 +102,7 @@ REST = [
     test("go", f"{MAKE} --assume-old=go-compile go-own GO_SKIP='{selection.go_alone()}'", "go-compile"),
     test("c", f"{RELEASE} {MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
     test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),
+    *rust_stages(LATER_RUST),
     test("rust-later", rust(",".join(ALL_RUST), only("later"), without("alone")), "test-programs"),
     test("equivalence", f"{MAKE} equivalence-quick"),
     test("packages", f"{RELEASE} {MAKE} package-test", "release"),
@@ -115,6 +129,7 @@ REST = [
         f"{MAKE} --assume-old=go-compile go-own GO_RUN='{selection.go_alone()}' GO_FOLDERS='{selection.go_alone_folders()}'",
         "go-compile",
     ),
+    *rust_alone(LATER_RUST),
     alone("rust-later-alone", rust(",".join(ALL_RUST), selection.rust_in_both("later", "alone"), threads=1), "test-programs"),
     alone("python-alone", f"{MAKE} python-own PYTEST=\"-k '{selection.python_alone()}'\""),
     alone(

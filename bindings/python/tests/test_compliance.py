@@ -12,7 +12,8 @@ class Suite(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]
     __test__ = False
 
     def test_nextset(self) -> None:
-        self.skipTest("optional in PEP 249: a statement has one result; Pool.send_batch runs several")
+        """PEP 249 makes it optional, and wants the attribute to be missing then. A statement has one result."""
+        assert not hasattr(self._connect().cursor(), "nextset")
 
     def test_setoutputsize(self) -> None:
         cursor = self._connect().cursor()

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 HERE = Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent), str(HERE), str(HERE.parents[2] / "testing")]
+sys.path[:0] = [str(HERE.parent), str(HERE)]
 
 from clusters import ROOT, Cluster  # noqa: E402
 
@@ -22,6 +22,8 @@ def main() -> int:
         (ROOT / "target/sqlalchemy-profiles.txt").touch()
         url = cluster.url.replace("dqlite://", "quorate+dqlite://")
         options = ["-c", os.devnull, "--rootdir", str(HERE), "-p", "no:cacheprovider", "-W", "ignore::pytest.PytestWarning"]
+        # What the suite skips follows from requirements.py, and is no test that could not run.
+        options += ["--confcutdir", str(HERE)]
         return pytest.main([*options, "--dburi", url, "-q", *sys.argv[1:], "test_suite.py"])
     finally:
         cluster.end()
