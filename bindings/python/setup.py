@@ -61,6 +61,9 @@ class WithEngine(build_py):
         super().run()
         if not BUILT or platform.libc_ver()[0] != "glibc" or not ENGINE_IS_WANTED:
             return
+        if not shutil.which("rustc"):
+            # setuptools-rust says so next, and the user need not wait for the engine first.
+            return
         assert CRATE
         engine = Path(HERE / "src" if self.editable_mode else self.build_lib, "quorate/engine")
         # Otherwise the build would write to the user's cache.
