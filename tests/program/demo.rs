@@ -75,6 +75,7 @@ fn the_demonstration_accounts_for_every_write_and_cleans_up() {
     assert!(acknowledged > 0, "{out}");
     assert_eq!((found, unknown, lost, duplicates), (acknowledged, 0, 0, 0));
     for part in [
+        "three nodes of dqlite 1.",
         "node 1 leads",
         "SIGKILL",
         "next write acknowledged",

@@ -47,8 +47,12 @@ pub(crate) struct Options {}
 
 pub(crate) fn run() -> Result<(), Stop> {
     // Called before anything is created, because its error names a missing package.
-    library_version()?;
+    let (major, minor, patch) = library_version()?;
     let nodes = Nodes::prepare()?;
+    say(&format!(
+        "three nodes of dqlite {major}.{minor}.{patch} in {}\n\nseconds",
+        nodes.directory.display()
+    ))?;
     let report = Demo::new(&nodes)?.play()?;
     let fault = report.fault();
     // Remove the directory and the processes before the last line is written.
@@ -92,10 +96,6 @@ impl<'n> Demo<'n> {
     }
 
     fn form_cluster(&self) -> Result<(), Stop> {
-        say(&format!(
-            "three dqlite nodes in {}\n\nseconds",
-            self.nodes.directory.display()
-        ))?;
         let numbers: Vec<usize> = (1..=COUNT).collect();
         let processes = self.nodes.start(&numbers, self.limit)?;
         for ((number, address), process) in numbers.iter().zip(&self.nodes.addresses).zip(processes)
