@@ -313,3 +313,30 @@ fn a_released_cluster_with_receipts_opens_whole() {
         assert!(receipts.unwrap() > 0);
     });
 }
+
+#[test]
+fn the_directories_of_the_first_engine_open_whole() {
+    fn check(pool: &Pool) {
+        let counts =
+            "SELECT (SELECT count(*) FROM fruit WHERE name = 'Äpfel 🍎' AND day = '2026-12-28'),
+                      (SELECT count(*) FROM counted), (SELECT count(*) > 0 FROM words('apple'))";
+        let counts: (i64, i64, i64) = pool.query_row(counts, ()).unwrap();
+        assert_eq!(counts, (2, 1100, 1));
+    }
+    let directory = directories("9393329b");
+    let open = |path: &str| Pool::open(&format!("dqlite://{}/{path}", directory.path().display()));
+    check(&open("alone/main").unwrap());
+    // Without its collation, the table can be read but for its index.
+    for (path, sql, expected) in [
+        ("alone/other", "SELECT * FROM t", 7),
+        (
+            "locked/main",
+            "SELECT count(rowid) FROM counted NOT INDEXED",
+            1100,
+        ),
+    ] {
+        let found: i64 = open(path).unwrap().query_row(sql, ()).unwrap();
+        assert_eq!(found, expected, "{path}");
+    }
+    assert_cluster_opens(&directory, "127.9.8.3", check);
+}
