@@ -129,7 +129,7 @@ impl Roles {
             return RoleChange::to(NodeRole::Voter, by_preference(idle, &covered));
         }
         if voters.len() > self.voters {
-            return RoleChange::to(NodeRole::Spare, to_demote(not_leader(voters)));
+            return RoleChange::to(NodeRole::Spare, not_leader(to_demote(voters)));
         }
         let lost = self.offline(NodeRole::Voter);
         if !lost.is_empty() {
@@ -231,6 +231,35 @@ mod tests {
     }
 
     const ON: Option<u64> = Some(0);
+
+    #[test]
+    fn the_roles_of_any_cluster_come_to_rest_with_its_voters_spread() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..3000 {
+            let mut members: Vec<_> = (0..random.usize(3..8))
+                .map(|_| {
+                    let domain = (random.u8(..8) > 0).then(|| random.u64(..4));
+                    (
+                        [Voter, StandBy, Spare][random.usize(..3)],
+                        domain,
+                        random.u64(..3),
+                    )
+                })
+                .collect();
+            members[0] = (Voter, Some(random.u64(..4)), random.u64(..3));
+            let mut roles = cluster(&members);
+            let mut changes = 0;
+            while let Some(change) = roles.adjustment(1) {
+                let index = usize::try_from(change.candidates[0].id).unwrap() - 1;
+                roles.members[index].info.role = change.role;
+                changes += 1;
+                assert!(changes < 30, "{members:?}");
+            }
+            let online = Vec::from_iter(roles.members.iter().filter(|one| one.is_online()));
+            let covered = domains(&roles.online(Voter)).len();
+            assert_eq!(covered, domains(&online).len().min(3), "{members:?}");
+        }
+    }
 
     #[test]
     fn a_starting_node_takes_a_missing_role() {
