@@ -176,7 +176,13 @@ impl Keeper {
         if client.leader()? == self.task.address {
             let roles = probe(client, &self.task, client.nodes()?);
             let voters = roles.online(NodeRole::Voter).into_iter();
-            let mut failure = None;
+            // A leader that gave up its own vote could leave that change in its log alone, and then nobody would be elected.
+            let mut failure = change.is_some().then(|| {
+                Error::new(
+                    ErrorKind::NoLeader,
+                    "no other voter answers, so the node keeps its role",
+                )
+            });
             for voter in voters.filter(|voter| voter.info.id != own) {
                 match client.transfer(voter.info.id) {
                     Ok(()) => {
