@@ -1,8 +1,8 @@
 //! Keeps the log of a node in proportion to its data.
 //!
 //! Raft counts entries, whatever their size, and keeps them in memory and on disk. A small fixed number would copy a large
-//! database after every few small writes. So a thread reads the sizes of the files, and lowers the numbers while the
-//! entries are large.
+//! database after every few small writes. So a thread reads the sizes of the files, and sets the numbers by the size of
+//! the entries and of the data.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -21,6 +21,11 @@ pub(super) const DEFAULT_SNAPSHOT_PARAMS: (u32, u32) = (1024, 8192);
 const LEAST_BYTES: u64 = 16 << 20;
 /// The data adds this fraction of its size. Raft keeps two snapshots, so all files stay below three times the data.
 const FRACTION: u64 = 3;
+
+/// The least size of an entry: one page.
+const LEAST_ENTRY: u64 = 4096;
+/// The most entries between two snapshots. A backlog is one message, which has room for 262,000.
+const MOST_ENTRIES: u32 = 65_536;
 
 /// The pause between two looks at the directory, while segments are being closed and otherwise.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
@@ -47,12 +52,8 @@ pub(super) fn follow(directory: PathBuf, params: SnapshotParams) -> Result<Perio
         if changed.elapsed() > BUSY_TIME {
             return IDLE_PAUSE;
         }
-        match entries_to_keep(&directory) {
-            Ok(entries) => {
-                let (threshold, trailing) = DEFAULT_SNAPSHOT_PARAMS;
-                // A follower that is one entry behind must not need a snapshot.
-                params.set(entries.clamp(1, threshold), entries.clamp(2, trailing));
-            }
+        match params_for(&directory) {
+            Ok((threshold, trailing)) => params.set(threshold, trailing),
             // Raft may just have removed a file.
             Err(error) => log::trace!(target: "quorate", "cannot measure the log: {error}"),
         }
@@ -60,7 +61,8 @@ pub(super) fn follow(directory: PathBuf, params: SnapshotParams) -> Result<Perio
     })
 }
 
-fn entries_to_keep(directory: &Path) -> io::Result<u32> {
+/// Returns the threshold and the trailing.
+fn params_for(directory: &Path) -> io::Result<(u32, u32)> {
     let (mut segments, mut snapshot) = (Vec::new(), None);
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -82,7 +84,18 @@ fn entries_to_keep(directory: &Path) -> io::Result<u32> {
         }
     }
     let data = snapshot.map_or(Ok(0), |(_, path)| data_size(&path))?;
-    Ok(entries_within(segments, LEAST_BYTES + data / FRACTION))
+    let entries = entries_within(segments, LEAST_BYTES + data / FRACTION);
+    Ok(params_of(entries, data))
+}
+
+/// Returns the threshold and the trailing, if so many `entries` have the bytes that are allowed beside the `data`.
+fn params_of(entries: u32, data: u64) -> (u32, u32) {
+    let (threshold, trailing) = DEFAULT_SNAPSHOT_PARAMS;
+    // The open segments are not measured, so the count has a limit too, which grows with the cost of a snapshot.
+    let more = u32::try_from(data / FRACTION / LEAST_ENTRY).unwrap_or(u32::MAX);
+    let most = threshold.saturating_add(more).min(MOST_ENTRIES);
+    // A follower that is one entry behind must not need a snapshot.
+    (entries.clamp(1, most), entries.clamp(2, trailing.max(most)))
 }
 
 /// Returns the size of a snapshot without compression.
@@ -122,6 +135,15 @@ fn entries_within(mut segments: Vec<Segment>, limit: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_database_has_fewer_snapshots() {
+        assert_eq!(params_of(4000, 0), (1024, 4000));
+        assert_eq!(params_of(12_000, 120 << 20), (11_264, 11_264));
+        assert_eq!(params_of(50, 120 << 20), (50, 50));
+        assert_eq!(params_of(u32::MAX, u64::MAX), (65_536, 65_536));
+        assert_eq!(params_of(0, 0), (1, 2));
+    }
 
     #[test]
     fn the_newest_entries_decide() {
