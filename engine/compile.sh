@@ -29,7 +29,7 @@ if [ $# = 2 ]; then
     file=$2 part=${2%%/*}
     case $part in
     sqlite) flags="-w $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM)" ;;
-    dqlite) flags="-Werror=implicit-function-declaration $DQLITE_FLAGS" ;;
+    dqlite) flags="-Werror=implicit-function-declaration -include quorate/hooks.h $DQLITE_FLAGS" ;;
     quorate) flags="-Wall -Wextra -isystem dqlite $DQLITE_FLAGS" ;;
     libuv) flags='-w -std=gnu11 -Ilibuv/include -Ilibuv/src' ;;
     lz4) flags=-w ;;
@@ -61,7 +61,7 @@ included() {
 included sqlite sqlite
 included libuv libuv
 included lz4 lz4
-included dqlite dqlite sqlite libuv lz4
+included dqlite dqlite quorate/hooks.h sqlite libuv lz4
 included quorate quorate dqlite sqlite libuv lz4
 
 # SQLite is first because it takes longer than all the others. dqlite's own Makefile lists the files of its library.

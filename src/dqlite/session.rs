@@ -129,7 +129,7 @@ impl DqliteSession {
             }
             channel.receive(call)?;
             if !matches!(channel.response()?, Response::Db { id: DB }) {
-                let error = channel.unexpected("DB");
+                let error = name::as_refusal(channel.unexpected("DB"));
                 return Err(error.context(format_args!("opening the database {name:?}")));
             }
             Ok(())

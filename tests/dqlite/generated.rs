@@ -70,7 +70,7 @@ const PRAGMAS: &[&str] = &[
     "user_version",
     "optimize",
     "incremental_vacuum",
-    "wal_checkpoint",
+    "wal_checkpoint(TRUNCATE)",
     "wal_autocheckpoint = 1000",
     "quick_check",
 ];
@@ -257,7 +257,9 @@ fn run(seed: u64, statements: usize, counts: &mut Counts) {
     let mut last = String::new();
     for sql in all {
         // SQLite refuses these within a transaction. The driver has nothing to change for them.
-        let is_setting = sql.contains("synchronous") || sql.contains("temp_store");
+        let is_setting = ["synchronous", "temp_store", "wal_checkpoint"]
+            .iter()
+            .any(|name| sql.contains(name));
         if is_setting && !sqlite.is_autocommit() {
             continue;
         }

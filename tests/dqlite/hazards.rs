@@ -80,7 +80,7 @@ fn pragmas_that_move_pages_are_refused() {
     pool.exec("PRAGMA incremental_vacuum", ()).unwrap();
     if !cluster.is_old() && !cluster.is_new() {
         // Without VACUUM, 1.15 to 1.18.1 cannot turn `auto_vacuum` on.
-        return drop(pool.exec("PRAGMA wal_checkpoint", ()).unwrap_err());
+        return quorate_testing::not_run("this dqlite has no VACUUM");
     }
     let mut connection = pool.acquire().unwrap();
     for sql in [
@@ -99,7 +99,8 @@ fn pragmas_that_move_pages_are_refused() {
         let error = connection.exec(sql, ()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{sql}: {error}");
     }
-    connection.exec("PRAGMA wal_checkpoint", ()).unwrap_err();
+    let checkpoint = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", ());
+    assert_eq!(checkpoint.ok(), Some((0_i64, 0_i64, 0_i64)));
     connection.exec("INSERT INTO t VALUES (1)", ()).unwrap();
 }
 

@@ -206,11 +206,12 @@ fn a_prepared_statement_outlives_a_change_of_the_schema() {
     db.without_connects(|| {
         other.exec("ALTER TABLE t ADD COLUMN extra", ()).unwrap();
         assert_eq!(row().unwrap(), ("one".into(), 1));
-        // The server reads the names of the columns before the first step, and only that
-        // step notices the new schema. So the first result of a connection has the old
-        // columns if the text does not name them.
-        assert_eq!(columns(), ("id n".into(), Value::Int(1)));
-        assert_eq!(columns().0, "id n extra");
+        // Other servers read the names of the columns before the first step, and only that
+        // step notices the new schema.
+        if !db.cluster.has_own_engine() {
+            assert_eq!(columns(), ("id n".into(), Value::Int(1)));
+        }
+        assert_eq!(columns(), ("id n extra".into(), Value::Int(1)));
         other.exec("DROP TABLE t", ()).unwrap();
         let error = row().unwrap_err();
         assert_error(

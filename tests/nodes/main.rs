@@ -11,6 +11,8 @@ mod host;
 mod identity;
 mod interop_apps;
 mod interop_go_dqlite;
+#[cfg(target_os = "linux")]
+mod liveness;
 mod node;
 #[cfg(feature = "portable-switch")]
 mod other_systems;
@@ -19,6 +21,8 @@ mod patches;
 #[cfg(target_os = "linux")]
 mod repairs;
 mod stores;
+#[cfg(target_os = "linux")]
+mod surface;
 mod tls;
 mod tls_record;
 

@@ -61,9 +61,6 @@ impl DqliteSession {
             {
                 refused("PRAGMA incremental_vacuum may crash a dqlite node: use VACUUM")
             }
-            Some(Hazard::Checkpoint) if !self.needs_savepoints(call)? => refused(
-                "PRAGMA wal_checkpoint may crash a dqlite node, which writes checkpoints by itself: leave it out",
-            ),
             _ => Ok(()),
         }
     }

@@ -127,8 +127,6 @@ pub(super) enum Hazard {
     Optimize,
     /// `PRAGMA incremental_vacuum`, which returns rows in the middle of its write.
     IncrementalVacuum,
-    /// `PRAGMA wal_checkpoint`, which 1.18.2 and later refuse themselves.
-    Checkpoint,
     /// A query that writes, by the function `optimize` of full-text search or by the table `pragma_optimize`.
     WritingQuery,
     /// ATTACH of anything but a new database. It opens no file, and a write may go to a database that the server has not set
@@ -155,7 +153,6 @@ impl Hazard {
         match pragma.as_ref().map(|pragma| pragma.name.as_str()) {
             Some("optimize") if !only_lists(text) => Some(Hazard::Optimize),
             Some("incremental_vacuum") => Some(Hazard::IncrementalVacuum),
-            Some("wal_checkpoint") => Some(Hazard::Checkpoint),
             Some("auto_vacuum") if pragma.as_ref().is_some_and(pragmas::sets_main) => {
                 Some(Hazard::AutoVacuum)
             }

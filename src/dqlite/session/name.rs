@@ -7,6 +7,17 @@ use crate::dqlite::session::DqliteSession;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 
+/// SQLITE_CANTOPEN, with which the engine refuses a name (`databases.c`).
+const REFUSED: i32 = 14;
+
+/// Gives the error of an OPEN the kind that says that no other attempt will help.
+pub(super) fn as_refusal(error: Error) -> Error {
+    match error.code() {
+        Some(REFUSED) => Error::new(ErrorKind::Unsupported, error.message()),
+        _ => error,
+    }
+}
+
 impl DqliteSession {
     /// Fails if the server may lose the data of the database `name`, which this session has opened.
     pub(crate) fn check_name(mut self, name: &str, call: &Call<'_>) -> Result<Self> {

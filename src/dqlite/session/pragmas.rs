@@ -43,6 +43,8 @@ impl Treatment {
             ("read_uncommitted", Some(value)) if is_off(value) => Replace(""),
             // The node writes a checkpoint after as many pages.
             ("wal_autocheckpoint", Some("1000")) => Replace("SELECT 1000 AS wal_autocheckpoint"),
+            // Raft has made each commit durable, and the node writes checkpoints by itself.
+            ("wal_checkpoint", _) => Replace("SELECT 0 AS busy, 0 AS log, 0 AS checkpointed"),
             // Both only say where SQLite may keep pages, and the node needs its `settings`.
             ("temp_store", Some(value)) if !matches!(value, "2" | "memory") => {
                 Replace("PRAGMA temp_store = MEMORY")

@@ -17,6 +17,7 @@ use rustix::net::{AddressFamily, SocketType, socketpair};
 use crate::embedded::linux;
 use crate::embedded::node::address::Bindable;
 use crate::embedded::node::socket::is_of_own_user;
+use crate::embedded::node::transport::limit_silence;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -91,6 +92,7 @@ impl Shared {
             closing: None,
         };
         let remote = dialer.dial(address, &call)?;
+        limit_silence(remote.raw());
         let (ours, theirs) = socketpair(
             AddressFamily::UNIX,
             SocketType::STREAM,

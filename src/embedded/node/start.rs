@@ -77,7 +77,7 @@ impl NodeBuilder {
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(transport.inner())?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
-            startup.watch_log(raw.patches().failed_writes());
+            startup.watch(raw.patches().failure());
             let params = match follows_data {
                 true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
                 false => None,

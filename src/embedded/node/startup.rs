@@ -7,7 +7,7 @@ use crate::embedded::node::address::{Address, Bindable};
 use crate::embedded::node::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::guard::{Abstention, Guard};
 use crate::embedded::node::history::{self, Gate, Stoppable};
-use crate::embedded::node::patches::FailedWrites;
+use crate::embedded::node::patches::Failure;
 use crate::embedded::node::raw::RawNode;
 use crate::embedded::node::running::Running;
 use crate::embedded::node::storage::listing::{END, record_end};
@@ -28,7 +28,7 @@ pub(super) struct Startup {
     survey: Survey,
     gate: Arc<Gate>,
     /// Set before the node starts, if it has that patch.
-    failed_writes: Arc<OnceLock<Arc<FailedWrites>>>,
+    failure: Arc<OnceLock<Arc<Failure>>>,
     messages: Vec<(LogLevel, String)>,
     has_founded: bool,
 }
@@ -87,7 +87,7 @@ impl Startup {
             directory: directory.to_owned(),
             gate: Gate::new(directory, own.id, survey.members.clone()),
             survey,
-            failed_writes: Arc::default(),
+            failure: Arc::default(),
             messages: warnings
                 .into_iter()
                 .map(|text| (LogLevel::Warn, text))
@@ -195,10 +195,10 @@ impl Startup {
 
     /// Returns the function with which the node connects to others. `own` is that of the program or of TLS.
     pub(super) fn dial(&self, own: Option<Arc<DialFn>>) -> Arc<DialFn> {
-        let failed_writes = Arc::clone(&self.failed_writes);
+        let failure = Arc::clone(&self.failure);
         self.gate.around(move |address, deadline| {
-            if let Some(failed_writes) = failed_writes.get() {
-                failed_writes.note_peer();
+            if let Some(failure) = failure.get() {
+                failure.note_peer();
             }
             match &own {
                 Some(own) => own(address, deadline),
@@ -213,10 +213,10 @@ impl Startup {
             .extend(version::risk(version).map(|text| (LogLevel::Warn, text)));
     }
 
-    /// Makes the node stop after a failed write to its log, if it has that patch.
-    pub(super) fn watch_log(&self, failed_writes: Option<Arc<FailedWrites>>) {
-        if let Some(failed_writes) = failed_writes {
-            self.failed_writes.get_or_init(|| failed_writes);
+    /// Makes the node stop after a failure from which it cannot go on, if it has that patch.
+    pub(super) fn watch(&self, failure: Option<Arc<Failure>>) {
+        if let Some(failure) = failure {
+            self.failure.get_or_init(|| failure);
         }
     }
 
@@ -228,11 +228,11 @@ impl Startup {
     ) -> Vec<(LogLevel, String)> {
         self.gate
             .attach(local_address, Arc::<Running>::downgrade(node));
-        if let Some(failed_writes) = self.failed_writes.get() {
+        if let Some(failure) = self.failure.get() {
             let (node, directory) = (Arc::downgrade(node), self.directory.clone());
-            failed_writes.on_failure(move || {
+            failure.on_failure(move |cause| {
                 if let Some(node) = node.upgrade() {
-                    stop_after_failed_write(node, &directory);
+                    stop_after_failure(node, &directory, &cause);
                 }
             });
         }
@@ -254,10 +254,9 @@ impl Drop for Startup {
 }
 
 /// Stops a node from its own thread, for which the stop waits.
-fn stop_after_failed_write(node: Arc<Running>, directory: &Path) {
+fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
     let message = format!(
-        "the node has stopped, because it could not write to its log in {}, after which dqlite 1.11 would lose \
-         acknowledged writes: make room on that disk, and start the node again",
+        "the node has stopped, because {cause}: make room on the disk of {}, or repair it, and start the node again",
         directory.display()
     );
     let stop = move || node.stop_for(Error::new(ErrorKind::Node, message));

@@ -7,7 +7,7 @@
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io;
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
-use std::os::fd::{IntoRawFd, OwnedFd};
+use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,6 +144,15 @@ impl Transport {
 /// The time limit for connecting to one address of a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
+/// after the network is back, while a new connection works at once.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Sets that limit. A Unix socket has none and needs none.
+pub(super) fn limit_silence(socket: impl AsFd) {
+    let _ = crate::platform::socket::set_user_timeout(socket, SILENCE_TIMEOUT);
+}
+
 /// Connects to the node at `address`. libdqlite calls this function on a thread of libuv's pool.
 ///
 /// # Safety
@@ -173,6 +182,7 @@ pub(super) unsafe extern "C" fn connect(
     }));
     match dialled {
         Ok(Ok(connected)) => {
+            limit_silence(&connected);
             // SAFETY: libdqlite passes a place for the descriptor, and owns the descriptor from here on.
             unsafe { *socket = connected.into_raw_fd() };
             0

@@ -87,6 +87,14 @@ interface! {
 }
 
 static SQLITE: OnceLock<Sqlite> = OnceLock::new();
+/// Only the engine has it (`patches/linked/statements.c`).
+static MUST_STOP: OnceLock<unsafe extern "C" fn() -> bool> = OnceLock::new();
+
+/// Reports whether the client of the statement on this thread has gone. SQLite cannot interrupt a function.
+pub(super) fn must_stop() -> bool {
+    // SAFETY: it takes no arguments, and any thread may call it.
+    MUST_STOP.get().is_some_and(|ask| unsafe { ask() })
+}
 
 /// Makes the nodes of `library` have the functions.
 ///
@@ -95,6 +103,10 @@ static SQLITE: OnceLock<Sqlite> = OnceLock::new();
 /// Returns why they will not.
 pub(crate) fn add_to_nodes(library: &'static libloading::Library) -> Result<(), String> {
     let found = Sqlite::look_up(library).map_err(|error| error.to_string())?;
+    // SAFETY: this is its type, and the library is never unloaded.
+    if let Ok(ask) = unsafe { function(library, "quorate_engine_must_stop") } {
+        MUST_STOP.get_or_init(|| ask);
+    }
     // SAFETY: the extension has the signature that SQLite calls, and this library is never unloaded (`build.rs`).
     match unsafe { (SQLITE.get_or_init(|| found).auto_extension)(on_open) } {
         OK => Ok(()),

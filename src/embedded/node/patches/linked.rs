@@ -1,20 +1,38 @@
 //! The interface of the C code in `linked/`, which is part of the libdqlite that this project builds.
 #![allow(unsafe_code)]
 
-use std::ffi::{CString, c_char, c_uint, c_void};
+use std::ffi::{CStr, CString, c_char, c_uint, c_void};
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
 use crate::embedded::node::version::Version;
 use crate::error::{Error, ErrorKind, Result};
+
+type Tell = unsafe extern "C" fn(*const Failure, *const c_char);
+
+/// # Safety
+///
+/// `failure` must be valid, and `cause` must end with a NUL.
+unsafe extern "C" fn tell(failure: *const Failure, cause: *const c_char) {
+    // SAFETY: guaranteed by the caller.
+    let (failure, cause) = unsafe { (&*failure, CStr::from_ptr(cause).to_string_lossy()) };
+    failure.fail(match cause.is_empty() {
+        true => "raft cannot go on, for want of memory or because its log contradicts the leader's"
+            .into(),
+        false => format!("raft cannot go on without its log on disk ({cause})"),
+    });
+}
 
 /// The functions of `linked/node.c`.
 pub(crate) struct Functions {
     attach: unsafe extern "C" fn(*mut c_void, *const c_char, bool) -> *mut c_void,
     /// The engine of an earlier release does not have it.
     set_filter: Option<unsafe extern "C" fn(*mut c_void, &'static Calls, *const Arc<dyn Filter>)>,
+    /// Nor this.
+    on_failure: Option<unsafe extern "C" fn(*mut c_void, Tell, *const Failure)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -35,6 +53,10 @@ impl Functions {
                     .get(b"quorate_engine_set_filter\0")
                     .ok()
                     .map(|found| *found),
+                on_failure: library
+                    .get(b"quorate_engine_on_failure\0")
+                    .ok()
+                    .map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -51,14 +73,23 @@ impl Functions {
         &'static self,
         node: NonNull<c_void>,
         has_exact_values: bool,
+        failure: &Arc<Failure>,
     ) -> Result<Node> {
         // SAFETY: the caller guarantees the node, and the text is copied.
         let patches =
             unsafe { (self.attach)(node.as_ptr(), self.version.as_ptr(), has_exact_values) };
         let no_memory = || Error::new(ErrorKind::Node, "cannot create the node: out of memory");
+        let patches = NonNull::new(patches).ok_or_else(no_memory)?;
+        // A node that is abandoned keeps it for ever.
+        let failure = Arc::into_raw(Arc::clone(failure));
+        if let Some(on_failure) = self.on_failure {
+            // SAFETY: the node is not started, and only `detach` releases the failure.
+            unsafe { on_failure(patches.as_ptr(), tell, failure) };
+        }
         Ok(Node {
             functions: self,
-            patches: NonNull::new(patches).ok_or_else(no_memory)?,
+            patches,
+            failure,
         })
     }
 }
@@ -68,6 +99,7 @@ impl Functions {
 pub(crate) struct Node {
     functions: &'static Functions,
     patches: NonNull<c_void>,
+    failure: *const Failure,
 }
 
 // SAFETY: the safe methods only make atomic reads and writes.
@@ -108,7 +140,10 @@ impl Node {
     ///
     /// The node's thread must have ended or never have run, and no copy may be used again.
     pub(super) unsafe fn detach(self) {
-        // SAFETY: guaranteed by the caller.
-        unsafe { (self.functions.detach)(self.patches.as_ptr()) }
+        // SAFETY: guaranteed by the caller. `attach` has made the pointer.
+        unsafe {
+            (self.functions.detach)(self.patches.as_ptr());
+            drop(Arc::from_raw(self.failure));
+        }
     }
 }

@@ -5,6 +5,7 @@
 //! lists its version. Nothing outside this folder depends on the inside of libdqlite.
 #![allow(unsafe_code)]
 
+mod failure;
 mod linked;
 pub(super) mod messages;
 pub(super) mod system;
@@ -17,7 +18,7 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use crate::embedded::node::patches::system::failed_writes::FailedWrites;
+pub(super) use crate::embedded::node::patches::failure::Failure;
 
 use crate::config::parse_switch;
 use crate::embedded::node::patches::messages::Filter;
@@ -80,7 +81,7 @@ pub(super) enum NodePatches {
     #[default]
     None,
     Unattached(&'static linked::Functions),
-    Linked(linked::Node),
+    Linked(linked::Node, Arc<Failure>),
     System(system::Node),
 }
 
@@ -101,10 +102,12 @@ impl NodePatches {
         unsafe {
             match self {
                 NodePatches::Unattached(functions) => {
-                    *self = NodePatches::Linked(functions.attach(node, exact.is_some())?);
+                    let failure = Arc::<Failure>::default();
+                    let node = functions.attach(node, exact.is_some(), &failure)?;
+                    *self = NodePatches::Linked(node, failure);
                 }
                 NodePatches::System(patches) => patches.attach(node, exact, is_on_disk),
-                NodePatches::None | NodePatches::Linked(_) => {}
+                NodePatches::None | NodePatches::Linked(..) => {}
             }
         }
         Ok(())
@@ -114,7 +117,7 @@ impl NodePatches {
     ///
     /// The node's thread must have ended or never have run, and its [`Clock`] and [`SnapshotParams`] must not be used again.
     pub(super) unsafe fn detach(&mut self) {
-        if let NodePatches::Linked(node) = std::mem::take(self) {
+        if let NodePatches::Linked(node, _) = std::mem::take(self) {
             // SAFETY: guaranteed by the caller.
             unsafe { node.detach() };
         }
@@ -123,7 +126,7 @@ impl NodePatches {
     /// Reports whether [`set_filter`](Self::set_filter) has an effect.
     pub(super) fn can_filter(&self) -> bool {
         match self {
-            NodePatches::Linked(node) => node.can_filter(),
+            NodePatches::Linked(node, _) => node.can_filter(),
             NodePatches::System(node) => node.can_filter(),
             NodePatches::None | NodePatches::Unattached(_) => false,
         }
@@ -136,7 +139,7 @@ impl NodePatches {
         // SAFETY: guaranteed by the caller.
         unsafe {
             match self {
-                NodePatches::Linked(node) => node.set_filter(filter),
+                NodePatches::Linked(node, _) => node.set_filter(filter),
                 NodePatches::System(node) => node.set_filter(filter),
                 NodePatches::None | NodePatches::Unattached(_) => {}
             }
@@ -145,7 +148,7 @@ impl NodePatches {
 
     pub(super) fn clock(&self) -> Option<Clock> {
         match self {
-            NodePatches::Linked(node) => Some(Clock::Linked(*node)),
+            NodePatches::Linked(node, _) => Some(Clock::Linked(*node)),
             NodePatches::System(node) => node.clock().map(Clock::System),
             NodePatches::None | NodePatches::Unattached(_) => None,
         }
@@ -161,7 +164,7 @@ impl NodePatches {
         set: impl FnMut(u32, u32) -> Result<()>,
     ) -> Result<Option<SnapshotParams>> {
         Ok(match self {
-            NodePatches::Linked(node) => Some(SnapshotParams::Linked(*node)),
+            NodePatches::Linked(node, _) => Some(SnapshotParams::Linked(*node)),
             NodePatches::System(node) => {
                 // SAFETY: guaranteed by the caller.
                 unsafe { node.snapshot_params(set) }?.map(SnapshotParams::System)
@@ -170,10 +173,11 @@ impl NodePatches {
         })
     }
 
-    pub(super) fn failed_writes(&self) -> Option<Arc<FailedWrites>> {
+    pub(super) fn failure(&self) -> Option<Arc<Failure>> {
         match self {
-            NodePatches::System(node) => node.failed_writes(),
-            _ => None,
+            NodePatches::Linked(_, failure) => Some(Arc::clone(failure)),
+            NodePatches::System(node) => node.failure(),
+            NodePatches::None | NodePatches::Unattached(_) => None,
         }
     }
 }

@@ -6,6 +6,7 @@
 mod classes;
 mod escapes;
 mod syntax;
+mod watched;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -14,10 +15,12 @@ use std::num::NonZeroUsize;
 use fancy_regex::{Regex, RegexBuilder};
 use lru::LruCache;
 
+use crate::embedded::node::functions::binding::must_stop;
 use crate::embedded::node::functions::regexp::syntax::translate;
+use crate::embedded::node::functions::regexp::watched::Watched;
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 
-/// The steps after which a search that backtracks is given up. SQLite cannot interrupt a function.
+/// The steps after which a search that backtracks is given up.
 const MOST_STEPS: usize = 10_000_000;
 /// The bytes of a compiled pattern. `\w{255}` takes 13 MB for texts that are not ASCII.
 const LARGEST: usize = 32 << 20;
@@ -62,7 +65,12 @@ pub(super) fn search(arguments: &[Value<'_>]) -> Answer {
                 r"versions of Python differ on \B in an empty text; write (?!\b) for it".into(),
             );
         }
-        let is_found = (pattern.regex.is_match(&*text))
+        let text = Watched::new(&text, must_stop);
+        let found = pattern.regex.is_match(&text);
+        if text.was_stopped() {
+            return Err("interrupted".into());
+        }
+        let is_found = found
             .map_err(|error| format!("the search was given up ({error}); simplify the pattern"))?;
         Ok(Value::Integer(is_found.into()))
     })

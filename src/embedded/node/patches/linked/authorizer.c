@@ -1,50 +1,108 @@
-/* Corrects which statements dqlite refuses. */
+/* Decides which statements a client may run, by the table in surface.h, and says why it refuses one. */
 #include "patches.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
-typedef int (*authorizer)(void *, int, const char *, const char *, const char *, const char *);
+enum kind { FUNCTION, PRAGMA, MODULE, OPTION };
+enum decision { ALLOWED, NO_OP, NO_SETTER, FIXED, REFUSED };
 
-WRAPPED(sqlite3_set_authorizer);
+static const struct rule {
+	enum kind kind;
+	enum decision decision;
+	/* With a blank between two. A rule with a reason has one. */
+	const char *names;
+	const char *value, *reason;
+} rules[] = {
+#define RULE(...) { __VA_ARGS__ },
+#include "surface.h"
+};
+static const struct rule *const end_of_rules = rules + sizeof rules / sizeof *rules;
 
-/* dqlite gives all its connections the same function, without an argument. */
-static _Atomic(authorizer) of_dqlite;
+WRAPPED(sqlite3_errmsg);
 
-int __wrap_sqlite3_set_authorizer(sqlite3 *db, authorizer function, void *argument)
+void quorate_refuse(struct client *client, const char *format, ...)
 {
-	atomic_store_explicit(&of_dqlite, function, memory_order_relaxed);
-	return __real_sqlite3_set_authorizer(db, function, argument);
+	va_list arguments;
+	va_start(arguments, format);
+	vsnprintf(client->refusal, sizeof client->refusal, format, arguments);
+	va_end(arguments);
 }
 
-/* Reports whether a pragma that dqlite refuses changes nothing that it depends on. */
-static bool is_harmless(const char *name, const char *value, const char *schema)
+/* SQLite has one fixed message for each of these codes. */
+const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 {
-	/* This has an effect only with a shared cache. */
-	if (sqlite3_stricmp(name, "read_uncommitted") == 0) {
-		return true;
-	}
-	if (value == NULL) {
-		return sqlite3_stricmp(name, "locking_mode") == 0 || sqlite3_stricmp(name, "busy_timeout") == 0;
-	}
-	/* Other databases than the main one are in memory. */
-	return sqlite3_stricmp(name, "synchronous") == 0 && schema != NULL && sqlite3_stricmp(schema, "main") != 0;
+	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	int code = sqlite3_errcode(db) & 0xff;
+	bool is_ours = code == SQLITE_AUTH || code == SQLITE_READONLY || code == SQLITE_NOMEM;
+	return is_ours && client != NULL && client->refusal[0] != '\0' ? client->refusal : __real_sqlite3_errmsg(db);
 }
 
-static int authorize(void *argument, int action, const char *first, const char *second, const char *schema,
-		     const char *trigger)
+static bool lists(const char *names, const char *name)
 {
-	if (action == SQLITE_ATTACH) {
-		/* A name that is not a literal is NULL. dqlite allows that, and so any database of the node and any file. */
-		bool is_new = first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:"));
-		return is_new ? SQLITE_OK : SQLITE_DENY;
+	for (size_t length; (length = strcspn(names, " ")) > 0; names += length + (names[length] == ' ')) {
+		if (sqlite3_strnicmp(names, name, (int)length) == 0 && name[length] == '\0') {
+			return true;
+		}
 	}
-	if (action == SQLITE_PRAGMA && is_harmless(first, second, schema)) {
+	return false;
+}
+
+static int judge_pragma(struct client *client, const char *name, const char *value, const char *schema)
+{
+	const struct rule *rule = rules;
+	while (rule < end_of_rules && (rule->kind != PRAGMA || !lists(rule->names, name))) {
+		rule++;
+	}
+	/* SQLite ignores a pragma that it does not have, after it has offered it to dqlite. */
+	if (rule == end_of_rules || rule->decision == ALLOWED || (value == NULL && rule->decision != NO_OP)) {
 		return SQLITE_OK;
 	}
-	return atomic_load_explicit(&of_dqlite, memory_order_relaxed)(argument, action, first, second, schema, trigger);
+	/* Other databases than the main one are in memory, and the connection's own. */
+	bool is_main = schema == NULL || sqlite3_stricmp(schema, "main") == 0;
+	if (!is_main && sqlite3_stricmp(name, "synchronous") == 0) {
+		return SQLITE_OK;
+	}
+	if (rule->decision != FIXED || (is_main && rule->value != NULL && sqlite3_stricmp(value, rule->value) == 0)) {
+		return SQLITE_IGNORE;
+	}
+	quorate_refuse(client, "not authorized: PRAGMA %s %s", rule->names, rule->reason);
+	return SQLITE_DENY;
 }
 
-void quorate_set_authorizer(sqlite3 *db)
+static int authorize(void *client, int action, const char *first, const char *second, const char *schema, const char *trigger)
 {
-	__real_sqlite3_set_authorizer(db, authorize, NULL);
+	(void)trigger;
+	if (action == SQLITE_PRAGMA) {
+		return judge_pragma(client, first, second, schema);
+	}
+	/* A name that is not a literal is NULL. */
+	if (action != SQLITE_ATTACH ||
+	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {
+		return SQLITE_OK;
+	}
+	quorate_refuse(client, "not authorized: ATTACH and VACUUM INTO reach no file and no other database of the node; attach ':memory:'");
+	return SQLITE_DENY;
+}
+
+static void refuse_call(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	(void)count, (void)arguments;
+	const struct rule *rule = sqlite3_user_data(context);
+	char text[256];
+	snprintf(text, sizeof text, "not authorized: %s() %s", rule->names, rule->reason);
+	sqlite3_result_error(context, text, -1);
+}
+
+int quorate_restrict(struct client *client, sqlite3 *db)
+{
+	int code = sqlite3_set_authorizer(db, authorize, client);
+	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */
+	for (const struct rule *rule = rules; rule < end_of_rules; rule++) {
+		for (int count = 1; rule->kind == FUNCTION && rule->decision == REFUSED && count <= 2 && code == SQLITE_OK; count++) {
+			code = sqlite3_create_function(db, rule->names, count, SQLITE_UTF8, (void *)rule, refuse_call, NULL, NULL);
+		}
+	}
+	return code;
 }

@@ -209,21 +209,18 @@ bool quorate_copies_handle(const struct request_call *call)
 	struct gateway *gateway = call->gateway;
 	struct handle *request = call->request;
 	struct buffer *answer = call->buffer;
-	struct patches *patches = call->type == COPY_MESSAGE ? quorate_patches_of(gateway->raft->io) : NULL;
-	if (patches == NULL || gateway->req != NULL || gateway->close_cb != NULL) {
+	if (call->type != COPY_MESSAGE) {
 		return false;
 	}
 	request->schema = 0;
 	size_t start = answer->offset;
-	int code = run(patches, gateway, &request->cursor, answer);
-	if (code != SQLITE_OK) {
-		/* The buffer always has room for this. */
-		const char *text = code == SQLITE_ABORT ? "the node has dropped the copy" : sqlite3_errstr(code);
+	int code = run(quorate_patches_of(gateway->raft->io), gateway, &request->cursor, answer);
+	if (code == SQLITE_OK) {
+		call->answer(request, code, COPY_MESSAGE, 0);
+	} else {
 		answer->offset = start;
-		put_word(answer, (uint64_t)code);
-		put(answer, text, strlen(text) + 1);
+		quorate_answer_failure(call, code, code == SQLITE_ABORT ? "the node has dropped the copy" : sqlite3_errstr(code));
 	}
-	call->answer(request, code, code == SQLITE_OK ? COPY_MESSAGE : DQLITE_RESPONSE_FAILURE, 0);
 	return true;
 }
 

@@ -4,16 +4,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "src/raft/convert.h"
+
 /* The heartbeat timeout in the answer to CLIENT, which no client uses. This value tells the driver that it may close a
  * connection at any moment, and that the node has lease.c (ENDS_STATEMENTS in src/dqlite/channel.rs). */
 #define ENDS_STATEMENTS 15001
 
-#define CLIENT_DATA "quorate"
+/* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
+#define RECOVERY_WAIT 100
 
 EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
 EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
 EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
+EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
+WRAPPED(convertToUnavailable);
 WRAPPED(leader__init);
 WRAPPED(uv_loop_init);
 
@@ -87,6 +92,23 @@ void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds
 	atomic_fetch_add_explicit(&patches->lead, milliseconds, memory_order_relaxed);
 }
 
+/* For a node that is not started. `tell` is called on its loop, and `context` must be valid for as long as that runs. */
+void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context)
+{
+	patches->on_failure = tell;
+	patches->failure_context = context;
+}
+
+/* Raft does this after an error from which it cannot go on. The node would stay, and never again take part in its cluster. */
+void __wrap_convertToUnavailable(struct raft *raft)
+{
+	struct patches *patches = quorate_patches_of(raft->io);
+	if (patches != NULL && patches->node->running && patches->on_failure != NULL) {
+		patches->on_failure(patches->failure_context, raft->errmsg[0] != '\0' ? raft->errmsg : raft->io->errmsg);
+	}
+	__real_convertToUnavailable(raft);
+}
+
 static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **arguments)
 {
 	(void)count, (void)arguments;
@@ -99,7 +121,14 @@ static void free_client(void *client)
 	free(client);
 }
 
-/* Opens the database of a client. Without memory for the additions, the connection is an ordinary one of dqlite. */
+/* dqlite's queue keeps writers apart, so SQLite meets only the locks of a recovery. */
+static int wait_for_recovery(void *argument, int attempts)
+{
+	(void)argument;
+	return attempts < RECOVERY_WAIT && sqlite3_sleep(1) > 0;
+}
+
+/* Opens the database of a client. */
 int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 {
 	int code = __real_leader__init(leader, db, raft);
@@ -108,15 +137,18 @@ int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 		return code;
 	}
 	struct client *client = calloc(1, sizeof *client);
-	if (client != NULL) {
-		client->patches = patches;
-		if (sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) == SQLITE_OK) {
-			quorate_callbacks_begin(client, leader->conn);
-		}
+	/* SQLite frees the client also if this fails. */
+	if (client == NULL || sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) != SQLITE_OK ||
+	    quorate_restrict(client, leader->conn) != SQLITE_OK) {
+		db->leaders--;
+		sqlite3_close(leader->conn);
+		return DQLITE_NOMEM;
 	}
+	client->patches = patches;
+	quorate_callbacks_begin(client, leader->conn);
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
 				dqlite_version, NULL, NULL);
-	quorate_set_authorizer(leader->conn);
+	sqlite3_busy_handler(leader->conn, wait_for_recovery, NULL);
 	return 0;
 }

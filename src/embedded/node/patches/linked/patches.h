@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "hooks.h"
 #include "include/dqlite.h"
 #include "src/conn.h"
 #include "src/gateway.h"
@@ -23,6 +24,9 @@
 
 /* Declares both names of a wrapped function, with the type that its header gives it. */
 #define WRAPPED(name) __typeof__(name) __wrap_##name, __real_##name
+
+/* The name under which a connection of SQLite has its client. */
+#define CLIENT_DATA "quorate"
 
 struct client;
 
@@ -46,13 +50,16 @@ struct threads {
 	pthread_mutex_t lock;
 	pthread_cond_t has_work, has_ended;
 	struct clients waiting, finished;
+	/* In no order. */
+	struct client *running;
 	unsigned waiting_count;
 	/* All threads, those without a statement, and those whose statement has run for long. */
 	unsigned count, idle, slow;
 	bool is_ending;
 	/* The rest belongs to the node's loop. */
 	uv_async_t wake;
-	bool has_wake;
+	uv_timer_t watchdog;
+	bool has_handles;
 	unsigned unfinished;
 };
 
@@ -96,6 +103,9 @@ struct patches {
 	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
+	/* What is told if raft gives up while the node runs. */
+	void (*on_failure)(const void *context, const char *cause);
+	const void *failure_context;
 	/* copies.c: the copies that clients read, and the functions of raft_fsm that were replaced. */
 	struct pin *pins;
 	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
@@ -125,8 +135,11 @@ struct client {
 	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
 	uint64_t next_look;
 	bool is_gone;
-	/* The part of a statement that waits or runs: up to its end, or to the end of one message of rows. */
+	/* The part of a statement that waits or runs: up to its end, or to the end of one message of rows. NULL while it is prepared. */
 	sqlite3_stmt *statement;
+	void (*resume)(struct exec *);
+	/* Why the last request was refused, if it was. */
+	char refusal[256];
 	uint64_t slow_from;
 	bool is_slow;
 	uv_work_t *work;
@@ -146,10 +159,15 @@ struct client *quorate_client_of(struct gateway *gateway);
 /* statements.c */
 extern _Thread_local struct client *quorate_running;
 void quorate_run_statement(struct client *client);
-/* For a statement that waits. Gives its place among the threads to others once it is slow. */
+/* For the thread of a statement. */
 bool quorate_must_stop(struct client *client);
 /* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
 int quorate_handle_request(const struct request_call *call, uint64_t waited);
+
+/* Answers a request that dqlite does not get. */
+void quorate_answer_failure(const struct request_call *call, int code, const char *message);
+/* Milliseconds. */
+uint64_t quorate_now(void);
 
 /* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
 enum hold { RUN, HELD, NO_MEMORY };
@@ -171,10 +189,15 @@ void quorate_callbacks_end(struct client *client);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);
-void quorate_threads_note_slow(struct client *client);
+/* Reports whether SQL begins with a statement that only begins or ends a transaction. */
+bool quorate_is_brief(const char *sql);
 void quorate_threads_end(struct patches *patches);
 
-/* authorizer.c */
-void quorate_set_authorizer(sqlite3 *db);
+/* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
+int quorate_restrict(struct client *client, sqlite3 *db);
+__attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
+
+/* databases.c. Returns false unless it has answered the request. */
+bool quorate_databases_refuse(const struct request_call *call);
 
 #endif

@@ -8,14 +8,16 @@
 #include <sys/socket.h>
 #include <time.h>
 
+#include "src/protocol.h"
+#include "src/response.h"
+
 /* The instructions of SQLite between two calls of the progress handler. */
 #define INSTRUCTIONS 200
 /* The milliseconds from the arrival of a request to the first look at its socket, and between two looks. */
 #define FIRST_LOOK 50
 #define LOOK_INTERVAL 20
-/* The milliseconds after which a statement leaves its place among the threads to others. */
-#define SLOW 10
 
+EXPORTED bool quorate_engine_must_stop(void);
 WRAPPED(gateway__handle);
 WRAPPED(gateway__close);
 WRAPPED(sqlite3_progress_handler);
@@ -23,7 +25,7 @@ WRAPPED(transport__write);
 
 _Thread_local struct client *quorate_running;
 
-static uint64_t now(void)
+uint64_t quorate_now(void)
 {
 	struct timespec time;
 	clock_gettime(CLOCK_MONOTONIC_COARSE, &time);
@@ -38,8 +40,9 @@ static int socket_of(struct gateway *gateway)
 	return socket;
 }
 
-static bool must_stop(struct client *client, uint64_t time)
+bool quorate_must_stop(struct client *client)
 {
+	uint64_t time = quorate_now();
 	struct gateway *gateway = client->gateway;
 	if (!client->is_gone && time >= client->next_look) {
 		client->next_look = time + LOOK_INTERVAL;
@@ -56,29 +59,24 @@ static bool must_stop(struct client *client, uint64_t time)
 	       __atomic_load_n(&gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL;
 }
 
-bool quorate_must_stop(struct client *client)
+/* For an SQL function that may take long, on the thread of its statement. */
+bool quorate_engine_must_stop(void)
 {
-	uint64_t time = now();
-	if (!client->is_slow && time >= client->slow_from) {
-		quorate_threads_note_slow(client);
-	}
-	return must_stop(client, time);
+	return quorate_running != NULL && quorate_must_stop(quorate_running);
 }
 
 static int on_progress(void *argument)
 {
 	struct client *client = argument;
 	/* SQLite also calls this after a statement has committed, and would report it as interrupted. */
-	return sqlite3_stmt_busy(client->statement) && quorate_must_stop(client);
+	return (client->statement == NULL || sqlite3_stmt_busy(client->statement)) && quorate_must_stop(client);
 }
 
 void quorate_run_statement(struct client *client)
 {
-	sqlite3 *db = sqlite3_db_handle(client->statement);
-	uint64_t time = now();
-	client->slow_from = time + SLOW;
+	sqlite3 *db = client->gateway->leader->conn;
 	/* A statement may have waited for a thread, for the lock, or for others of its text. */
-	__real_sqlite3_progress_handler(db, must_stop(client, time) ? 1 : INSTRUCTIONS, on_progress, client);
+	__real_sqlite3_progress_handler(db, quorate_must_stop(client) ? 1 : INSTRUCTIONS, on_progress, client);
 	quorate_running = client;
 	client->run(client->work);
 	if (client->callbacks.next.name != NULL) {
@@ -88,16 +86,28 @@ void quorate_run_statement(struct client *client)
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }
 
+void quorate_answer_failure(const struct request_call *call, int code, const char *message)
+{
+	struct response_failure failure = { .code = (uint64_t)code, .message = message };
+	/* The buffer always has room for this. */
+	char *place = buffer__advance(call->buffer, response_failure__sizeof(&failure));
+	response_failure__encode(&failure, &place);
+	call->request->schema = 0;
+	call->answer(call->request, code, DQLITE_RESPONSE_FAILURE, 0);
+}
+
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
-	if (quorate_copies_handle(call)) {
+	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && quorate_patches_of(gateway->raft->io) != NULL;
+	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call))) {
 		return 0;
 	}
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
-		client->next_look = now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
+		client->refusal[0] = '\0';
+		client->next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
 	}
 	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
 }

@@ -6,9 +6,12 @@
 #include "patches.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* As for libuv's threads. SQLite's limits on nesting count on it. */
 #define STACK_SIZE (8 << 20)
+/* The milliseconds after which a statement leaves its place among the threads to others. */
+#define SLOW 10
 
 WRAPPED(uv_queue_work);
 
@@ -43,9 +46,17 @@ static void *serve(void *argument)
 		threads->waiting.first = client->next;
 		threads->waiting_count--;
 		threads->idle--;
+		client->slow_from = quorate_now() + SLOW;
+		client->next = threads->running;
+		threads->running = client;
 		pthread_mutex_unlock(&threads->lock);
 		quorate_run_statement(client);
 		pthread_mutex_lock(&threads->lock);
+		struct client **place = &threads->running;
+		while (*place != client) {
+			place = &(*place)->next;
+		}
+		*place = client->next;
 		threads->idle++;
 		threads->slow -= client->is_slow;
 		push(&threads->finished, client);
@@ -61,32 +72,44 @@ static void *serve(void *argument)
 	return NULL;
 }
 
-/* Starts a thread if a statement waits for one and may have it. If that fails, it waits for another. The lock is held. */
-static void grow(struct patches *patches)
+/* Starts a thread if a statement waits for one and may have it, and reports whether it has. The lock is held. */
+static bool grow(struct patches *patches)
 {
 	struct threads *threads = &patches->threads;
 	pthread_attr_t attributes;
 	pthread_t thread;
 	if (threads->waiting_count <= threads->idle ||
 	    threads->count - threads->slow >= patches->node->config.pool_thread_count || pthread_attr_init(&attributes) != 0) {
-		return;
+		return false;
 	}
 	pthread_attr_setstacksize(&attributes, STACK_SIZE);
 	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-	if (pthread_create(&thread, &attributes, serve, patches) == 0) {
-		threads->count++;
-		threads->idle++;
-	}
+	bool is_started = pthread_create(&thread, &attributes, serve, patches) == 0;
+	threads->count += is_started;
+	threads->idle += is_started;
 	pthread_attr_destroy(&attributes);
+	return is_started;
 }
 
-void quorate_threads_note_slow(struct client *client)
+/* Runs on the loop while statements wait for a thread. A slow statement need not do anything to be noticed: it may be in one long
+ * function. */
+static void watch(uv_timer_t *watchdog)
 {
-	struct threads *threads = &client->patches->threads;
+	struct patches *patches = CONTAINER_OF(watchdog, struct patches, threads.watchdog);
+	struct threads *threads = &patches->threads;
+	uint64_t time = quorate_now();
 	pthread_mutex_lock(&threads->lock);
-	client->is_slow = true;
-	threads->slow++;
-	grow(client->patches);
+	for (struct client *client = threads->running; client != NULL; client = client->next) {
+		if (!client->is_slow && time >= client->slow_from) {
+			client->is_slow = true;
+			threads->slow++;
+		}
+	}
+	while (grow(patches)) {
+	}
+	if (threads->waiting_count == 0) {
+		uv_timer_stop(watchdog);
+	}
 	pthread_mutex_unlock(&threads->lock);
 }
 
@@ -109,14 +132,13 @@ static void on_wake(uv_async_t *wake)
 	}
 }
 
-/* Reports whether a statement only begins or ends a transaction. That takes less time than the way to a thread and back,
- * or, for a large commit, about as long as the loop needs afterwards to copy its pages. */
-static bool is_brief(sqlite3_stmt *statement)
+/* Such a statement takes less time than the way to a thread and back, or, for a large commit, about as long as the loop needs
+ * afterwards to copy its pages. */
+bool quorate_is_brief(const char *text)
 {
-	static const char *const verbs[] = { "BEGIN*", "COMMIT*", "SAVEPOINT *", "RELEASE *" };
-	const char *text = sqlite3_sql(statement);
+	static const char *const verbs[] = { "BEGIN", "COMMIT", "SAVEPOINT ", "RELEASE " };
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
-		if (sqlite3_strglob(verbs[i], text) == 0) {
+		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
 			return true;
 		}
 	}
@@ -131,19 +153,20 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 	}
 	struct client *client = patches->submitting;
 	struct threads *threads = &patches->threads;
-	if (!threads->has_wake) {
+	if (!threads->has_handles) {
 		int code = uv_async_init(loop, &threads->wake, on_wake);
 		if (code != 0) {
 			return code;
 		}
-		threads->has_wake = true;
+		uv_timer_init(loop, &threads->watchdog);
+		uv_unref((uv_handle_t *)&threads->watchdog);
+		threads->has_handles = true;
 	}
 	client->work = work;
 	client->run = run;
 	client->after = after;
-	bool runs_here = is_brief(client->statement);
-	/* A statement on the loop has no place among the threads that it could leave. */
-	client->is_slow = runs_here;
+	bool runs_here = quorate_is_brief(sqlite3_sql(client->statement));
+	client->is_slow = false;
 	if (runs_here) {
 		quorate_run_statement(client);
 	}
@@ -154,6 +177,9 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 		push(&threads->waiting, client);
 		threads->waiting_count++;
 		grow(patches);
+		if (threads->waiting_count > threads->idle && !uv_is_active((uv_handle_t *)&threads->watchdog)) {
+			uv_timer_start(&threads->watchdog, watch, SLOW, SLOW);
+		}
 	}
 	bool has_no_thread = !runs_here && threads->count == 0;
 	if (has_no_thread) {
@@ -210,7 +236,8 @@ void quorate_threads_end(struct patches *patches)
 		pthread_cond_wait(&threads->has_ended, &threads->lock);
 	}
 	pthread_mutex_unlock(&threads->lock);
-	if (threads->has_wake) {
+	if (threads->has_handles) {
+		uv_close((uv_handle_t *)&threads->watchdog, NULL);
 		uv_close((uv_handle_t *)&threads->wake, NULL);
 		uv_run(&patches->node->loop, UV_RUN_NOWAIT);
 	}

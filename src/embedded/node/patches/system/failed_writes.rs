@@ -10,9 +10,9 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::ffi::{c_char, c_int, c_uint};
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::system::imports::{Object, imported};
 use crate::embedded::node::patches::system::messages::has_known_layout;
 use crate::embedded::node::patches::system::raft::{Append, Appended, Io, Pointer};
@@ -34,9 +34,9 @@ static APPEND: OnceLock<Append> = OnceLock::new();
 #[derive(Default)]
 struct Logs {
     /// By the address of their `raft_io`.
-    nodes: HashMap<usize, Arc<FailedWrites>>,
+    nodes: HashMap<usize, Arc<Failure>>,
     /// The writes that are in progress, by the address of their request.
-    writes: HashMap<usize, (Appended, Arc<FailedWrites>)>,
+    writes: HashMap<usize, (Appended, Arc<Failure>)>,
 }
 
 static LOGS: PerProcess<Mutex<Logs>> = PerProcess::new();
@@ -46,37 +46,8 @@ thread_local! {
     static CREATED: Cell<Option<(usize, bool)>> = const { Cell::new(None) };
 }
 
-/// What is known of the writes of one node.
-#[derive(Default)]
-pub(crate) struct FailedWrites {
-    has_peer: AtomicBool,
-    has_failed: AtomicBool,
-    stop: Mutex<Option<Box<dyn FnOnce() + Send>>>,
-}
-
-impl FailedWrites {
-    /// Notes that the node calls another one, which may get its entries.
-    pub(crate) fn note_peer(&self) {
-        self.has_peer.store(true, Ordering::SeqCst);
-    }
-
-    /// Calls `stop` once a write has failed, on the node's own thread or on this one.
-    pub(crate) fn on_failure(&self, stop: impl FnOnce() + Send + 'static) {
-        *self.stop.lock() = Some(Box::new(stop));
-        self.stop_if_failed();
-    }
-
-    fn stop_if_failed(&self) {
-        let has_failed = |_: &mut _| self.has_failed.load(Ordering::SeqCst);
-        let stop = self.stop.lock().take_if(has_failed);
-        if let Some(stop) = stop {
-            stop();
-        }
-    }
-}
-
 /// The writes of a node are watched while this lives.
-pub(super) struct Watch(usize, Arc<FailedWrites>, bool);
+pub(super) struct Watch(usize, Arc<Failure>, bool);
 
 impl Watch {
     /// Returns the node's `raft_io`, if its raft has the known layout.
@@ -85,7 +56,7 @@ impl Watch {
             .then(|| std::ptr::with_exposed_provenance_mut(self.0))
     }
 
-    pub(super) fn state(&self) -> Arc<FailedWrites> {
+    pub(super) fn state(&self) -> Arc<Failure> {
         Arc::clone(&self.1)
     }
 }
@@ -93,7 +64,7 @@ impl Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         // A node that was abandoned may still run.
-        if !self.1.has_failed.load(Ordering::SeqCst) {
+        if !self.1.has_failed() {
             let nodes = &mut LOGS.get().lock().nodes;
             nodes.retain(|io, node| *io != self.0 || !Arc::ptr_eq(node, &self.1));
         }
@@ -117,7 +88,7 @@ pub(super) fn watch<T>(create: impl FnOnce() -> T) -> (T, Option<Watch>) {
     CREATED.set(None);
     let created = create();
     let watch = CREATED.take().map(|(io, is_known)| {
-        let state = Arc::<FailedWrites>::default();
+        let state = Arc::<Failure>::default();
         LOGS.get().lock().nodes.insert(io, Arc::clone(&state));
         Watch(io, state, is_known)
     });
@@ -161,7 +132,7 @@ unsafe extern "C" fn append(
         let Some(node) = node else {
             return original(io, request, entries, count, done);
         };
-        if node.has_failed.load(Ordering::SeqCst) {
+        if node.has_failed() {
             return IO_ERROR;
         }
         (LOGS.get().lock().writes).insert(request.addr(), (done, node));
@@ -178,9 +149,11 @@ unsafe extern "C" fn appended(request: Pointer, status: c_int) {
         return;
     };
     // Writes are cancelled when the node stops.
-    if status != 0 && status != CANCELED && node.has_peer.load(Ordering::SeqCst) {
-        node.has_failed.store(true, Ordering::SeqCst);
-        node.stop_if_failed();
+    if status != 0 && status != CANCELED && node.has_peer() {
+        node.fail(
+            "it could not write to its log, after which dqlite 1.11 would lose acknowledged writes"
+                .into(),
+        );
     }
     // SAFETY: this is the function that raft has given for this request.
     unsafe { done(request, status) }

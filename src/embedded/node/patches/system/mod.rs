@@ -21,9 +21,9 @@ use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::Arc;
 
+use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::columns::Exact;
-use crate::embedded::node::patches::system::failed_writes::FailedWrites;
 use crate::embedded::node::patches::system::imports::Object;
 use crate::embedded::node::patches::system::memory::SnapshotParams;
 use crate::embedded::node::version::Version;
@@ -219,7 +219,7 @@ impl Node {
         }
     }
 
-    pub(super) fn failed_writes(&self) -> Option<Arc<FailedWrites>> {
+    pub(super) fn failure(&self) -> Option<Arc<Failure>> {
         self.failed_writes.as_ref().map(failed_writes::Watch::state)
     }
 }

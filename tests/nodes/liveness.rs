@@ -1,0 +1,300 @@
+//! A cluster starts again, elects a leader and takes new nodes, whatever its databases contain and in whichever order it stops.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use quorate::Pool;
+use quorate::dqlite::ClusterClient;
+use quorate_testing::not_run;
+
+use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::proxy::{Direction, Proxy};
+use crate::common::raw::{Cell, Raw, STANDBY, VOTER};
+use crate::common::{loopback, size, wait_for};
+
+const OFTEN: [&str; 4] = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
+
+fn start(count: usize, options: &[&str]) -> Option<Cluster> {
+    let cluster = Cluster::start_with(count, options);
+    if !cluster.has_own_engine() {
+        not_run("it needs the engine");
+        return None;
+    }
+    Some(cluster)
+}
+
+fn open(cluster: &Cluster, database: &str) -> Pool {
+    let hosts = cluster.addresses().join(",");
+    Pool::open(&format!(
+        "dqlite://{hosts}/{database}?timeout=60s&exactly_once=on"
+    ))
+    .unwrap()
+}
+
+fn on_leader(cluster: &Cluster, database: &str) -> Raw {
+    wait_for("a database on the leader", DEADLINE, || {
+        Raw::open(cluster.address(cluster.leader_now()?), database).ok()
+    })
+}
+
+/// Writes to a database of its own until the log no longer has what came before.
+fn age(cluster: &Cluster) {
+    let pool = open(cluster, "filler");
+    pool.exec("CREATE TABLE IF NOT EXISTS t (a)", ()).unwrap();
+    for _ in 0..30 {
+        pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
+    }
+}
+
+fn make_leader(cluster: &Cluster, index: usize) {
+    let url = format!("dqlite://{}/any", cluster.addresses().join(","));
+    let client = ClusterClient::open(&url).unwrap();
+    wait_for("the transfer", DEADLINE, || {
+        let is_done = cluster.leader_now() == Some(index);
+        if !is_done {
+            // It fails while the node catches up.
+            drop(
+                client
+                    .within(Duration::from_secs(2))
+                    .transfer(cluster.id(index)),
+            );
+        }
+        is_done.then_some(())
+    });
+}
+
+/// Each has a table `t` with the one value 7, and is no good to `PRAGMA quick_check`.
+const CONTENTS: [(&str, &str); 5] = [
+    ("check", "CREATE TABLE t (a CHECK (a < 0)); PRAGMA ignore_check_constraints = ON; INSERT INTO t VALUES (7)"),
+    ("fts4", "CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts4 (a, content=t); INSERT INTO t VALUES (7)"),
+    (
+        "collation",
+        "CREATE TABLE t (a COLLATE nocase UNIQUE); INSERT INTO t VALUES (7); PRAGMA writable_schema = ON;
+         UPDATE sqlite_schema SET sql = replace(sql, 'nocase', 'mine')",
+    ),
+    (
+        "function",
+        "CREATE TABLE t (a CHECK (abs(a))); INSERT INTO t VALUES (7); PRAGMA writable_schema = ON;
+         UPDATE sqlite_schema SET sql = replace(sql, 'abs', 'mine')",
+    ),
+    (
+        "schema",
+        "CREATE TABLE t AS SELECT 7 AS a; CREATE TABLE u (a); PRAGMA writable_schema = ON;
+         UPDATE sqlite_schema SET sql = 'CREATE TABLE u (' WHERE name = 'u'; PRAGMA user_version = 1",
+    ),
+];
+
+#[test]
+fn no_content_keeps_a_node_from_starting_or_joining() {
+    let Some(mut cluster) = start(1, &OFTEN) else {
+        return;
+    };
+    for (name, script) in CONTENTS {
+        let mut database = on_leader(&cluster, name);
+        script
+            .split(';')
+            .try_for_each(|sql| database.exec(sql).map(drop))
+            .unwrap();
+    }
+    age(&cluster);
+    let assert_whole = |cluster: &Cluster| {
+        for (name, _) in CONTENTS {
+            let mut database = on_leader(cluster, name);
+            database.exec("PRAGMA writable_schema = ON").unwrap();
+            let rows = database.query("SELECT a + 0 FROM t NOT INDEXED");
+            assert_eq!(rows.unwrap(), [[Cell::Int(7)]], "{name}");
+        }
+    };
+    cluster.kill(0);
+    cluster.restart(0);
+    assert_whole(&cluster);
+    let new = cluster.add();
+    cluster.join(new);
+    make_leader(&cluster, new);
+    assert_whole(&cluster);
+}
+
+#[test]
+fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
+    let Some(mut cluster) = start(3, &OFTEN) else {
+        return;
+    };
+    let rows = "CREATE TABLE t AS SELECT zeroblob(50000) AS a";
+    for name in ["gone", "kept", "again"] {
+        on_leader(&cluster, name).exec(rows).unwrap();
+    }
+    let away = (cluster.leader() + 1) % 3;
+    make_leader(&cluster, away);
+    cluster.kill(away);
+    for name in ["gone", "again"] {
+        // The pragma may be sent twice.
+        let delete = "BEGIN IMMEDIATE; PRAGMA delete_database; PRAGMA delete_database; COMMIT";
+        on_leader(&cluster, name).exec(delete).unwrap();
+    }
+    on_leader(&cluster, "again")
+        .exec("CREATE TABLE u (a)")
+        .unwrap();
+    age(&cluster);
+    cluster.restart(away);
+    make_leader(&cluster, away);
+    for (name, tables) in [("gone", ""), ("kept", "t"), ("again", "u")] {
+        let pool = open(&cluster, name);
+        let names =
+            "SELECT coalesce(group_concat(name), '') FROM sqlite_schema WHERE name IN ('t', 'u')";
+        assert_eq!(pool.query_row::<String>(names, ()).unwrap(), tables);
+        pool.exec("CREATE TABLE later (a)", ()).unwrap();
+    }
+    age(&cluster);
+    assert!(!cluster.has_lost_a_node());
+}
+
+#[test]
+fn a_node_that_has_missed_its_promotion_gives_its_vote() {
+    for is_restarted in [true, false] {
+        let Some(mut cluster) = start(1, &[]) else {
+            return;
+        };
+        let inner = format!("{}:9001", loopback());
+        cluster.set_options(&["--bind", &inner]);
+        cluster.add();
+        let link = Proxy::start_at(cluster.address(1), &inner);
+        let mut leader = Raw::connect(cluster.address(0)).unwrap();
+        leader.add(2, cluster.address(1)).unwrap();
+        // Only a node that has caught up becomes a voter, and the leader knows that it has.
+        leader.set_timeout(DEADLINE);
+        leader.assign(2, VOTER).unwrap();
+        leader.assign(2, STANDBY).unwrap();
+        wait_for("the stand-by knows its role", DEADLINE, || {
+            let members = Raw::connect(&inner).ok()?.cluster().ok()?;
+            (members[1].role == STANDBY).then_some(())
+        });
+        let before = link.stats().bytes_to_server;
+        wait_for("two heartbeats", DEADLINE, || {
+            (link.stats().bytes_to_server > before + 150).then_some(())
+        });
+        link.refuse(true);
+        link.reset();
+        leader.assign(2, VOTER).unwrap_err();
+        cluster.kill(0);
+        if is_restarted {
+            cluster.kill(1);
+            cluster.restart(1);
+        }
+        link.refuse(false);
+        cluster.set_options(&[]);
+        cluster.restart(0);
+        on_leader(&cluster, "test")
+            .exec("CREATE TABLE t (a)")
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_backlog_crosses_a_slow_link_at_most_twice() {
+    const BACKLOG: u64 = 12_000_000;
+    let Some(mut cluster) = start(
+        1,
+        &[
+            "--network-latency",
+            "100",
+            "--snapshot-threshold",
+            "999",
+            "--snapshot-trailing",
+            "999",
+        ],
+    ) else {
+        return;
+    };
+    let pool = open(&cluster, "test");
+    pool.exec(
+        "CREATE TABLE t AS SELECT randomblob(?)",
+        [BACKLOG.cast_signed()],
+    )
+    .unwrap();
+    let inner = format!("{}:9001", loopback());
+    cluster.set_options(&["--network-latency", "100", "--bind", &inner]);
+    cluster.add();
+    let link = Proxy::start_at(cluster.address(1), &inner);
+    // The proxy holds 1 MiB, so the backlog takes the time of a dozen heartbeats.
+    link.delay(Direction::ToServer, Duration::from_millis(150));
+    let mut leader = Raw::connect(cluster.address(0)).unwrap();
+    leader.add(2, cluster.address(1)).unwrap();
+    leader.assign(2, STANDBY).unwrap();
+    wait_for("the backlog has arrived", DEADLINE, || {
+        (link.stats().bytes_to_server > BACKLOG).then_some(())
+    });
+    link.delay(Direction::ToServer, Duration::ZERO);
+    // The promotion is behind all that was queued.
+    cluster.join(1);
+    pool.exec("CREATE TABLE u (a)", ()).unwrap();
+    let sent = link.stats().bytes_to_server;
+    assert!((BACKLOG..BACKLOG * 5 / 2).contains(&sent), "{sent}");
+}
+
+/// Above 500 MiB in `make test-long`.
+#[test]
+fn a_node_joins_a_large_cluster() {
+    let Some(mut cluster) = start(1, &["--network-latency", "1000"]) else {
+        return;
+    };
+    let (pool, rows) = (open(&cluster, "test"), size(4, 54));
+    pool.exec("CREATE TABLE t (a)", ()).unwrap();
+    for _ in 0..rows {
+        pool.exec("INSERT INTO t VALUES (zeroblob(10000000))", ())
+            .unwrap();
+    }
+    let new = cluster.add();
+    cluster.join(new);
+    make_leader(&cluster, new);
+    assert_eq!(
+        pool.query_row::<i64>("SELECT count(*) FROM t", ()).unwrap(),
+        rows
+    );
+}
+
+struct Mount(std::path::PathBuf);
+
+impl Drop for Mount {
+    fn drop(&mut self) {
+        drop(Command::new("umount").arg("--lazy").arg(&self.0).status());
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
+    let mut cluster = Cluster::start(0);
+    let disk = cluster.data_directory(0);
+    fs::create_dir_all(&disk).unwrap();
+    let mut mount = Command::new("mount");
+    mount
+        .args(["-t", "tmpfs", "-o", "size=40m", "none"])
+        .arg(&disk);
+    if !mount.output().unwrap().status.success() {
+        return not_run("only root can make a small disk");
+    }
+    let _mount = Mount(disk.clone());
+    for index in 0..3 {
+        cluster.add();
+        cluster.join(index);
+    }
+    if !cluster.has_own_engine() {
+        return not_run("it needs the engine");
+    }
+    let pool = open(&cluster, "test");
+    pool.exec("CREATE TABLE t (a)", ()).unwrap();
+    fs::write(disk.join("filler"), vec![0; 40 << 20]).unwrap_err();
+    let write = |_: &_| {
+        pool.exec("INSERT INTO t VALUES (zeroblob(400000))", ())
+            .is_ok()
+    };
+    let written = (0..80).filter(write).count();
+    let stored: i64 = pool.query_row("SELECT count(*) FROM t", ()).unwrap();
+    assert!(
+        written >= 78 && stored >= written as i64,
+        "{written} {stored}"
+    );
+    let (has_ended, log) = (cluster.has_lost_a_node(), cluster.log(0));
+    assert!(!log.contains("Assertion"), "{log}");
+    assert!(!has_ended || log.contains("make room on the disk"), "{log}");
+}

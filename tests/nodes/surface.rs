@@ -1,0 +1,296 @@
+//! What a client that has none of the driver's care can do to a node.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::thread;
+use std::time::Duration;
+
+use quorate::{ErrorKind, Pool};
+use quorate_testing::not_run;
+
+use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::raw::{Cell, Raw, RawError};
+use crate::common::wait_for;
+
+const TABLE: &str = include_str!("../../src/embedded/node/patches/linked/surface.h");
+
+fn start() -> Option<(Cluster, Raw)> {
+    let cluster = Cluster::start(1);
+    if !cluster.has_own_engine() {
+        not_run("it needs the engine");
+        return None;
+    }
+    let client = connect(&cluster, "test");
+    Some((cluster, client))
+}
+
+fn connect(cluster: &Cluster, database: &str) -> Raw {
+    let mut client = Raw::open(cluster.address(0), database).unwrap();
+    client.set_timeout(DEADLINE);
+    client
+}
+
+fn pool(cluster: &Cluster, database: &str) -> Pool {
+    Pool::open(&format!(
+        "dqlite://{}/{database}?timeout=20s",
+        cluster.address(0)
+    ))
+    .unwrap()
+}
+
+fn names(kind: &str, decisions: &[&str]) -> BTreeSet<&'static str> {
+    let rules = TABLE.lines().filter_map(|line| {
+        let rest = line
+            .strip_prefix("RULE(")?
+            .strip_prefix(kind)?
+            .strip_prefix(", ")?;
+        let is_chosen = decisions.iter().any(|one| rest.starts_with(one));
+        rest.split('"').nth(1).filter(|_| is_chosen)
+    });
+    rules.flat_map(|names| names.split(' ')).collect()
+}
+
+#[track_caller]
+fn refusal<T: std::fmt::Debug>(result: Result<T, RawError>) -> String {
+    match result {
+        Err(RawError::Failure { message, .. }) => message,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn each_name_of_sqlite_has_a_decision() {
+    let Some((cluster, _)) = start() else { return };
+    let pool = pool(&cluster, "test");
+    for (kind, sql) in [
+        ("FUNCTION", "SELECT name FROM pragma_function_list"),
+        ("PRAGMA", "SELECT name FROM pragma_pragma_list"),
+        // Each pragma that returns rows is a module too.
+        (
+            "MODULE",
+            "SELECT name FROM pragma_module_list WHERE name NOT LIKE 'pragma%'",
+        ),
+        ("OPTION", "SELECT * FROM pragma_compile_options"),
+    ] {
+        let known = names(kind, &[""]);
+        for name in pool.query(sql, ()).unwrap().typed::<String>() {
+            let name = name.unwrap();
+            let name = name.split('=').next().unwrap();
+            assert!(known.contains(name), "surface.h has no {kind} {name}");
+        }
+    }
+}
+
+#[test]
+fn what_is_refused_is_refused_by_name_and_the_rest_runs() {
+    let Some((cluster, mut client)) = start() else {
+        return;
+    };
+    for name in names("FUNCTION", &["REFUSED"]) {
+        for arguments in ["'simple'", "'mine', x'0101010101010101'"] {
+            // A view has the function in the schema.
+            client
+                .exec(&format!(
+                    "DROP VIEW IF EXISTS v; CREATE VIEW v AS SELECT {name}({arguments})"
+                ))
+                .unwrap();
+            let error = pool(&cluster, "test")
+                .query_row::<Vec<u8>>("SELECT * FROM v", ())
+                .unwrap_err();
+            assert!(error.message().contains(&format!("{name}() ")), "{error}");
+        }
+    }
+    for name in names("PRAGMA", &["FIXED"]) {
+        for schema in ["", "main.", "temp."] {
+            let message =
+                refusal(client.exec(&format!("PRAGMA {schema}{} = 77", name.to_uppercase())));
+            assert!(message.contains(&format!("PRAGMA {name} ")), "{message}");
+        }
+        client.query(&format!("PRAGMA {name}")).unwrap();
+    }
+    for name in names("PRAGMA", &["NO_OP", "NO_SETTER"]) {
+        let before = client.query(&format!("PRAGMA {name}")).unwrap();
+        client.exec(&format!("PRAGMA {name}(2)")).unwrap();
+        assert_eq!(
+            client.query(&format!("PRAGMA {name}")).unwrap(),
+            before,
+            "{name}"
+        );
+    }
+    client
+        .exec("PRAGMA journal_mode = WAL; PRAGMA wal_checkpoint(TRUNCATE)")
+        .unwrap();
+    for sql in [
+        "ATTACH 'file:/tmp/x?vfs=unix' AS x",
+        "ATTACH 'a' || 'b' AS x",
+        "VACUUM INTO 'x'",
+    ] {
+        assert!(
+            refusal(client.exec(sql)).contains("ATTACH and VACUUM INTO"),
+            "{sql}"
+        );
+    }
+}
+
+#[test]
+fn a_name_is_only_a_name() {
+    let Some((mut cluster, _)) = start() else {
+        return;
+    };
+    let outside = cluster.path().join("outside");
+    let uri = format!("file:{}?vfs=unix", outside.display());
+    for name in [
+        "",
+        ":memory:",
+        &uri,
+        "file:x?vfs=memdb",
+        "file:test",
+        "test-wal",
+        "x-journal",
+        &"n".repeat(505),
+    ] {
+        let message = refusal(Raw::open(cluster.address(0), name).map(drop));
+        assert!(message.contains("choose another name"), "{name}: {message}");
+    }
+    let error = pool(&cluster, "file:x")
+        .exec("CREATE TABLE t (a)", ())
+        .unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
+    let accepted = [
+        "../up",
+        "a?vfs=unix",
+        "FILE:x",
+        " ",
+        "-wal-",
+        &"n".repeat(504),
+    ];
+    for name in accepted {
+        connect(&cluster, name)
+            .exec("CREATE TABLE t AS SELECT 7")
+            .unwrap();
+    }
+    cluster.kill(0);
+    cluster.restart(0);
+    for name in accepted {
+        assert_eq!(
+            connect(&cluster, name).query("SELECT * FROM t").unwrap(),
+            [[Cell::Int(7)]]
+        );
+    }
+    assert!(!outside.exists());
+}
+
+#[test]
+fn a_write_that_would_not_be_replicated_changes_nothing_and_keeps_no_lock() {
+    let Some((mut cluster, mut client)) = start() else {
+        return;
+    };
+    let schema = "CREATE TABLE t (a UNIQUE); CREATE VIRTUAL TABLE f USING fts4 (a); INSERT INTO f VALUES ('a'); INSERT INTO f VALUES ('b')";
+    client.exec(schema).unwrap();
+    let mut writes = 0;
+    for sql in [
+        "INSERT OR FAIL INTO t VALUES (-1), (-1)",
+        "INSERT INTO t VALUES (-1) RETURNING a",
+        "PRAGMA count_changes = ON; INSERT INTO t VALUES (-1)",
+        "SELECT optimize(f) FROM f",
+        "BEGIN; SELECT optimize(f) FROM f",
+    ] {
+        let mut own = connect(&cluster, "test");
+        assert!(own.exec(sql).is_err(), "{sql}");
+        writes += 1;
+        client
+            .exec(&format!("INSERT INTO t VALUES ({writes})"))
+            .unwrap();
+        assert_eq!(
+            own.query("SELECT count(*) FROM t WHERE a < 0").unwrap(),
+            [[Cell::Int(0)]],
+            "{sql}"
+        );
+    }
+    client.query("PRAGMA delete_database").unwrap_err();
+    cluster.kill(0);
+    cluster.restart(0);
+    let rows = connect(&cluster, "test").query("SELECT count(*) FROM t");
+    assert_eq!(rows.unwrap(), [[Cell::Int(writes)]]);
+}
+
+#[test]
+fn a_request_above_2_gib_stops_nobody_else() {
+    let Some((cluster, mut other)) = start() else {
+        return;
+    };
+    let mut socket = TcpStream::connect(cluster.address(0)).unwrap();
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    let header = [1, u64::from(3_u32 << 27) | 8 << 32].map(u64::to_le_bytes);
+    socket.write_all(header.as_flattened()).unwrap();
+    assert_eq!(socket.read(&mut [0]).unwrap(), 0);
+    other.query("SELECT 1").unwrap();
+}
+
+/// Returns how many threads of the node run, or wait for a processor.
+fn busy_threads(cluster: &Cluster) -> usize {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pid(0))).unwrap();
+    let states =
+        threads.filter_map(|one| std::fs::read_to_string(one.ok()?.path().join("stat")).ok());
+    states.filter(|state| state.contains(") R ")).count()
+}
+
+#[test]
+fn long_preparations_and_searches_stop_nobody_else_and_end_with_their_clients() {
+    let Some((cluster, mut other)) = start() else {
+        return;
+    };
+    // Each takes minutes.
+    let many = format!("SELECT CASE {} END", "WHEN ? THEN ? ".repeat(120_000));
+    let behind_another = format!("SELECT 1; {many}");
+    let search = "SELECT printf('%.*c', 1000000, 'a') REGEXP '(?=.*b).*c'";
+    refusal(other.query(&behind_another));
+    for sql in [&many, search] {
+        let clients = [(); 5].map(|()| {
+            let mut client = connect(&cluster, "slow");
+            client.set_timeout(Duration::from_millis(50));
+            assert!(matches!(client.query(sql), Err(RawError::Io(_))));
+            client
+        });
+        other.exec("CREATE TABLE t (a); DROP TABLE t").unwrap();
+        drop(clients);
+        wait_for("the node is idle", DEADLINE, || {
+            (busy_threads(&cluster) == 0).then_some(())
+        });
+    }
+}
+
+#[test]
+fn each_value_comes_under_the_name_of_its_column() {
+    let Some((cluster, mut other)) = start() else {
+        return;
+    };
+    other
+        .exec("CREATE TABLE t AS SELECT 'id' AS id, 'c0' AS c0")
+        .unwrap();
+    let pool = pool(&cluster, "test");
+    let read = || {
+        let mut rows = pool.query("SELECT * FROM t", ()).unwrap();
+        let names: Vec<String> = rows.columns().names().map(str::to_owned).collect();
+        let row = rows.next().unwrap().unwrap();
+        let values = (0..names.len()).map(|index| row.get::<String>(index).unwrap());
+        assert_eq!(Vec::from_iter(values), names);
+    };
+    thread::scope(|scope| {
+        let changes = scope.spawn(|| {
+            for number in 1..30 {
+                let add = format!("ALTER TABLE t ADD COLUMN c{number} DEFAULT 'c{number}'");
+                other.exec(&add).unwrap();
+                read();
+                other
+                    .exec(&format!("ALTER TABLE t DROP COLUMN c{}", number - 1))
+                    .unwrap();
+                read();
+            }
+        });
+        while !changes.is_finished() {
+            read();
+        }
+    });
+}
