@@ -208,7 +208,7 @@ fn a_prepared_statement_outlives_a_change_of_the_schema() {
         assert_eq!(row().unwrap(), ("one".into(), 1));
         // Other servers read the names of the columns before the first step, and only that
         // step notices the new schema.
-        if !db.cluster.has_own_engine() {
+        if !db.has_own_engine() {
             assert_eq!(columns(), ("id n".into(), Value::Int(1)));
         }
         assert_eq!(columns(), ("id n extra".into(), Value::Int(1)));
