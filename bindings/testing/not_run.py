@@ -1,4 +1,4 @@
-"""Reports a test that is skipped or repeated, as tests/README.md describes. It is also a plugin of pytest, for all its skips."""
+"""Reports a test that is skipped or repeated, as tests/README.md describes. As a plugin of pytest, it reports each skip."""
 
 from __future__ import annotations
 

@@ -8,7 +8,6 @@ import sys
 import tarfile
 
 import pytest
-
 from conftest import ROOT
 
 SQLITE = re.search(r"^sqlite (\S+)", (ROOT / "engine/versions").read_text(), re.M)[1]

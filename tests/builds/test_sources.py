@@ -6,7 +6,6 @@ import re
 import shutil
 
 import pytest
-
 from conftest import ROOT
 
 RIGHT, WRONG = b"the right bytes", b"the wrong bytes"

@@ -11,7 +11,7 @@ import json
 import subprocess
 import sys
 
-from stages import BUILT, ALL_RUST
+from stages import ALL_RUST, BUILT
 
 
 def programs() -> dict[str, str]:

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 import sqlalchemy as sa
+from not_run import pytest_terminal_summary  # noqa: F401
 
 from clusters import Cluster
-from not_run import pytest_terminal_summary  # noqa: F401
 
 _names = itertools.count()
 

@@ -4,7 +4,6 @@ QUORATE_TEST_PICODATA names, infers types as Picodata does: without one, the tex
 from __future__ import annotations
 
 import datetime
-import os
 import uuid
 from collections.abc import Iterator
 from decimal import Decimal
