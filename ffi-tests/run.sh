@@ -163,7 +163,9 @@ for mode in $modes; do
             build "$program" "$work/$program-asan" -fsanitize=address,undefined -fno-sanitize-recover=all
             # The known leaks of a node are told by their callers, which only the slow unwinder finds without frame pointers.
             case $program in node | app) fast=0 ;; *) fast=1 ;; esac
-            on_databases "$program" ", sanitizers" env ASAN_OPTIONS=fast_unwind_on_malloc=$fast \
+            # Up to GCC 13, LeakSanitizer guesses the bounds of a loaded library's thread-local block, and crashes at some
+            # addresses (github.com/google/sanitizers/issues/1409).
+            on_databases "$program" ", sanitizers" env ASAN_OPTIONS=fast_unwind_on_malloc=$fast:intercept_tls_get_addr=0 \
                 LSAN_OPTIONS=suppressions=ffi-tests/lsan.supp:print_suppressions=0 "$work/$program-asan"
         done
         ;;
