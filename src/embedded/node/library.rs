@@ -3,6 +3,8 @@
 
 use std::env;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::embedded::node::exit::Uv;
@@ -154,6 +156,15 @@ impl Library {
     }
 
     fn load(name: PathBuf) -> Result<Library> {
+        if is_cut(&name) {
+            return Err(Error::new(
+                ErrorKind::Node,
+                format!(
+                    "cannot open {}: the file is incomplete; install it again",
+                    name.display()
+                ),
+            ));
+        }
         // SAFETY: opening a library runs its initialisers. Those of libdqlite and of the libraries that it links
         // (SQLite, libuv, raft) do not touch the host. A user that sets the path guarantees that it names libdqlite.
         let opened = unsafe { libloading::Library::new(&name) };
@@ -234,6 +245,23 @@ impl Library {
             )
         })
     }
+}
+
+/// Tells whether `path` is a 64-bit ELF file that ends before its table of sections, which is last. Loading it would raise SIGBUS.
+fn is_cut(path: &Path) -> bool {
+    // The dynamic linker does not look for a bare name in the current directory.
+    let is_bare = path.parent() == Some(Path::new(""));
+    let mut header = [0; 64];
+    let size = File::open(path).and_then(|mut file| {
+        file.read_exact(&mut header)?;
+        Ok(file.metadata()?.len())
+    });
+    // A little-endian number of the header: e_shoff is at 40, e_shentsize at 58 and e_shnum at 60.
+    let field = |at: usize, bytes: usize| {
+        (header[at..at + bytes].iter().rev()).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+    };
+    let end = field(40, 8).saturating_add(field(58, 2) * field(60, 2));
+    !is_bare && header.starts_with(b"\x7fELF\x02\x01") && size.is_ok_and(|size| size < end)
 }
 
 /// Splits the result of `dqlite_version_number`.
@@ -337,4 +365,21 @@ fn shares_libc() -> bool {
 /// Returns the message of the dynamic linker. libloading's own message only says that it failed.
 fn cause(error: &libloading::Error) -> String {
     std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
+}
+
+#[cfg(all(test, target_os = "linux", target_pointer_width = "64"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_cut_is_refused_before_it_is_loaded() {
+        let (whole, folder) = (Path::new("/bin/sh"), tempfile::tempdir().unwrap());
+        assert!(!is_cut(whole));
+        let (bytes, file) = (std::fs::read(whole).unwrap(), folder.path().join("cut"));
+        for size in [64, 5000, bytes.len() - 1] {
+            std::fs::write(&file, &bytes[..size]).unwrap();
+            let error = Library::load(file.clone()).err().unwrap();
+            assert!(error.message().contains("is incomplete"), "{size}: {error}");
+        }
+    }
 }

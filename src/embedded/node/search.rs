@@ -1,6 +1,7 @@
 //! Which libdqlite a node opens if none is named: the engine of quorate's packages, or else the system's.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -56,8 +57,19 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
         own.and_then(owner),
     ];
     let named = folder.join(SONAME);
+    let pass_over = |why: &str| {
+        let text = format!("the engine {} is not used, because {why}", named.display());
+        Logger::default().warn_anyway(&text);
+        None
+    };
     // Without links, so that the path cannot change before it is opened.
-    let path = named.canonicalize().ok()?;
+    let path = match named.canonicalize() {
+        Ok(path) => path,
+        Err(error) if error.kind() == ErrorKind::PermissionDenied && folder.exists() => {
+            return pass_over("this user may not enter its folder");
+        }
+        Err(_) => return None,
+    };
     // Whoever owns a folder above `own` can replace that too.
     let own = own.and_then(|own| own.canonicalize().ok());
     let is_above_own = |part: &&Path| own.as_ref().is_some_and(|own| own.starts_with(part));
@@ -67,19 +79,22 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
         .chain([folder, &named])
         .find(|part| !is_trusted(part));
     if let Some(part) = foreign {
-        Logger::default().warn_anyway(&format!(
-            "the engine {} is not used, because {} belongs to another user; name it in QUORATE_LIBDQLITE if you trust it",
-            path.display(),
+        return pass_over(&format!(
+            "{} belongs to another user; name it in QUORATE_LIBDQLITE if you trust it",
             part.display()
         ));
-        return None;
+    }
+    // Some file systems show every file so.
+    let is_open = |path: &Path| fs::metadata(path).is_ok_and(|file| file.mode() & 0o002 != 0);
+    if is_open(&path) && !own.is_some_and(|own| is_open(&own)) {
+        return pass_over("all users may write to it; run chmod o-w on it");
     }
     Some(path)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{lchown, symlink};
+    use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 
     use super::*;
 
@@ -104,6 +119,18 @@ mod tests {
         }
         fs::remove_file(engine).unwrap();
         assert_eq!(in_prefix(&prefix.path().join("bin/quorate")), None);
+    }
+
+    #[test]
+    fn an_engine_that_all_may_change_is_used_only_by_such_a_program() {
+        let prefix = tempfile::tempdir().unwrap();
+        let (engine, program) = (install(prefix.path()), prefix.path().join("bin/quorate"));
+        let set_mode = |path, mode| fs::set_permissions(path, PermissionsExt::from_mode(mode));
+        set_mode(&program, 0o755).unwrap();
+        set_mode(&engine, 0o666).unwrap();
+        assert_eq!(in_prefix(&program), None);
+        set_mode(&program, 0o777).unwrap();
+        assert_eq!(in_prefix(&program), Some(engine.clone()));
     }
 
     #[test]
