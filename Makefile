@@ -18,6 +18,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate 
 help:
 	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
 	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set; make uninstall removes them"
+	@echo "make engine        only the engine, into target/engine"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"
 	@echo "make wheel         the Python package, into target/wheels"
 	@echo "make deb           a Debian package, into target/packages"

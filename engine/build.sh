@@ -8,7 +8,7 @@
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
-[ $# = 1 ] || fail "usage: $0 FOLDER" 2
+[ $# = 1 ] && [ "${1#-}" = "$1" ] || fail "usage: $0 FOLDER" 2
 folder=$1
 linked=$here/../src/embedded/node/patches/linked
 cc=${ENGINE_CC:-cc}
@@ -35,7 +35,8 @@ own_files "$licenses/source/engine"
 cp -R "$linked" "$licenses/source"
 built=$cache/library-$({ sums_in "$licenses" && echo "${cc##*/}" && $cc --version && uname -m; } | short_sum)
 
-if [ ! -e "$built" ]; then
+if [ ! -d "$built" ] || ! sums_in "$built" | cmp -s - "$built.sums"; then
+    rm -rf "$built"
     cp -R "$sources" "$work/tree"
     chmod -R u+w "$work/tree"
     sh "$here/change.sh" apply "$work/tree"
@@ -53,10 +54,11 @@ if [ ! -e "$built" ]; then
     cp "$here/GPL-3" "$licenses"
     cat "$sources/libuv/LICENSE" "$sources/libuv/LICENSE-extra" >"$licenses/libuv"
     cp "$sources/lz4/lib/LICENSE" "$licenses/lz4"
+    sums_in "$work/result" >"$built.sums"
     mv "$work/result" "$built"
 fi
 
-cmp -s "$built/key" "$folder/key" && cmp -s "$built/libdqlite.so.0" "$folder/libdqlite.so.0" && exit
+[ -d "$folder" ] && sums_in "$folder" | cmp -s - "$built.sums" && exit
 # A node that runs keeps the file that it has opened.
 rm -rf "$folder"
 mkdir -p "$(dirname "$folder")"

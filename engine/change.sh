@@ -46,7 +46,7 @@ apply() {
 
 # Prints a change with our lines, and only the numbers of those that they replace.
 record() {
-    [ "$(cd "$sources" && find . -type f | sort)" = "$(cd "$1" && find . -type f | sort)" ] ||
+    [ "$(cd "$sources" && find . -type f | sort)" = "$(cd "$1" && find . -type f ! -path ./.opened | sort)" ] ||
         fail "$1 has other files than the sources; a new file belongs in src/embedded/node/patches/linked"
     (cd "$sources" && find . -type f | sort | cut -c 3-) | while read -r file; do
         ! cmp -s "$sources/$file" "$1/$file" || continue
@@ -66,8 +66,11 @@ open:3)
     mkdir -p "$(dirname "$3")"
     cp -R "$sources" "$3"
     apply "$3" "$here/changes/$2.change"
+    echo "$2" >"$3/.opened"
     ;;
 save:3)
+    [ -f "$3/.opened" ] || fail "$3 is no folder that \`$0 open\` has made"
+    [ "$(cat "$3/.opened")" = "$2" ] || fail "$3 was opened for the change $(cat "$3/.opened"); save it under that name"
     sources=$(sh "$here/sources.sh")
     change=$here/changes/$2.change
     lines=$(record "$3")

@@ -8,7 +8,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
 . "$here/debian-mirror.sh"
-[ $# = 1 ] || fail "usage: $0 FOLDER" 2
+[ $# = 1 ] && [ "${1#-}" = "$1" ] || fail "usage: $0 FOLDER" 2
 named=${QUORATE_ENGINE_SOURCES:-}
 case $named in
 '' | /*) ;;
@@ -85,7 +85,7 @@ try() {
         echo "  $1: has other content" >>"$work/tried"
         return 1
     fi
-    cp "$work/got" "$folder/$file.new" && mv "$folder/$file.new" "$folder/$file" || exit 1
+    cp "$work/got" "$folder/$file.$$" && mv "$folder/$file.$$" "$folder/$file" || exit 1
 }
 
 # Reads $name, $version, $file and $wanted.
@@ -93,8 +93,9 @@ fetch() {
     : >"$work/tried"
     # What the user has named is never passed over in silence.
     if [ -n "$named" ] && [ -e "$named/$file" ]; then
-        try "$named/$file" || fail "replace or remove $named/$file
-$(cat "$work/tried")"
+        try "$named/$file" || fail "cannot use what QUORATE_ENGINE_SOURCES has:
+$(cat "$work/tried")
+Replace or remove $named/$file."
         return
     fi
     [ -z "$named" ] || echo "  $named: has no $file" >>"$work/tried"

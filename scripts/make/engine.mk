@@ -7,7 +7,11 @@ ifneq ($(filter-out system,$(ENGINE)),)
 $(error ENGINE is "$(ENGINE)"; the only value is "system")
 endif
 endif
+override ENGINE := $(strip $(ENGINE))
 export ENGINE
+ifneq ($(filter-out system,$(QUORATE_ENGINE)),)
+$(error QUORATE_ENGINE is "$(QUORATE_ENGINE)"; to do without the engine, give make ENGINE=system)
+endif
 
 # make puts the engine beside what cargo builds, so build.rs need not build one inside.
 export QUORATE_ENGINE := system

@@ -128,6 +128,26 @@ def test_without_the_sources_only_the_demonstration_and_the_tests_go_on(checkout
         assert "NO ENGINE" in done.stderr
 
 
+def test_a_damaged_library_in_the_cache_is_built_again(packed, sources, tmp_path):
+    shutil.copytree(sources.parent / "objects", packed.cache / "objects")
+    assert packed.run("build.sh", tmp_path / "engine").returncode == 0
+    whole = (tmp_path / "engine/libdqlite.so.0").read_bytes()
+    for file in (*packed.cache.glob("library-*/libdqlite.so.0"), tmp_path / "engine/libdqlite.so.0"):
+        file.write_bytes(whole[:500_000])
+    assert packed.run("build.sh", tmp_path / "engine").returncode == 0
+    assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == whole
+
+
+def test_a_change_is_saved_only_from_its_own_folder(packed):
+    other = packed.root / "engine/changes/tracing.change"
+    before = other.read_text()
+    assert packed.run("change.sh", "open", "votes", "edit").returncode == 0
+    for folder, cause in (("edit", "opened for the change votes"), ("missing", "is no folder")):
+        done = packed.run("change.sh", "save", "tracing", folder)
+        assert (done.returncode, other.read_text()) == (1, before)
+        assert cause in done.stderr
+
+
 def change(checkout, name, edit):
     """Save a change of dqlite's fsm.c, and return the file of the change."""
     folder = checkout.root / name
