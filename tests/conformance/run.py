@@ -61,9 +61,9 @@ class Suite:
         for limit in LIMITS if is_timed(case) else LIMITS[:1]:
             if not failures:
                 break
-            for language, why in failures.items():
-                if why:
-                    report(f"REPEATED: {case.name} [{database}, {language}], with {limit} ms: {' '.join(why.split())}")
+            for language, last in failures.items():
+                if last:
+                    report(f"REPEATED: {case.name} [{database}, {language}], with {limit} ms: {' '.join(last.split())}")
             meeting, running = Meeting(server, len(failures)), {}
             for language in failures:
                 variables = self.variables(server, proxies[language], limit) | {"language": language}
