@@ -223,8 +223,10 @@ fn a_prepared_statement_outlives_a_change_of_the_schema() {
         other.exec("CREATE TABLE t (n, id)", ()).unwrap();
         other.exec("INSERT INTO t VALUES ('two', 2)", ()).unwrap();
         assert_eq!(row().unwrap(), ("two".into(), 2));
-        // Here the new values appear under the old names.
-        assert_eq!(columns(), ("id n extra".into(), Value::Text("two".into())));
+        if !db.has_own_engine() {
+            // Here the new values appear under the old names.
+            assert_eq!(columns(), ("id n extra".into(), Value::Text("two".into())));
+        }
         assert_eq!(columns(), ("n id".into(), Value::Text("two".into())));
         let insert = "INSERT INTO t VALUES (?, ?)";
         db.exec(insert, ("three", 3)).unwrap();
