@@ -35,7 +35,10 @@ own_files "$licenses/source/engine"
 cp -R "$linked" "$licenses/source"
 built=$cache/library-$({ sums_in "$licenses" && echo "${cc##*/}" && $cc --version && uname -m; } | short_sum)
 
-if [ ! -d "$built" ] || ! sums_in "$built" | cmp -s - "$built.sums"; then
+is_whole() {
+    [ -d "$1" ] && [ -e "$built.sums" ] && [ "$(sums_in "$1")" = "$(cat "$built.sums")" ]
+}
+if ! is_whole "$built"; then
     rm -rf "$built"
     cp -R "$sources" "$work/tree"
     chmod -R u+w "$work/tree"
@@ -58,7 +61,7 @@ if [ ! -d "$built" ] || ! sums_in "$built" | cmp -s - "$built.sums"; then
     mv "$work/result" "$built"
 fi
 
-[ -d "$folder" ] && sums_in "$folder" | cmp -s - "$built.sums" && exit
+! is_whole "$folder" || exit 0
 # A node that runs keeps the file that it has opened.
 rm -rf "$folder"
 mkdir -p "$(dirname "$folder")"
