@@ -14,11 +14,19 @@ RECEIVE_BUFFER = 64 * 1024
 SSL_REQUEST = bytes.fromhex("0000000804d2162f")
 
 
-class Proxy:
-    """With `rename`, it replaces the server's address in replies by its own, of the same length: dqlite names its leader."""
+def messages(data: bytes) -> int:
+    """Count the whole messages of dqlite. Each has a header of 8 bytes, which begins with the number of words that follow."""
+    count = end = 0
+    while (end := end + 8 + 8 * int.from_bytes(data[end : end + 4], "little")) <= len(data):
+        count += 1
+    return count
 
-    def __init__(self, host: str, port: int, server: str, rename: bool) -> None:
-        self.address, self.server, self.rename = f"{host}:{port}", server, rename
+
+class Proxy:
+    """For dqlite, which names its leader, it replaces the server's address in replies by its own, of the same length."""
+
+    def __init__(self, host: str, port: int, server: str, is_dqlite: bool) -> None:
+        self.address, self.server, self.is_dqlite = f"{host}:{port}", server, is_dqlite
         self.listener = socket.create_server((host, port))
         self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER)
         self.lock = threading.Lock()
@@ -69,7 +77,7 @@ class Proxy:
             if not (data := source.recv(RECEIVE_BUFFER)):
                 return
             if source is server:
-                client.sendall(data.replace(self.server.encode(), self.address.encode()) if self.rename else data)
+                client.sendall(data.replace(self.server.encode(), self.address.encode()) if self.is_dqlite else data)
                 continue
             if data == SSL_REQUEST:
                 client.sendall(b"N")
@@ -89,8 +97,11 @@ class Proxy:
     def fail(self, action: str, request: bytes, client: socket.socket, server: socket.socket) -> None:
         if action.endswith("reply"):
             server.sendall(request)
-            # The server has run the request once it replies.
-            server.recv(RECEIVE_BUFFER)
+            # The server has run a request once it replies. The driver sends dqlite several at once, such as a SAVEPOINT
+            # before a write, and a node stops those of a client that has left.
+            replies = server.recv(RECEIVE_BUFFER)
+            while self.is_dqlite and messages(replies) < messages(request) and (more := server.recv(RECEIVE_BUFFER)):
+                replies += more
         self.triggered = True
         if action == "garble-reply":
             client.sendall(b"\xff" * 64)

@@ -46,7 +46,7 @@ class Suite:
         server = servers.start(database, self.directory / database)
         try:
             proxies = {
-                language: Proxy(servers.HOST, next(self.ports), server.addresses[0], rename=database == "dqlite")
+                language: Proxy(servers.HOST, next(self.ports), server.addresses[0], is_dqlite=database == "dqlite")
                 for language in self.runners
             }
             for case in cases:

@@ -13,7 +13,7 @@ PORT = 7432
 
 class LosingProxy(Proxy):
     def __init__(self) -> None:
-        super().__init__(HOST, PORT, "", rename=False)
+        super().__init__(HOST, PORT, "", is_dqlite=False)
 
     @staticmethod
     def dial(_address: str, timeout: float | None) -> socket.socket:
