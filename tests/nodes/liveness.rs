@@ -136,6 +136,8 @@ fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
         .exec("CREATE TABLE u (a)")
         .unwrap();
     age(&cluster);
+    // A node that is taking a snapshot of its own drops the leader's, which is sent again only after 30 s.
+    cluster.set_options(&["--snapshot-threshold", "999", "--snapshot-trailing", "999"]);
     cluster.restart(away);
     make_leader(&cluster, away);
     for (name, tables) in [("gone", ""), ("kept", "t"), ("again", "u")] {
