@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes an object file that contains a built engine, for a static library (src/embedded/node/image.rs). ENGINE_CC is the compiler.
+# Makes an object file that contains a built engine, for a static library (src/embedded/node/engine/image.rs). ENGINE_CC is the compiler.
 #
 #     image.sh FOLDER OBJECT
 set -eu

@@ -218,7 +218,7 @@ pub fn host_message(data: &[u8]) {
 /// Reads bytes as a segment, a snapshot and the metadata of a node.
 pub fn node_log(data: &[u8]) {
     crate::embedded::node::read_as_any_file(data);
-    crate::embedded::node::copy::replay_as_any_file(data);
+    crate::embedded::node::directory::copy::replay_as_any_file(data);
 }
 
 /// Calls the SQL functions of a node with the lines of a text as their arguments.

@@ -11,9 +11,9 @@ use crate::config::{Config, NodeOptions};
 use crate::embedded::app::files::{Wanted, has_node, identify, private_address, store_path};
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
 use crate::embedded::app::{App, first};
+use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::{
     Directory, Node, NodeBuilder, OptionValue, dial_local, interface_address, start_within,
-    tls_record,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;

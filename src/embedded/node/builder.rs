@@ -8,12 +8,12 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use crate::embedded::node::Node;
-use crate::embedded::node::address::{Address, check_text};
-use crate::embedded::node::bounded::start_within;
+use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::library::{Library, Optional, Setter};
-use crate::embedded::node::log_size::DEFAULT_SNAPSHOT_PARAMS;
-use crate::embedded::node::raw::RawNode;
+use crate::embedded::node::engine::library::{Library, Optional, Setter};
+use crate::embedded::node::engine::raw::RawNode;
+use crate::embedded::node::lifecycle::bounded::start_within;
+use crate::embedded::node::transport::address::{Address, check_text};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;

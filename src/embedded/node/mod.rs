@@ -56,46 +56,16 @@
 //! - A create or start that fails inside libdqlite leaks some memory and a few descriptors, because libdqlite cannot
 //!   take down a node that never ran. Whatever is known to fail is refused before it gets there.
 
-mod address;
-mod behind;
-mod bounded;
 mod builder;
-// For the program `quorate` alone.
-#[doc(hidden)]
-pub mod copy;
-pub(crate) mod daemon;
-mod directory;
-mod election;
-mod exit;
-mod files;
+mod consensus;
+pub(crate) mod directory;
+mod engine;
 mod functions;
-mod guard;
-mod history;
-mod identity;
-mod image;
-mod isolation;
-mod library;
-mod log_size;
-pub(crate) mod marks;
+pub(crate) mod lifecycle;
 mod options;
-pub(crate) mod owner;
 mod patches;
-mod periodic;
-mod raw;
-mod recovery;
-mod relay;
-mod running;
-mod salvage;
-mod search;
-mod socket;
-mod sqlite;
-mod start;
-mod startup;
 mod storage;
-pub(crate) mod tls_record;
 mod transport;
-mod version;
-mod vfs;
 
 use std::ffi::CString;
 use std::fmt;
@@ -103,37 +73,43 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use crate::embedded::node::builder::NodeBuilder;
-pub use crate::embedded::node::identity::{BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, check_directory};
-pub use crate::embedded::node::recovery::{last_entry, reconfigure, recover};
-pub use crate::embedded::node::salvage::{Inspection, LastEntry, inspect, salvage};
+#[doc(hidden)]
+pub use crate::embedded::node::directory::copy;
+pub use crate::embedded::node::directory::identity::{
+    BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, check_directory,
+};
+pub use crate::embedded::node::directory::recovery::{last_entry, reconfigure, recover};
+pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspect, salvage};
 pub use crate::embedded::node::storage::survey::Damage;
 pub use crate::embedded::node::storage::terms::History;
 
-pub(crate) use crate::embedded::node::address::{
-    Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
-};
-pub(crate) use crate::embedded::node::bounded::start_within;
-pub(crate) use crate::embedded::node::directory::{Directory, release_inherited_locks};
-pub(crate) use crate::embedded::node::files::{
+pub(crate) use crate::embedded::node::directory::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };
+pub(crate) use crate::embedded::node::directory::identity::{
+    CLUSTER, JOIN, is_first, members, recorded,
+};
+pub(crate) use crate::embedded::node::directory::recovery::reconfigure_in;
+pub(crate) use crate::embedded::node::directory::salvage::check_records;
+pub(crate) use crate::embedded::node::directory::{Directory, release_inherited_locks};
+pub(crate) use crate::embedded::node::engine::library::PATH_VARIABLE;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::functions::call_each;
-pub(crate) use crate::embedded::node::identity::{CLUSTER, JOIN, is_first, members, recorded};
-pub(crate) use crate::embedded::node::library::PATH_VARIABLE;
+pub(crate) use crate::embedded::node::lifecycle::bounded::start_within;
 pub(crate) use crate::embedded::node::options::OptionValue;
 pub(crate) use crate::embedded::node::patches::PATCHES_VARIABLE;
-pub(crate) use crate::embedded::node::recovery::reconfigure_in;
-pub(crate) use crate::embedded::node::relay::Carrier;
-pub(crate) use crate::embedded::node::salvage::check_records;
-pub(crate) use crate::embedded::node::socket::{SOCKET, dial_shared, listen_in};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
+pub(crate) use crate::embedded::node::transport::address::{
+    Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
+};
+pub(crate) use crate::embedded::node::transport::relay::Carrier;
+pub(crate) use crate::embedded::node::transport::socket::{SOCKET, dial_shared, listen_in};
 
-use crate::embedded::node::library::Library;
-use crate::embedded::node::running::Running;
-use crate::embedded::node::socket::remove_socket;
+use crate::embedded::node::engine::library::Library;
+use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::storage::listing::record_end;
+use crate::embedded::node::transport::socket::remove_socket;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;

@@ -9,11 +9,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 use std::{io, ptr, slice};
 
+use crate::embedded::node::engine::sqlite::function;
+use crate::embedded::node::engine::vfs::Vfs;
 use crate::embedded::node::functions::aggregates::Aggregate;
 use crate::embedded::node::functions::table::{AGGREGATORS, Aggregator, Kind, SCALARS, Scalar};
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
-use crate::embedded::node::sqlite::function;
-use crate::embedded::node::vfs::Vfs;
 use crate::sql::{self, Dialect};
 
 // The numbers of `sqlite3.h`.

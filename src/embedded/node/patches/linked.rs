@@ -6,9 +6,9 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
-use crate::embedded::node::version::Version;
 use crate::error::{Error, ErrorKind, Result};
 
 type Tell = unsafe extern "C" fn(*const Failure, *const c_char);

@@ -21,16 +21,16 @@ use std::time::Duration;
 pub(super) use crate::embedded::node::patches::failure::Failure;
 
 use crate::config::parse_switch;
+use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::{clock, memory};
-use crate::embedded::node::version::Version;
 use crate::error::{Error, ErrorKind, Result};
 
 /// The environment variable that turns all patches off.
 pub(crate) const PATCHES_VARIABLE: &str = "QUORATE_PATCHES";
 
 /// The patches of the library.
-pub(super) enum Patches {
+pub(crate) enum Patches {
     Off,
     Linked(linked::Functions),
     System(system::Installed),
@@ -77,7 +77,7 @@ fn are_wanted() -> Result<bool> {
 
 /// The patches of one node.
 #[derive(Default)]
-pub(super) enum NodePatches {
+pub(crate) enum NodePatches {
     #[default]
     None,
     Unattached(&'static linked::Functions),
@@ -206,7 +206,7 @@ impl Clock {
 }
 
 /// The threshold and the trailing of a node that runs. libdqlite's own setter refuses them then.
-pub(super) enum SnapshotParams {
+pub(crate) enum SnapshotParams {
     Linked(linked::Node),
     System(memory::SnapshotParams),
 }

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use crate::embedded::node::files::{is_written_by_node, names, unreadable};
+use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::storage::format;
 use crate::error::Result;
 use crate::node_store::NodeInfo;

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::embedded::node::files::{is_written_by_node, names};
+use crate::embedded::node::directory::files::{is_written_by_node, names};
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata};
 use crate::embedded::node::storage::listing::{Closed, END, Listing, METADATA, read};
 use crate::embedded::node::storage::progress::PROGRESS;

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::embedded::node::files::{unreadable, unrecognised};
+use crate::embedded::node::directory::files::{unreadable, unrecognised};
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,

@@ -1,7 +1,7 @@
 //! The clock by which raft measures its timeouts, which can be set forward for one node.
 //!
 //! Raft takes the time from `uv_now` (`uvTime` in its `uv.c`). It needs the time only to make progress: no vote or commit
-//! is safe because of a clock. `node/election` keeps the reads current.
+//! is safe because of a clock. `node/consensus/election` keeps the reads current.
 #![allow(unsafe_code)]
 
 use std::ffi::c_void;

@@ -21,12 +21,12 @@ use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::Arc;
 
+use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::columns::Exact;
 use crate::embedded::node::patches::system::imports::Object;
 use crate::embedded::node::patches::system::memory::SnapshotParams;
-use crate::embedded::node::version::Version;
 use crate::error::Result;
 
 /// A row of the table in `../README.md`.

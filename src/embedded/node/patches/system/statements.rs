@@ -18,9 +18,9 @@ use rustix::event::{PollFd, Timespec, poll};
 use rustix::net::{Shutdown, shutdown};
 
 use crate::embedded::linux::PEER_HAS_CLOSED;
+use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::system::databases;
 use crate::embedded::node::patches::system::imports::{Object, imported};
-use crate::embedded::node::version::Version;
 use crate::lock::Mutex;
 use crate::process::PerProcess;
 

@@ -1,0 +1,8 @@
+//! What a node adds to dqlite's raft: the guard of its messages, early elections, and the size of its log.
+
+pub(crate) mod behind;
+pub(crate) mod election;
+pub(crate) mod guard;
+pub(crate) mod history;
+pub(crate) mod isolation;
+pub(crate) mod log_size;

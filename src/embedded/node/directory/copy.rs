@@ -1,0 +1,153 @@
+//! Copies the databases of a data directory without a node. The directory is only read, and not locked: a program may open
+//! it meanwhile, and the copy then fails.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::dqlite::copies::image::Image;
+use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
+use crate::embedded::node::directory::holder;
+use crate::embedded::node::directory::marks::{Mark, Marks};
+use crate::embedded::node::directory::{identity, salvage};
+use crate::embedded::node::storage::listing::METADATA;
+use crate::embedded::node::storage::replay::replay;
+#[cfg(any(test, fuzzing))]
+pub(crate) use crate::embedded::node::storage::replay::replay_as_any_file;
+use crate::embedded::node::storage::survey::Survey;
+use crate::embedded::node::storage::terms;
+use crate::embedded::node::transport::socket::dial_shared;
+use crate::error::{Error, ErrorKind, Result};
+
+/// Whether a node of this library runs in a directory.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// None is known to.
+    Closed,
+    /// One does, and serves the programs that open the directory.
+    Shared,
+    /// One does, and serves only this address.
+    At(String),
+}
+
+/// Changes nothing, and takes no lock.
+pub fn activity(directory: &Path) -> Result<Activity> {
+    let has_host = Marks::open(directory).is_some_and(|marks| marks.is_set(Mark::Host));
+    if has_host || dial_shared(directory).is_ok() {
+        return Ok(Activity::Shared);
+    }
+    if holder(directory).is_none() {
+        return Ok(Activity::Closed);
+    }
+    Ok(match identity::recorded(directory)? {
+        Some(node) if !node.address.starts_with('@') => Activity::At(node.address),
+        // It is starting.
+        _ => Activity::Shared,
+    })
+}
+
+/// Reports whether two nodes with these terms belong to different [histories](crate::embedded::node::History).
+pub fn are_of_two_histories((one, other): (u64, u64)) -> bool {
+    one != 0 && other != 0 && terms::are_foreign(one, other)
+}
+
+/// What was copied.
+#[derive(Debug)]
+pub struct Copied {
+    /// The names of the databases, in order.
+    pub names: Vec<String>,
+    /// The number of nodes in the cluster of the directory.
+    pub members: usize,
+}
+
+/// Writes each database, as it is at the end of the log, to the new file that `path_of` returns for its name, if it returns
+/// one. `progress` gets the number of bytes so far.
+///
+/// # Errors
+///
+/// [`ErrorKind::Busy`] if a node has changed the log meanwhile. [`ErrorKind::Node`] if the directory is damaged.
+pub fn databases(
+    directory: &Path,
+    path_of: impl Fn(&str) -> Option<PathBuf>,
+    progress: impl FnMut(u64),
+) -> Result<Copied> {
+    identity::check_directory(directory)?;
+    let before = stamps(directory)?;
+    let copied = copy(directory, path_of, progress);
+    if stamps(directory)? != before {
+        let message = format!(
+            "a node has written to {} while it was read: give its address instead, dqlite://HOST:PORT",
+            directory.display()
+        );
+        return Err(Error::new(ErrorKind::Busy, message));
+    }
+    copied
+}
+
+/// The size of a file, and the seconds and nanoseconds of its last change.
+type Stamp = (u64, i64, i64);
+
+/// Returns the stamp of each file of the log, by its name.
+fn stamps(directory: &Path) -> Result<BTreeMap<String, Option<Stamp>>> {
+    let stamp = |name: String| match fs::metadata(directory.join(&name)) {
+        Ok(file) => Ok((name, Some((file.len(), file.ctime(), file.ctime_nsec())))),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((name, None)),
+        Err(error) => Err(unreadable(&directory.join(name), error)),
+    };
+    let of_log = names(directory)?
+        .into_iter()
+        .filter(|name| is_written_by_node(name));
+    of_log.map(stamp).collect()
+}
+
+fn copy(
+    directory: &Path,
+    path_of: impl Fn(&str) -> Option<PathBuf>,
+    mut progress: impl FnMut(u64),
+) -> Result<Copied> {
+    let mut survey = Survey::of(directory)?;
+    // The data does not depend on the term.
+    survey
+        .damage
+        .retain(|damage| !METADATA.contains(&&*damage.file));
+    if !survey.damage.is_empty() {
+        return Err(salvage::refusal(directory, &survey.damage));
+    }
+    // Only one file is open at a time, however many databases there are.
+    let (mut paths, mut done) = (BTreeMap::new(), 0);
+    let mut current: Option<(Vec<u8>, Option<Image>)> = None;
+    replay(directory, &survey, &mut |name, number, page| {
+        if current.as_ref().is_none_or(|(open, _)| open != name) {
+            let text = String::from_utf8_lossy(name).into_owned();
+            let image = match path_of(&text) {
+                None => None,
+                Some(_) if text.as_bytes() != name => {
+                    let message = format!(
+                        "the name of the database {text} is not UTF-8: name the others with --database"
+                    );
+                    return Err(Error::new(ErrorKind::Unsupported, message));
+                }
+                Some(path) if paths.insert(text.clone(), path.clone()).is_some() => {
+                    Some(Image::reopen(&path)?)
+                }
+                Some(path) => Some(Image::create(&path)?),
+            };
+            current = Some((name.to_vec(), image));
+        }
+        let Some((_, Some(image))) = &current else {
+            return Ok(());
+        };
+        done += page.len() as u64;
+        progress(done);
+        image.put(number, page)
+    })?;
+    let mut names = Vec::new();
+    for (name, path) in paths {
+        if Image::reopen(&path)?.finish()? {
+            names.push(name);
+        }
+    }
+    let members = survey.members.len();
+    Ok(Copied { names, members })
+}

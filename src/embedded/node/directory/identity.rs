@@ -1,0 +1,224 @@
+//! The owner of a data directory: the id and the address of its node.
+//!
+//! Two processes that run with the same id could both vote in an election. A directory therefore records its owner
+//! once its node has started. For a directory that was made without this library, other records are read: go-dqlite
+//! writes the same in `info.yaml`, and the log has the nodes of the cluster.
+
+use std::path::Path;
+
+use crate::embedded::node::directory::Directory;
+use crate::embedded::node::directory::files::{has_log, is_empty_file, refuse};
+use crate::embedded::node::storage::survey::Damage;
+use crate::embedded::node::storage::{listing, repair};
+use crate::embedded::node::transport::address::Address;
+use crate::error::{Error, ErrorKind, Result};
+use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
+use crate::node_store::{NodeInfo, NodeStore};
+
+/// The id of a node that starts a cluster. A new data directory is set up with this node as the only voter. Every
+/// other node has to be added to the cluster through its leader.
+pub const BOOTSTRAP_ID: u64 = 1;
+
+/// The other id that starts a cluster: the hash that go-dqlite and the original driver give their first node.
+pub const BOOTSTRAP_ID_HASHED: u64 = 0x2dc1_7185_8c31_55be;
+
+/// The file in which this library records the owner: a list with one node, in the format of [`YamlNodeStore`].
+const OWN: &str = "quorate-node.yaml";
+/// The file in which go-dqlite's `app` records the owner: a map with `ID`, `Address` and `Role`.
+const GO_DQLITE: &str = "info.yaml";
+/// The file in which an app of either library keeps the nodes of the cluster.
+pub(crate) const CLUSTER: &str = "cluster.yaml";
+/// The file that exists until an app was added to its cluster.
+pub(crate) const JOIN: &str = "join";
+/// The files that name nodes. A start writes each of them again from the others and the log.
+pub(crate) const RECORDS: [&str; 3] = [OWN, GO_DQLITE, CLUSTER];
+
+/// Fails if the data in `directory` belongs to a node other than `id` at `address`. `moved` allows another address.
+pub(crate) fn check(directory: &Directory, id: u64, address: &str, moved: bool) -> Result<()> {
+    let path = directory.path();
+    let Some(owner) = owner(path, id)? else {
+        return Ok(());
+    };
+    let is_owner = owner.id == id && (moved || is_same_address(&owner.address, address));
+    if is_owner || was_given_to(path, id, address)? {
+        return Ok(());
+    }
+    let mut records = [OWN, GO_DQLITE].into_iter();
+    let source = records
+        .find(|name| path.join(name).exists())
+        .unwrap_or("its log");
+    let its = format!(
+        "the data directory {} belongs to node {} at {}, not to node {id} at {address}, says {source}",
+        path.display(),
+        owner.id,
+        owner.address
+    );
+    let cure = match owner.id == id {
+        true => "if the node has moved there, set its option moved (quorate node --moved)".into(),
+        false => format!(
+            "start it as node {}, or give node {id} a directory of its own",
+            owner.id
+        ),
+    };
+    Err(Error::new(ErrorKind::Config, format!("{its}; {cure}")))
+}
+
+/// Reports whether `info.yaml` and the log both have node `id` at `address`. Programs for go-dqlite give a copy of a
+/// directory to another member by replacing that file, and do not know the record of this library.
+fn was_given_to(directory: &Path, id: u64, address: &str) -> Result<bool> {
+    let is_it = |node: &NodeInfo| node.id == id && node.address == address;
+    let named = one_node(&directory.join(GO_DQLITE)).is_ok_and(|node| node.iter().any(is_it));
+    Ok(named && members(directory)?.iter().any(is_it))
+}
+
+/// Records that the data in `directory` belongs to node `id` at `address`.
+pub(crate) fn note(directory: &Directory, id: u64, address: &str) -> Result<()> {
+    YamlNodeStore::open(directory.path().join(OWN))?.set(&[NodeInfo::voter(id, address)])
+}
+
+/// Updates the records in `directory` for `nodes`, the new members of its cluster: the list of members, and the
+/// address of the directory's own node. Unless that is the only member, the directory is about to be copied to others,
+/// and so has no owner until its next start.
+pub(crate) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
+    let own = |recorded: NodeInfo| nodes.iter().find(|node| node.id == recorded.id);
+    let path = directory.path();
+    match recorded(path)?.and_then(own) {
+        Some(own) if nodes.len() == 1 => note(directory, own.id, &own.address)?,
+        _ => repair::remove(path, OWN)?,
+    }
+    let cluster = path.join(CLUSTER);
+    // A file that has text but no nodes is not a list of an app.
+    let store = YamlNodeStore::open(&cluster)?;
+    if is_empty_file(&cluster) || !store.get()?.is_empty() {
+        store.set(nodes)?;
+    }
+    let theirs = path.join(GO_DQLITE);
+    match one_node(&theirs)?.and_then(own) {
+        Some(own) => set_one_node(&theirs, own),
+        None => Ok(()),
+    }
+}
+
+/// Returns the node that this library has recorded in the directory.
+pub(crate) fn recorded(directory: &Path) -> Result<Option<NodeInfo>> {
+    let path = directory.join(OWN);
+    let recorded = YamlNodeStore::open(&path)?.get()?;
+    if recorded.is_empty() && path.exists() && !is_empty_file(&path) {
+        refuse(directory, vec![OWN.into()])?;
+    }
+    Ok(recorded.into_iter().next())
+}
+
+/// Returns the node whose data is in the directory, if that can be determined.
+fn owner(directory: &Path, id: u64) -> Result<Option<NodeInfo>> {
+    if let Some(node) = recorded(directory)? {
+        return Ok(Some(node));
+    }
+    if let Some(node) = one_node(&directory.join(GO_DQLITE))? {
+        return Ok(Some(node));
+    }
+    let mut known = members(directory)?;
+    // The log of a cluster with several nodes lists them, but not which of them it belongs to.
+    let own = known.iter().position(|member| member.id == id);
+    Ok(match own {
+        Some(own) => Some(known.swap_remove(own)),
+        None if known.len() == 1 => known.pop(),
+        None => None,
+    })
+}
+
+/// Reports whether two addresses are the same, perhaps written in two ways.
+fn is_same_address(recorded: &str, given: &str) -> bool {
+    if recorded == given {
+        return true;
+    }
+    let resolve = |text| Address::parse(text).and_then(|address| address.resolve());
+    match (resolve(recorded), resolve(given)) {
+        (Ok(recorded), Ok(given)) => recorded == given,
+        _ => false,
+    }
+}
+
+/// Returns the nodes of the cluster, according to the newest configuration in the log, or none if there is none.
+pub(crate) fn members(directory: &Path) -> Result<Vec<NodeInfo>> {
+    listing::members(directory)
+}
+
+/// Reports whether a node with this id starts a cluster.
+pub(crate) fn is_first(id: u64) -> bool {
+    matches!(id, BOOTSTRAP_ID | BOOTSTRAP_ID_HASHED)
+}
+
+/// Checks that a node has been set up in `directory`, for programs that must not create one at a mistyped path.
+///
+/// # Errors
+///
+/// [`ErrorKind::Node`] if the directory is missing, cannot be read, or has no files of a node.
+pub fn check_directory(directory: impl AsRef<Path>) -> Result<()> {
+    let directory = directory.as_ref();
+    let has_record =
+        || directory.join(OWN).exists() || matches!(read_record(directory, GO_DQLITE), Ok(Some(_)));
+    let why = match directory.is_dir() {
+        true if has_record() || has_log(directory)? => return Ok(()),
+        true => ": it has no files of a node",
+        false => "",
+    };
+    let message = format!("there is no data directory {}{why}", directory.display());
+    Err(Error::new(ErrorKind::Node, message))
+}
+
+/// Returns the first node in one of the [`RECORDS`].
+fn read_record(directory: &Path, name: &str) -> Result<Option<NodeInfo>> {
+    match name {
+        OWN => recorded(directory),
+        GO_DQLITE => one_node(&directory.join(name)),
+        _ => Ok(YamlNodeStore::open(directory.join(name))?.get()?.pop()),
+    }
+}
+
+/// Returns the records that cannot be read, or that contradict both each other and `members`, which are those of the
+/// log and have a checksum.
+pub(crate) fn damaged_records(directory: &Path, members: &[NodeInfo]) -> Vec<Damage> {
+    let is_app = directory.join(GO_DQLITE).exists();
+    let mut damage = Vec::new();
+    let [own, theirs, _] = RECORDS.map(|name| match read_record(directory, name) {
+        // Beside a plain node, this file may be the user's.
+        _ if name == CLUSTER && !is_app => None,
+        Ok(None) if !directory.join(name).exists() || is_empty_file(&directory.join(name)) => None,
+        Ok(Some(node)) if node.id != 0 || name == CLUSTER => Some(node),
+        _ => {
+            damage.push(Damage::new(name, "does not describe a node"));
+            None
+        }
+    });
+    if let (Some(own), Some(theirs)) = (own, theirs) {
+        let is_member = |node: &NodeInfo| {
+            let mut members = members.iter();
+            members.any(|member| member.id == node.id && member.address == node.address)
+        };
+        match (is_member(&own), is_member(&theirs)) {
+            (true, false) => damage.push(Damage::new(GO_DQLITE, "names another node than the log")),
+            // Only the address is another one if a start at a new address has failed, or another tool has set the members.
+            (false, true) if members.iter().all(|member| member.id != own.id) => {
+                damage.push(Damage::new(OWN, "names another node than the log"));
+            }
+            _ => {}
+        }
+    }
+    damage
+}
+
+/// Returns the node of a directory, from a record that is not `damaged`, or else as the only one of `members`.
+pub(crate) fn find_owner(
+    directory: &Path,
+    members: &[NodeInfo],
+    damaged: &[Damage],
+) -> Option<NodeInfo> {
+    let whole = [OWN, GO_DQLITE].into_iter();
+    let mut whole = whole.filter(|name| damaged.iter().all(|damage| damage.file != *name));
+    let recorded = whole.find_map(|name| read_record(directory, name).ok()?);
+    match members {
+        [only] => recorded.or_else(|| Some(only.clone())),
+        _ => recorded,
+    }
+}

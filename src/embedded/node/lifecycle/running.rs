@@ -1,0 +1,96 @@
+//! The parts of a node that run. Its owner stops them, or the node itself does, from another thread.
+
+use std::sync::OnceLock;
+
+use crate::embedded::node::consensus::history::Stoppable;
+use crate::embedded::node::engine::raw::RawNode;
+use crate::embedded::node::transport::relay::Relay;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::process::Own;
+
+pub(crate) struct Running {
+    /// Locked while the node stops.
+    state: Own<Mutex<State>>,
+    failure: OnceLock<Error>,
+}
+
+enum State {
+    /// The relay carries the connections that libdqlite cannot handle itself, if there may be any.
+    Runs(Box<RawNode>, Option<Relay>),
+    /// The node has stopped by itself, with this result, which its owner has not seen yet.
+    Stopped(Result<()>),
+    Ended,
+}
+
+impl Running {
+    pub(crate) fn new(raw: RawNode, relay: Option<Relay>) -> Running {
+        Running {
+            state: Own::new(Mutex::new(State::Runs(Box::new(raw), relay))),
+            failure: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn failure(&self) -> Option<Error> {
+        self.failure.get().map(Error::copy)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn clock(&self) -> Option<crate::embedded::node::patches::Clock> {
+        match &*self.state.lock() {
+            State::Runs(raw, _) => raw.patches().clock(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn handover(&self) -> Result<()> {
+        if !self.state.is_ours() {
+            return Err(Error::new(
+                ErrorKind::Forked,
+                "the node belongs to the parent process and continues there",
+            ));
+        }
+        match &mut *self.state.lock() {
+            State::Runs(raw, _) => raw.handover(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Stops the node, and calls `unlisted` once it accepts no more clients through the relay. Returns `None` at the
+    /// second call, and in a child of the process that started the node.
+    pub(crate) fn stop(&self, unlisted: impl FnOnce()) -> Option<Result<()>> {
+        if !self.state.is_ours() {
+            return None;
+        }
+        self.state.lock().end(unlisted)
+    }
+}
+
+impl State {
+    fn end(&mut self, unlisted: impl FnOnce()) -> Option<Result<()>> {
+        match std::mem::replace(self, State::Ended) {
+            State::Runs(raw, relay) => {
+                // This comes first, so that clients see the end of their connections and no new ones are accepted.
+                drop(relay);
+                unlisted();
+                Some(raw.stop())
+            }
+            State::Stopped(result) => {
+                unlisted();
+                Some(result)
+            }
+            State::Ended => None,
+        }
+    }
+}
+
+impl Stoppable for Running {
+    fn stop_for(&self, reason: Error) {
+        log::error!(target: "quorate", "{reason}");
+        self.failure.get_or_init(|| reason);
+        let mut state = self.state.lock();
+        if let Some(result) = state.end(|| {}) {
+            *state = State::Stopped(result);
+        }
+    }
+}

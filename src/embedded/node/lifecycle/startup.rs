@@ -1,0 +1,305 @@
+//! What happens to a data directory before libdqlite sees it, at every start of a node.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
+use crate::embedded::node::consensus::guard::{Abstention, Guard};
+use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
+use crate::embedded::node::directory::{identity, salvage};
+use crate::embedded::node::engine::raw::RawNode;
+use crate::embedded::node::engine::version::{self, Version};
+use crate::embedded::node::lifecycle::running::Running;
+use crate::embedded::node::patches::Failure;
+use crate::embedded::node::storage::listing::{END, record_end};
+use crate::embedded::node::storage::progress::{PROGRESS, Progress, Recorder};
+use crate::embedded::node::storage::repair;
+use crate::embedded::node::storage::survey::{Survey, voters};
+use crate::embedded::node::transport;
+use crate::embedded::node::transport::address::{Address, Bindable};
+use crate::embedded::thread::start_thread;
+use crate::error::{Error, ErrorKind, Result};
+use crate::logging::{LogLevel, Logger};
+use crate::net::dial::DialFn;
+use crate::node_store::NodeInfo;
+
+/// A start in progress. If it is dropped before the node runs, a new directory is new again.
+pub(crate) struct Startup {
+    directory: PathBuf,
+    survey: Survey,
+    gate: Arc<Gate>,
+    /// Set before the node starts, if it has that patch.
+    failure: Arc<OnceLock<Arc<Failure>>>,
+    messages: Vec<(LogLevel, String)>,
+    has_founded: bool,
+}
+
+impl Startup {
+    /// Makes the log in a locked directory fit for the node `own`, or fails and changes nothing.
+    ///
+    /// `auto_recovery` is the option of that name. If it is not set, a damaged log is salvaged only where the cluster
+    /// has the lost entries.
+    pub(crate) fn begin(
+        directory: &Path,
+        own: &NodeInfo,
+        auto_recovery: Option<bool>,
+    ) -> Result<Startup> {
+        history::check(directory)?;
+        let mut survey = Survey::of(directory)?;
+        let mut warnings = Vec::new();
+        if !survey.damage.is_empty() {
+            if !auto_recovery.unwrap_or_else(|| survey.had_other_voters(own.id)) {
+                return Err(salvage::refusal(directory, &survey.damage));
+            }
+            let copy = salvage::apply(directory, &survey, &[])?;
+            let mut left = Survey::of(directory)?;
+            // It would lead by itself, with the data of a time before there were other voters.
+            if survey.had_other_voters(own.id) && is_lone_voter(&left, own.id) {
+                repair::remove_log(directory, &left.listing)?;
+                left = Survey::of(directory)?;
+            }
+            warnings.push(format!(
+                "{}; the node starts with the log up to entry {}, and the original files are in {}",
+                salvage::describe(directory, &survey.damage),
+                left.last_entry().1,
+                copy.display()
+            ));
+            survey = left;
+        }
+        if survey.is_replaced {
+            repair::forget_end(directory)?;
+            repair::remove(directory, BEHIND)?;
+            repair::set_term(directory, survey.known_term.saturating_add(1))?;
+            survey = Survey::of(directory)?;
+        }
+        if is_lone_voter(&survey, own.id) {
+            prepare_to_lead(directory, &mut survey)?;
+        } else if let Some(behind) = Behind::suspected(&survey) {
+            behind.record(directory)?;
+        }
+        if (survey.record).is_some_and(|record| record.progress.stored > survey.last_entry().1) {
+            repair::remove(directory, PROGRESS)?;
+        }
+        warnings.extend(repair::trim(directory, &survey)?);
+        if voters(&survey.members).count() > 1 {
+            repair::remove(directory, END)?;
+        }
+        Ok(Startup {
+            directory: directory.to_owned(),
+            gate: Gate::new(directory, own.id, survey.members.clone()),
+            survey,
+            failure: Arc::default(),
+            messages: warnings
+                .into_iter()
+                .map(|text| (LogLevel::Warn, text))
+                .collect(),
+            has_founded: false,
+        })
+    }
+
+    /// Begins the log of a first node, unless it has one.
+    pub(crate) fn found(&mut self, own: &NodeInfo) -> Result<()> {
+        // No other machine can call a node at an abstract socket, and libdqlite begins its log.
+        let may_found = identity::is_first(own.id) && !own.address.starts_with('@');
+        self.has_founded = may_found && history::found(&self.directory, &self.survey, own)?;
+        if self.has_founded {
+            self.gate = Gate::new(&self.directory, own.id, vec![own.clone()]);
+        }
+        Ok(())
+    }
+
+    /// Gives the node `own` its [`Guard`], just before it starts. Fails if it needs one, and libdqlite allows none, unless
+    /// `auto_recovery` asks for a start at any price.
+    pub(crate) fn guard(
+        &mut self,
+        node: &mut RawNode,
+        own: &NodeInfo,
+        auto_recovery: Option<bool>,
+        logger: Logger,
+    ) -> Result<()> {
+        let (directory, survey) = (&self.directory, &self.survey);
+        if !node.patches().can_filter() {
+            let has_lost = Behind::read(directory)?.is_some_and(|behind| behind.is_certain);
+            if has_lost && auto_recovery != Some(true) {
+                let why = "without the patch `messages`, this libdqlite would let it vote before it has them again";
+                return Err(has_lost_entries(directory, why));
+            }
+            repair::remove(directory, BEHIND)?;
+            return repair::remove(directory, PROGRESS);
+        }
+        let (_, end) = survey.last_entry();
+        // A new node cannot tell whether it has had another disk.
+        let begins_log = identity::is_first(own.id) && survey.metadata.term == 0;
+        if end == 0 && !begins_log && !self.has_founded {
+            Behind::possibly(UNKNOWN).record(directory)?;
+        }
+        let behind = Behind::read(directory)?;
+        if let Some(behind) = &behind
+            && (end > 0 || behind.is_certain)
+        {
+            let message = format!(
+                "the node in {} may lack entries that it has acknowledged, after damage or because the directory is a copy: \
+                 until it has caught up, it elects only a leader that is known to have them, for which all voters may be needed",
+                directory.display()
+            );
+            self.messages.push((LogLevel::Warn, message));
+        }
+        let before = survey.record.map(|record| record.progress);
+        let before = before.filter(|before| before.committed <= end);
+        let progress = Progress {
+            term: survey.metadata.term,
+            stored: end,
+            stored_at_start: end,
+            other_voters: voters(&survey.members).filter(|id| *id != own.id).count() as u64,
+            ..before.unwrap_or_default()
+        };
+        let recorder = Recorder::open(directory, survey.record, progress);
+        let gate = Arc::clone(&self.gate);
+        let abstention = behind.map(|behind| Abstention::new(behind, survey.last_entry()));
+        node.set_filter(Arc::new(Guard::new(
+            directory, gate, logger, recorder, abstention,
+        )));
+        Ok(())
+    }
+
+    /// Notes that the node runs, and may have written to its log.
+    pub(crate) fn keep_log(&mut self) {
+        self.has_founded = false;
+    }
+
+    /// Notes that the node listens at `address` without TLS.
+    pub(crate) fn note_open_port(&mut self, address: &Bindable) {
+        let Bindable::Tcp(address) = address else {
+            return;
+        };
+        let (level, who) = match address.ip().is_loopback() {
+            true => (LogLevel::Info, "anybody on this machine"),
+            false => (LogLevel::Warn, "anybody who can reach it"),
+        };
+        let message = format!(
+            "the port {address} is open without TLS: {who} can read and write all data; `quorate certificates` makes \
+             what TLS needs"
+        );
+        self.messages.insert(0, (level, message));
+    }
+
+    /// Notes if this library cannot connect to the node's `address`, which may be mistyped.
+    pub(crate) fn note_address(&mut self, address: &str) {
+        if let Err(error) = Address::parse(address) {
+            let message = format!(
+                "only those who have a dial function for its address can use this node: {}",
+                error.message()
+            );
+            self.messages.push((LogLevel::Warn, message));
+        }
+    }
+
+    /// Returns the function with which the node connects to others. `own` is that of the program or of TLS.
+    pub(crate) fn dial(&self, own: Option<Arc<DialFn>>) -> Arc<DialFn> {
+        let failure = Arc::clone(&self.failure);
+        self.gate.around(move |address, deadline| {
+            if let Some(failure) = failure.get() {
+                failure.note_peer();
+            }
+            match &own {
+                Some(own) => own(address, deadline),
+                None => transport::dial(address),
+            }
+        })
+    }
+
+    /// Notes what the node risks with this version of libdqlite.
+    pub(crate) fn note_version(&mut self, version: Version) {
+        self.messages
+            .extend(version::risk(version).map(|text| (LogLevel::Warn, text)));
+    }
+
+    /// Makes the node stop after a failure from which it cannot go on, if it has that patch.
+    pub(crate) fn watch(&self, failure: Option<Arc<Failure>>) {
+        if let Some(failure) = failure {
+            self.failure.get_or_init(|| failure);
+        }
+    }
+
+    /// Ends the start of a node that runs. Returns the messages for its operator.
+    pub(crate) fn finish(
+        mut self,
+        local_address: &str,
+        node: &Arc<Running>,
+    ) -> Vec<(LogLevel, String)> {
+        self.gate
+            .attach(local_address, Arc::<Running>::downgrade(node));
+        if let Some(failure) = self.failure.get() {
+            let (node, directory) = (Arc::downgrade(node), self.directory.clone());
+            failure.on_failure(move |cause| {
+                if let Some(node) = node.upgrade() {
+                    stop_after_failure(node, &directory, &cause);
+                }
+            });
+        }
+        if voters(&self.survey.members).count() <= 1 {
+            record_end(&self.directory);
+        }
+        std::mem::take(&mut self.messages)
+    }
+}
+
+impl Drop for Startup {
+    fn drop(&mut self) {
+        if self.has_founded
+            && let Err(error) = history::undo_founding(&self.directory)
+        {
+            log::warn!(target: "quorate", "{error}");
+        }
+    }
+}
+
+/// Stops a node from its own thread, for which the stop waits.
+fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
+    let message = format!(
+        "the node has stopped, because {cause}: make room on the disk of {}, or repair it, and start the node again",
+        directory.display()
+    );
+    let stop = move || node.stop_for(Error::new(ErrorKind::Node, message));
+    if let Err(error) = start_thread("quorate-stop", "that stops the node", stop) {
+        // The node refuses every write nevertheless.
+        log::error!(target: "quorate", "{error}");
+    }
+}
+
+fn is_lone_voter(survey: &Survey, id: u64) -> bool {
+    voters(&survey.members).eq([id])
+}
+
+/// Prepares the directory of the only voter, which leads without an election.
+fn prepare_to_lead(directory: &Path, survey: &mut Survey) -> Result<()> {
+    /// More starts than a node has had since a copy of its directory was made.
+    const STARTS_SINCE_COPY: u64 = 10_000;
+    if Behind::read(directory)?.is_some_and(|behind| behind.is_certain) {
+        let why = "with what is left, it would take itself for the only voter";
+        return Err(has_lost_entries(directory, why));
+    }
+    repair::remove(directory, BEHIND)?;
+    if survey.members.len() == 1 {
+        return Ok(());
+    }
+    // A stand-by may have an entry that this node has sent and not stored. In the same term, it would take the next entry
+    // with that index for the same one.
+    let step = match survey.is_copy() {
+        true => STARTS_SINCE_COPY + fastrand::u64(..STARTS_SINCE_COPY),
+        false => 1,
+    };
+    let term = survey.known_term.saturating_add(step);
+    repair::raise_term(directory, survey.metadata, term)?;
+    survey.metadata.term = term;
+    Ok(())
+}
+
+fn has_lost_entries(directory: &Path, why: &str) -> Error {
+    let message = format!(
+        "the node in {0} has lost entries of its log, and {why}. If the other nodes have a majority, start it in an empty \
+         directory, with --join; otherwise see `quorate recover {0}`",
+        directory.display()
+    );
+    Error::new(ErrorKind::Node, message)
+}

@@ -1,0 +1,223 @@
+//! How a node is reached and reaches others: through libdqlite itself, or through the relay.
+//!
+//! libdqlite has a connect function of its own, but that one accepts only numeric IPv4 addresses (up to 1.18.6), waits
+//! for as long as the kernel does, and leaves its sockets open in child processes.
+#![allow(unsafe_code)]
+
+pub(crate) mod address;
+pub(crate) mod relay;
+pub(crate) mod socket;
+
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::io;
+use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::embedded::node::directory::Directory;
+use crate::embedded::node::transport::address::{Address, Bindable};
+use crate::embedded::node::transport::relay::{Entrance, Relay, Shared};
+use crate::embedded::node::transport::socket::{listen_in, listen_outside, remove_socket};
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::deadline::Deadline;
+use crate::net::dial::{DialFn, Dialer};
+use crate::net::tls::{TlsAcceptor, TlsConfig, TlsMode};
+
+/// The sockets and functions that are prepared before the node exists.
+pub(super) struct Transport {
+    outer: Bindable,
+    dial: Option<Arc<DialFn>>,
+    relay: Option<Arc<Shared>>,
+    entrances: Vec<Entrance>,
+    has_tls: bool,
+}
+
+impl Transport {
+    /// Binds the sockets that libdqlite does not bind. `outer` is the address that the node should listen on.
+    pub(super) fn new(
+        tls: &TlsConfig,
+        dial: Option<Arc<DialFn>>,
+        outer: Bindable,
+        directory: &Directory,
+    ) -> Result<Transport> {
+        let mut transport = Transport {
+            outer,
+            dial,
+            relay: None,
+            entrances: Vec::new(),
+            has_tls: false,
+        };
+        // This process has locked the directory, so the socket was left behind by a process that was killed.
+        remove_socket(directory.path());
+        if tls.mode() == TlsMode::Disable {
+            return Ok(transport);
+        }
+        let refused = |message: &str| Err(Error::new(ErrorKind::Config, message));
+        if transport.dial.is_some() {
+            return refused("a node with a dial function has no tls of its own");
+        }
+        let Bindable::Tcp(address) = &transport.outer else {
+            return refused("a node with tls listens on host:port, not on an abstract socket");
+        };
+        let acceptor = TlsAcceptor::new(tls)?;
+        let dialer = Dialer::new(Some(tls.build()?), None, CONNECT_TIMEOUT);
+        let listener = TcpListener::bind(address).map_err(|error| {
+            Error::new(ErrorKind::Node, format!("cannot bind {address}: {error}"))
+                .with_source(error)
+        })?;
+        let relay = Shared::new()?;
+        let carrier = Arc::clone(&relay);
+        transport.dial = Some(Arc::new(move |address, deadline| {
+            let dialled = carrier.dial(&dialer, address, deadline);
+            dialled.map_err(|error| {
+                // The operator of the node has to learn of a certificate that is refused.
+                if error.kind() == ErrorKind::Tls {
+                    log::warn!(target: "quorate", "cannot reach node {address}: {error}");
+                }
+                io::Error::other(error)
+            })
+        }));
+        transport.relay = Some(relay);
+        transport.entrances.push(Entrance {
+            listener: listener.into(),
+            acceptor: Some(acceptor),
+            checks_user: false,
+        });
+        transport.has_tls = true;
+        Ok(transport)
+    }
+
+    /// Lets other processes of the machine connect. If the file system has no sockets, these processes get an error
+    /// when they try.
+    pub(super) fn share(&mut self, directory: &Directory, has_socket_file: bool) {
+        if directory.is_hosted {
+            return;
+        }
+        let listen = if has_socket_file {
+            listen_in
+        } else {
+            listen_outside
+        };
+        let listening = listen(directory.path()).and_then(|listener| {
+            if self.relay.is_none() {
+                self.relay = Some(Shared::new().map_err(io::Error::other)?);
+            }
+            Ok(listener)
+        });
+        match listening {
+            Ok(listener) => self.entrances.push(Entrance {
+                listener,
+                acceptor: None,
+                checks_user: !has_socket_file,
+            }),
+            Err(error) => log::warn!(
+                target: "quorate",
+                "other processes cannot use the node in {}: {error}",
+                directory.path().display()
+            ),
+        }
+    }
+
+    /// Returns the address that libdqlite listens on.
+    pub(super) fn inner(&self) -> Bindable {
+        if self.has_tls {
+            return Bindable::Abstract(String::new());
+        }
+        self.outer.clone()
+    }
+
+    /// Returns the address of the node with TLS, if it has TLS.
+    pub(super) fn outer(&self) -> Option<String> {
+        self.has_tls.then(|| self.outer.to_string())
+    }
+
+    pub(super) fn dial(&self) -> Option<Arc<DialFn>> {
+        self.dial.clone()
+    }
+
+    /// Lets clients connect to the node, which listens at `node`.
+    pub(super) fn start(self, node: Bindable) -> Result<Option<Relay>> {
+        self.relay
+            .map(|relay| Relay::start(relay, self.entrances, node))
+            .transpose()
+    }
+}
+
+/// The time limit for connecting to one address of a node.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
+/// after the network is back, while a new connection works at once.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Sets that limit. A Unix socket has none and needs none.
+pub(super) fn limit_silence(socket: impl AsFd) {
+    let _ = crate::platform::socket::set_user_timeout(socket, SILENCE_TIMEOUT);
+}
+
+/// Connects to the node at `address`. libdqlite calls this function on a thread of libuv's pool.
+///
+/// # Safety
+///
+/// `argument` must be NULL or point to the node's own dial function, `address` must be a NUL-terminated text, and
+/// `socket` must be valid for writes.
+pub(super) unsafe extern "C" fn connect(
+    argument: *mut c_void,
+    address: *const c_char,
+    socket: *mut c_int,
+) -> c_int {
+    // SAFETY: libdqlite passes the address from its own list of the cluster's nodes, NUL-terminated, and keeps it
+    // until this function returns.
+    let address = unsafe { CStr::from_ptr(address) };
+    // SAFETY: the argument is the one that was registered with this function, and the node keeps the value that it
+    // points to for as long as libdqlite may call.
+    let own = unsafe { argument.cast::<Arc<DialFn>>().as_ref() };
+    let dialled = panic::catch_unwind(AssertUnwindSafe(|| {
+        let address = address.to_string_lossy();
+        let dialled = match own {
+            Some(own) => own(&address, Deadline::after(CONNECT_TIMEOUT)).and_then(blocking),
+            None => dial(&address),
+        };
+        dialled.map_err(|error| {
+            log::debug!(target: "quorate", "cannot reach node {address}: {error}");
+        })
+    }));
+    match dialled {
+        Ok(Ok(connected)) => {
+            limit_silence(&connected);
+            // SAFETY: libdqlite passes a place for the descriptor, and owns the descriptor from here on.
+            unsafe { *socket = connected.into_raw_fd() };
+            0
+        }
+        _ => 1,
+    }
+}
+
+/// Makes a socket blocking. libdqlite writes its greeting before it makes the socket non-blocking itself.
+fn blocking(socket: OwnedFd) -> io::Result<OwnedFd> {
+    rustix::io::ioctl_fionbio(&socket, false)?;
+    Ok(socket)
+}
+
+/// Returns a blocking socket that is connected to the node at `address`.
+pub(super) fn dial(address: &str) -> io::Result<OwnedFd> {
+    let invalid = |error: Error| io::Error::new(io::ErrorKind::InvalidInput, error);
+    match Address::parse(address).map_err(invalid)? {
+        Address::Abstract(name) => Ok(crate::embedded::linux::connect_abstract(&name)?.into()),
+        Address::Tcp { host, port } => {
+            let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+            for address in (host.as_str(), port).to_socket_addrs()? {
+                match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+                    Ok(stream) => {
+                        stream.set_nodelay(true)?;
+                        return Ok(stream.into());
+                    }
+                    Err(error) => last = error,
+                }
+            }
+            Err(last)
+        }
+    }
+}
