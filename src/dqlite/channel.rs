@@ -8,6 +8,7 @@ use rustix::net::{Shutdown, shutdown};
 
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
+use crate::dqlite::wire::extensions::ENDS_STATEMENTS;
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
@@ -33,10 +34,6 @@ const READ_AHEAD_LIMIT: usize = 64 * 1024 * 1024;
 
 /// The most bytes of a statement that an error shows.
 const SHOWN_SQL: usize = 200;
-
-/// The heartbeat timeout, which nobody uses, that a node with this project's libdqlite sends in WELCOME. Such a node releases
-/// the lock of a connection that ends at any moment (`embedded/node/patches/linked`).
-const ENDS_STATEMENTS: u64 = 15_001;
 
 /// The bytes of requests that a node's socket takes while the node does not read.
 const SURELY_DELIVERED: u64 = 16 * 1024;

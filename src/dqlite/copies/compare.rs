@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use crc::{CRC_64_XZ, Crc, Table};
 
-use crate::dqlite::copies::engine::{self, WRITTEN};
+use crate::dqlite::copies::engine;
 use crate::dqlite::copies::link::Link;
 use crate::dqlite::copies::pages::page_count_in;
+use crate::dqlite::wire::extensions::DIGEST_WRITTEN;
 use crate::error::{Error, ErrorKind, Result};
 use crate::system;
 
@@ -136,7 +137,9 @@ fn by_pins(leader: &mut Link, node: &mut Link, name: &str, settle: Duration) -> 
         let found = engine::digests(node, step.start..step.end.min(own.pages))?;
         for (index, expected) in expected.into_iter().enumerate() {
             match found.get(index) {
-                found if expected == WRITTEN || found == Some(&WRITTEN) => written += 1,
+                found if expected == DIGEST_WRITTEN || found == Some(&DIGEST_WRITTEN) => {
+                    written += 1
+                }
                 found => pages += u64::from(found != Some(&expected)),
             }
         }

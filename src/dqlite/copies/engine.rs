@@ -1,31 +1,20 @@
 //! The request COPY of this project's libdqlite (`embedded/node/patches/linked/copies.c`).
-//!
-//! | action | answer |
-//! | --- | --- |
-//! | `STATE` | the last entry that is applied, the last one on disk, the term, and the names of the databases |
-//! | `PIN` | the number and the size of the pages of a database, which the connection can read from now on as they are now |
-//! | `PAGES` | `count` pages from the index `first` |
-//! | `DIGESTS` | a word for each of these pages |
+//! `extensions.h` beside it describes the actions.
 
 use std::io;
 use std::ops::Range;
 
 use crate::dqlite::copies::link::{Link, text};
 use crate::dqlite::copies::pages::{self, Sink, invalid, read_text, read_word, unwrapped};
+use crate::dqlite::wire::WORD;
+use crate::dqlite::wire::extensions::{
+    COPY_DIGESTS, COPY_PAGES, COPY_PIN, COPY_STATE, REQUEST_COPY,
+};
 use crate::dqlite::wire::request::Request;
-use crate::dqlite::wire::{REQUEST_COPY, WORD};
 use crate::error::{ErrorKind, Result};
-
-const STATE: u64 = 0;
-const PIN: u64 = 1;
-const PAGES: u64 = 2;
-const DIGESTS: u64 = 3;
 
 /// The number of pages of one request.
 const STEP: u32 = 512;
-
-/// The digest of a page that was written between the pin and the first request for digests. All others are odd.
-pub(super) const WRITTEN: u64 = 0;
 
 pub(super) struct State {
     pub(super) applied: u64,
@@ -85,7 +74,7 @@ pub(super) fn state(link: &mut Link) -> Result<Option<State>> {
     if !link.channel.has_own_engine() {
         return Ok(None);
     }
-    ask(link, (STATE, ""), 0..0, |body| {
+    ask(link, (COPY_STATE, ""), 0..0, |body| {
         let (applied, stored, term) = (read_word(body)?, read_word(body)?, read_word(body)?);
         let mut names = Vec::new();
         while !body.is_empty() {
@@ -102,7 +91,7 @@ pub(super) fn state(link: &mut Link) -> Result<Option<State>> {
 
 /// A database that the node does not have has no pages.
 pub(super) fn pin(link: &mut Link, name: &str) -> Result<Pin> {
-    ask(link, (PIN, name), 0..0, |body| {
+    ask(link, (COPY_PIN, name), 0..0, |body| {
         Ok(match read_word(body)? {
             0 => Pin {
                 pages: 0,
@@ -128,7 +117,7 @@ pub(super) fn digests(link: &mut Link, pages: Range<u32>) -> Result<Vec<u64>> {
     if pages.is_empty() {
         return Ok(Vec::new());
     }
-    ask(link, (DIGESTS, ""), pages.clone(), |body| {
+    ask(link, (COPY_DIGESTS, ""), pages.clone(), |body| {
         check_size(body, pages.len() * WORD)?;
         pages.map(|_| read_word(body)).collect()
     })
@@ -141,7 +130,7 @@ pub(super) fn read_any(link: &mut Link, name: &str, size: u64, sink: Sink<'_>) -
     }
     let pin = pin(link, name)?;
     for step in pin.steps() {
-        ask(link, (PAGES, ""), step.clone(), |body| {
+        ask(link, (COPY_PAGES, ""), step.clone(), |body| {
             check_size(body, step.len() * pin.page_size)?;
             let mut pages = step.zip(body.chunks(pin.page_size));
             let taken = pages.try_for_each(|(index, page)| sink(index + 1, page));

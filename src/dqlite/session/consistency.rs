@@ -7,11 +7,9 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::{Confirmation, Confirmations};
+use crate::dqlite::wire::extensions::WANTS_PROOF;
 use crate::error::Result;
 use crate::net::call::Call;
-
-/// The upper half of the id of a client for which the engine trusts no lease. Other servers only store the id.
-const WANTS_PROOF: u64 = 0x4c49_4e45;
 
 /// What the driver has to do before a statement of one session.
 pub(super) struct ReadProof(Option<Arc<Confirmation>>);

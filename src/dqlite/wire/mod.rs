@@ -12,6 +12,7 @@
 //! releases 1.11.1 and 1.18.6. They share everything here unless a comment says otherwise.
 
 pub(crate) mod error;
+pub(crate) mod extensions;
 pub(crate) mod frame;
 pub(crate) mod request;
 pub(crate) mod response;
@@ -53,8 +54,6 @@ pub(crate) const REQUEST_CLUSTER: u8 = 16;
 pub(crate) const REQUEST_TRANSFER: u8 = 17;
 pub(crate) const REQUEST_DESCRIBE: u8 = 18;
 pub(crate) const REQUEST_WEIGHT: u8 = 19;
-/// Only this project's libdqlite knows it, and answers with the same tag. It hangs 1.11.
-pub(crate) const REQUEST_COPY: u8 = 100;
 
 // Type tags of responses.
 pub(crate) const RESPONSE_FAILURE: u8 = 0;

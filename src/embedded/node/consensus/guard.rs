@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 
 pub(crate) use crate::embedded::node::consensus::guard::abstention::Abstention;
 
+use crate::dqlite::wire::extensions::{HAS_NO_LOG, NO_ENTRY};
 use crate::embedded::node::consensus::behind::BEHIND;
-use crate::embedded::node::consensus::guard::abstention::{HAS_NO_LOG, NO_ENTRY};
 use crate::embedded::node::consensus::history::Gate;
 use crate::embedded::node::patches::messages::{
     ENTRIES, ENTRIES_RESULT, Filter, Message, SNAPSHOT, State, VOTE_RESULT,

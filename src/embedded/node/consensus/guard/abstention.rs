@@ -2,16 +2,11 @@
 
 use std::collections::HashMap;
 
+use crate::dqlite::wire::extensions::{HAS_NO_LOG, NO_ENTRY};
 use crate::embedded::node::consensus::behind::{Behind, Position};
 use crate::embedded::node::patches::messages::{
     ENTRIES, ENTRIES_RESULT, Message, State, VOTE, VOTE_RESULT,
 };
-
-/// An index from here on is no entry, but a question of `patches/linked/lease.c`.
-pub(super) const NO_ENTRY: u64 = 1 << 62;
-/// The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the
-/// candidate lacks. Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term.
-pub(super) const HAS_NO_LOG: u64 = 0;
 
 /// What a node knows while it is behind.
 pub(crate) struct Abstention {

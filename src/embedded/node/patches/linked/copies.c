@@ -13,11 +13,6 @@
 #include "src/protocol.h"
 #include "src/vfs.h"
 
-/* The type of the request, and of its answer. */
-#define COPY_MESSAGE 100
-
-enum action { STATE, PIN, PAGES, DIGESTS };
-
 /* The most pages of one answer. */
 #define MOST_PAGES 4096
 /* The milliseconds after which a pin that is not used is dropped. The WAL would grow for as long as its client hangs. */
@@ -146,18 +141,18 @@ static const void *page_of(const struct moment *moment, uint64_t index)
 	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
 }
 
-/* Returns an odd number, or 0 for a page that was written between the two moments. Without a checkpoint, each write of a page
+/* Returns an odd number, or DIGEST_WRITTEN for a page that was written between the two moments. Without a checkpoint, each write of a page
  * gives it a new address. */
 static uint64_t digest_of(const struct pin *pin, uint64_t index)
 {
 	const void *page = page_of(&pin->pinned, index);
 	if (page != page_of(&pin->later, index)) {
-		return 0;
+		return DIGEST_WRITTEN;
 	}
 	return page == NULL ? 1 : XXH64(page, pin->pinned.snapshot.page_size, 0) | 1;
 }
 
-static int put_pages(struct patches *patches, struct gateway *gateway, enum action action, uint64_t first, uint64_t count,
+static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t action, uint64_t first, uint64_t count,
 		     struct buffer *answer)
 {
 	struct pin *pin = patches->pins;
@@ -173,12 +168,12 @@ static int put_pages(struct patches *patches, struct gateway *gateway, enum acti
 		return SQLITE_RANGE;
 	}
 	int code = SQLITE_OK;
-	if (action == DIGESTS && pin->later.connection == NULL) {
+	if (action == COPY_DIGESTS && pin->later.connection == NULL) {
 		code = hold(&pin->later, pin->db);
 	}
 	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
-		code = action == DIGESTS ? put_word(answer, digest_of(pin, index))
-					 : put(answer, page_of(&pin->pinned, index), snapshot->page_size);
+		code = action == COPY_DIGESTS ? put_word(answer, digest_of(pin, index))
+					      : put(answer, page_of(&pin->pinned, index), snapshot->page_size);
 	}
 	return code;
 }
@@ -192,13 +187,13 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		return SQLITE_MISUSE;
 	}
 	switch (action) {
-	case STATE:
+	case COPY_STATE:
 		return put_state(gateway, answer);
-	case PIN:
+	case COPY_PIN:
 		return pin_database(patches, gateway, request->p, answer);
-	case PAGES:
-	case DIGESTS:
-		return put_pages(patches, gateway, (enum action)action, first, count, answer);
+	case COPY_PAGES:
+	case COPY_DIGESTS:
+		return put_pages(patches, gateway, action, first, count, answer);
 	default:
 		return SQLITE_MISUSE;
 	}
@@ -209,14 +204,14 @@ bool quorate_copies_handle(const struct request_call *call)
 	struct gateway *gateway = call->gateway;
 	struct handle *request = call->request;
 	struct buffer *answer = call->buffer;
-	if (call->type != COPY_MESSAGE) {
+	if (call->type != REQUEST_COPY) {
 		return false;
 	}
 	request->schema = 0;
 	size_t start = answer->offset;
 	int code = run(quorate_patches_of(gateway->raft->io), gateway, &request->cursor, answer);
 	if (code == SQLITE_OK) {
-		call->answer(request, code, COPY_MESSAGE, 0);
+		call->answer(request, code, REQUEST_COPY, 0);
 	} else {
 		answer->offset = start;
 		quorate_answer_failure(call, code, code == SQLITE_ABORT ? "the node has dropped the copy" : sqlite3_errstr(code));

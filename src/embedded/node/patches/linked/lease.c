@@ -5,7 +5,7 @@
  * A voter that has confirmed elects nobody within that time (Ongaro, "Consensus: Bridging Theory and Practice", 6.4).
  *
  * Raft's answers do not tell which heartbeat they belong to, and one that is late would prove nothing. So the question is a
- * heartbeat of its own, whose previous index is NONCE plus the time. No follower has that entry. Each version of dqlite then
+ * heartbeat of its own, whose previous index is NO_ENTRY plus the time. No follower has that entry. Each version of dqlite then
  * restarts its election timer, and refuses the heartbeat with that index and its term. */
 #include "patches.h"
 
@@ -18,11 +18,8 @@
 #include "src/raft/tick.h"
 
 #define MILLISECOND UINT64_C(1000000)
-/* ../../election.rs waits for longer than this before it starts an election. */
+/* ../../consensus/election.rs waits for longer than this before it starts an election. */
 #define LEASE (300 * MILLISECOND)
-#define NONCE (UINT64_C(1) << 62)
-/* The upper half of the id of a client that trusts no lease (WANTS_PROOF in src/dqlite/session/consistency.rs). */
-#define WANTS_PROOF UINT64_C(0x4c494e45)
 
 WRAPPED(recvCb);
 WRAPPED(tickCb);
@@ -120,7 +117,7 @@ static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repe
 			.server_address = server->address,
 			.append_entries = {
 				.term = raft->current_term,
-				.prev_log_index = NONCE + voter->asked,
+				.prev_log_index = NO_ENTRY + voter->asked,
 				.prev_log_term = raft->current_term,
 				.leader_commit = raft->commit_index,
 			},
@@ -233,10 +230,10 @@ static void release(struct lease *lease, struct raft *raft, bool repeats)
 static bool take_answer(struct lease *lease, struct raft *raft, const struct raft_message *message)
 {
 	const struct raft_append_entries_result *answer = &message->append_entries_result;
-	if (answer->rejected < NONCE || answer->term > raft->current_term) {
+	if (answer->rejected < NO_ENTRY || answer->term > raft->current_term) {
 		return false;
 	}
-	uint64_t asked = answer->rejected - NONCE;
+	uint64_t asked = answer->rejected - NO_ENTRY;
 	struct voter *voter = leads(lease, raft) ? find(lease, message->server_id) : NULL;
 	if (voter != NULL && answer->term == lease->term && asked > lease->term_began && asked > voter->confirmed &&
 	    asked <= voter->asked) {

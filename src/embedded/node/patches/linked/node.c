@@ -6,10 +6,6 @@
 
 #include "src/raft/convert.h"
 
-/* The heartbeat timeout in the answer to CLIENT, which no client uses. This value tells the driver that it may close a
- * connection at any moment, and that the node has lease.c (ENDS_STATEMENTS in src/dqlite/channel.rs). */
-#define ENDS_STATEMENTS 15001
-
 /* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
 #define RECOVERY_WAIT 100
 

@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "extensions.h"
 #include "hooks.h"
 #include "include/dqlite.h"
 #include "src/conn.h"

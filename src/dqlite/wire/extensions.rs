@@ -1,0 +1,59 @@
+//! Our extensions of the protocol. The engine's `extensions.h` defines and describes them, for C and for Rust.
+
+const HEADER: &[u8] = include_bytes!("../../embedded/node/patches/linked/extensions.h");
+
+macro_rules! from_header {
+    ($($name:ident: $type:ty,)*) => {
+        $(pub(crate) const $name: $type = {
+            let digits = rest_of_line(concat!("\n#define ", stringify!($name), " ").as_bytes());
+            let (digits, radix) = match digits {
+                [b'0', b'x', digits @ ..] => (digits, 16),
+                _ => (digits, 10),
+            };
+            let Ok(digits) = str::from_utf8(digits) else {
+                panic!("a value in extensions.h is not text")
+            };
+            match <$type>::from_str_radix(digits, radix) {
+                Ok(value) => value,
+                Err(_) => panic!("a value in extensions.h is not a literal of its type"),
+            }
+        };)*
+    };
+}
+
+from_header! {
+    ENDS_STATEMENTS: u64,
+    WANTS_PROOF: u64,
+    REQUEST_COPY: u8,
+    COPY_STATE: u64,
+    COPY_PIN: u64,
+    COPY_PAGES: u64,
+    COPY_DIGESTS: u64,
+    DIGEST_WRITTEN: u64,
+    NO_ENTRY: u64,
+    HAS_NO_LOG: u64,
+}
+
+/// Returns what follows `start` in the header, up to the end of the line.
+const fn rest_of_line(start: &[u8]) -> &'static [u8] {
+    let mut from = HEADER;
+    while let [_, later @ ..] = from {
+        if let Some(rest) = strip_prefix(from, start) {
+            let mut end = rest;
+            while let [b' '..=b'~', later @ ..] = end {
+                end = later;
+            }
+            return rest.split_at(rest.len() - end.len()).0;
+        }
+        from = later;
+    }
+    &[]
+}
+
+const fn strip_prefix<'a>(bytes: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
+    match (bytes, prefix) {
+        (_, []) => Some(bytes),
+        ([one, bytes @ ..], [other, prefix @ ..]) if *one == *other => strip_prefix(bytes, prefix),
+        _ => None,
+    }
+}

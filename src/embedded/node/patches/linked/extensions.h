@@ -1,0 +1,37 @@
+/* Our extensions of dqlite's protocols. Released programs and nodes rely on each number.
+ *
+ * src/dqlite/wire/extensions.rs reads this file at compile time, so each value is one decimal or hexadecimal literal. */
+#ifndef QUORATE_EXTENSIONS_H
+#define QUORATE_EXTENSIONS_H
+
+/* Between a client and a node. */
+
+/* The heartbeat timeout in WELCOME, which no client uses; dqlite sends 15000. It announces the engine: the node has the other
+ * extensions, and releases the lock of a connection that ends at any moment. */
+#define ENDS_STATEMENTS 15001
+/* The upper half of the id in CLIENT, "LINE", if the client trusts no lease (lease.c). Other servers only store the id. */
+#define WANTS_PROOF 0x4c494e45
+
+/* The type of a request, and of its answer (copies.c). It hangs dqlite 1.11. Its body is one of the actions below, the index of the
+ * first page, a number of pages, and the name of a database. */
+#define REQUEST_COPY 100
+/* Answers with the last entry that is applied, the last one on disk, the term, and the names of the databases. */
+#define COPY_STATE 0
+/* Answers with the number and the size of the database's pages, which the connection can read from now on as they are now. */
+#define COPY_PIN 1
+/* Answers with the pinned pages. */
+#define COPY_PAGES 2
+/* Answers with a word for each of these pages. */
+#define COPY_DIGESTS 3
+/* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
+#define DIGEST_WRITTEN 0
+
+/* Between nodes. */
+
+/* 2^62. A previous index from here on names no entry: the heartbeat asks a voter to confirm the leader (lease.c). */
+#define NO_ENTRY 0x4000000000000000
+/* The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the candidate
+ * lacks (../../consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term. */
+#define HAS_NO_LOG 0
+
+#endif
