@@ -73,7 +73,7 @@ fn lacks_committed(progress: Progress, message: &Message) -> bool {
     message.term > term
         && match message.kind {
             ENTRIES => {
-                message.index.saturating_add(message.entries) < committed
+                !message.is_part() && message.index.saturating_add(message.entries) < committed
                     || has_later_term(message.index, message.log_term)
                     || has_later_term(message.index.saturating_add(1), message.first_term)
             }
@@ -104,6 +104,13 @@ impl Guard {
                 warned: [None; 3],
             }),
         }
+    }
+
+    /// Returns what the next start would find on disk: the progress, and whether the node is behind.
+    #[cfg(all(test, target_os = "linux"))]
+    pub(super) fn records(&self) -> (Progress, bool) {
+        let memory = self.memory.lock();
+        (memory.recorder.last(), memory.abstention.is_some())
     }
 
     /// Logs a warning on another thread, because the function of the program may wait for the node.

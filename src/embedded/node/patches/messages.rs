@@ -31,7 +31,7 @@ pub(crate) struct Message {
     pub(crate) entries: u64,
     /// The term of the first of them.
     pub(crate) first_term: u64,
-    /// The index that a follower refuses, or 1 for a vote that is refused.
+    /// The index that a follower refuses, 1 for a vote that is refused, or 1 for entries that [are a part](Message::is_part).
     pub(crate) rejected: u64,
 }
 
@@ -39,6 +39,11 @@ impl Message {
     pub(crate) fn address(&self) -> Cow<'_, str> {
         // SAFETY: a message is lent to a filter only during a call of raft, which owns the text.
         unsafe { text(self.address) }
+    }
+
+    /// Reports whether these are entries behind which the leader's log goes on. Otherwise a leader sends all up to its last one.
+    pub(crate) fn is_part(&self) -> bool {
+        self.kind == ENTRIES && self.rejected != 0
     }
 
     /// Returns a message that has only what all kinds have.
@@ -131,14 +136,14 @@ pub(crate) trait Filter: Send + Sync {
 
 /// The functions through which C calls a filter.
 #[repr(C)]
-pub(super) struct Calls {
+pub(crate) struct Calls {
     admit: extern "C" fn(&Arc<dyn Filter>, &State, &Message) -> bool,
     amend: extern "C" fn(&Arc<dyn Filter>, &State, &mut Message),
     note_handled: extern "C" fn(&Arc<dyn Filter>, &State),
     note_applying: extern "C" fn(&Arc<dyn Filter>, &State),
 }
 
-pub(super) static CALLS: Calls = Calls {
+pub(crate) static CALLS: Calls = Calls {
     admit,
     amend,
     note_handled,

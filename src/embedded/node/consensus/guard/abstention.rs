@@ -51,8 +51,8 @@ impl Abstention {
             VOTE => {
                 let log = (message.log_term, message.index);
                 self.heard.insert(message.peer, log);
-                // Raft itself refuses the vote of a node that is no voter.
-                !state.is_voter() || self.may_elect(state, log)
+                // Raft refuses a candidate whose log is older, and `amend` voids the vote for any other.
+                !state.is_voter() && state.stored == self.own.1 || self.may_elect(state, log)
             }
             VOTE_RESULT if message.term == HAS_NO_LOG => {
                 // It has a new id if it is to join again.
@@ -64,7 +64,7 @@ impl Abstention {
                 true
             }
             VOTE_RESULT => message.rejected != 0 || self.may_elect(state, self.own),
-            // A leader sends all entries up to its last one.
+            ENTRIES if message.is_part() => true,
             ENTRIES if message.term > self.goal.0 && message.index < NO_ENTRY => {
                 self.goal = (message.term, message.index.saturating_add(message.entries));
                 true

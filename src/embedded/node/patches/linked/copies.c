@@ -17,8 +17,6 @@
 #define MOST_PAGES 4096
 /* The milliseconds after which a pin that is not used is dropped. The WAL would grow for as long as its client hangs. */
 #define PIN_TIMEOUT 120000
-/* SQLite never writes the page at this offset, so dqlite may have none there. */
-#define LOCK_BYTE 0x40000000
 
 struct moment {
 	sqlite3 *connection;
@@ -178,6 +176,15 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	return code;
 }
 
+static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *request)
+{
+	struct moment moment = { 0 };
+	int code = gateway->leader == NULL ? SQLITE_IOERR_NOT_LEADER : hold(&moment, gateway->leader->db);
+	uint64_t before = moment.snapshot.page_count;
+	release(&moment);
+	return code != SQLITE_OK ? code : quorate_load(gateway, before, count, request);
+}
+
 static int run(struct patches *patches, struct gateway *gateway, struct cursor *request, struct buffer *answer)
 {
 	uint64_t action, first, count;
@@ -194,6 +201,10 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	case COPY_PAGES:
 	case COPY_DIGESTS:
 		return put_pages(patches, gateway, action, first, count, answer);
+	case COPY_LOAD: {
+		int code = count == 0 ? SQLITE_OK : load_pages(gateway, count, request);
+		return code != SQLITE_OK ? code : put_word(answer, count);
+	}
 	default:
 		return SQLITE_MISUSE;
 	}

@@ -23,6 +23,9 @@
 #define COPY_PAGES 2
 /* Answers with a word for each of these pages. */
 #define COPY_DIGESTS 3
+/* The body has pages before its name, each behind its number, ascending from page 1. They are what the connection's transaction
+ * writes, which must be BEGIN IMMEDIATE, this request, and COMMIT (load.c). Without pages, it only asks whether the node can. */
+#define COPY_LOAD 4
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 
@@ -33,5 +36,9 @@
 /* The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the candidate
  * lacks (../../consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term. */
 #define HAS_NO_LOG 0
+/* Bits of `features` in a follower's answer, which dqlite leaves 0 (replication.c). With the first, the follower takes entries that end
+ * before the leader's commit index, and sets the second whenever it is receiving or storing something large. */
+#define TAKES_PARTS 0x4000000000000000
+#define IS_BUSY 0x2000000000000000
 
 #endif

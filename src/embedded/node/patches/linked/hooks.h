@@ -3,6 +3,8 @@
 #define QUORATE_HOOKS_H
 
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 struct exec;
 struct registry;
@@ -23,5 +25,45 @@ void quorate_discard_commit(struct sqlite3 *connection);
 void quorate_restore_begin(struct registry *registry);
 void quorate_restore_keep(struct registry *registry, const char *name);
 int quorate_restore_end(struct registry *registry);
+
+struct raft;
+struct raft_append_entries;
+struct raft_buffer;
+struct raft_message;
+struct raft_progress;
+
+/* elections.c */
+bool quorate_is_only_voter(const struct raft *raft, uint64_t id);
+bool quorate_may_campaign(struct raft *raft);
+void quorate_return_to_pre_vote(struct raft *raft);
+/* Raft's clock stands still while the loop waits for the disk. */
+void quorate_update_time(struct raft *raft);
+
+/* replication.c. Returns how many entries of a message are to be sent to the member at `index`. `request` is only compared. */
+unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request);
+/* The kernel has the end of a message, or it has failed. */
+void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int status);
+bool quorate_awaits_part(const struct raft_progress *follower);
+bool quorate_is_busy(const struct raft_progress *follower);
+uint64_t quorate_features(const struct raft *raft);
+/* More bytes of entries or of a snapshot have arrived, but not all. */
+void quorate_note_arriving(struct raft *raft, const struct raft_message *message);
+
+/* resources.c. Stops raft, and tells the program why. */
+void quorate_give_up(struct raft *raft, const char *cause);
+
+/* snapshot_file.c. Gives `found` the path of a snapshot and the size of its content. Returns a code of raft. */
+int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed);
+struct snapshot_file *quorate_snapshot_open(const char *path);
+/* Returns the size of the next piece, which is valid until the next call; 0 at the end; or -1. */
+long quorate_snapshot_read(struct snapshot_file *file, char **piece);
+void quorate_snapshot_close(struct snapshot_file *file);
+
+/* snapshot_memory.c. `size` is that of the part of a payload which is done. If the second returns false, the payload is lost. */
+void *quorate_allocate_payload(const struct raft *raft, const char *directory, bool is_snapshot, size_t size);
+bool quorate_note_received(void *payload, size_t size);
+void quorate_note_stored(void *payload, size_t size);
+/* Gives back memory that is not read again before it is freed. */
+void quorate_discard(void *start, size_t size);
 
 #endif

@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "src/protocol.h"
+#include "src/raft/configuration.h"
 #include "src/raft/log.h"
 #include "src/raft/recv.h"
 #include "src/raft/tick.h"
@@ -24,6 +25,7 @@
 WRAPPED(recvCb);
 WRAPPED(tickCb);
 EXPORTED uint64_t quorate_engine_silence(struct patches *patches);
+EXPORTED bool quorate_engine_is_asked_to_vote(struct patches *patches);
 
 /* The times of the last question to a voter, and of the last one that it has answered. */
 struct voter {
@@ -94,12 +96,6 @@ static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t 
 	return confirmations > voters / 2;
 }
 
-static void free_question(struct raft_io_send *question, int status)
-{
-	(void)status;
-	free(question);
-}
-
 /* Asks each voter that was not asked after `time`. One that owes an answer is asked again only with `repeats`, so that the
  * questions to a stopped process do not pile up. */
 static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repeats)
@@ -123,10 +119,7 @@ static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repe
 			},
 		};
 		/* A question that is lost is repeated at the next tick. */
-		struct raft_io_send *question = calloc(1, sizeof *question);
-		if (question != NULL && raft->io->send(raft->io, question, &message, free_question) != 0) {
-			free(question);
-		}
+		quorate_send(raft, &message);
 	}
 }
 
@@ -148,10 +141,11 @@ static bool leads(struct lease *lease, struct raft *raft)
 	return true;
 }
 
-/* The target of a transfer gets votes at once, even long afterwards, until a majority has an entry that it lacks. */
+/* The target of a transfer gets votes at once, even long afterwards, until a majority has an entry that it lacks. A leader that
+ * gives up its vote may leave a lone voter, which needs none. */
 static bool may_be_replaced_at_once(const struct lease *lease, const struct raft *raft)
 {
-	return raft->commit_index <= lease->transfer_index;
+	return raft->commit_index <= lease->transfer_index || configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n;
 }
 
 /* Reports whether the request may take a new snapshot of a database. A transaction keeps the one that it has. */
@@ -170,17 +164,25 @@ static bool may_begin_reading(const struct request_call *call)
 	}
 }
 
+/* A change of the members has to wait until the leader has committed an entry of its own term. Until then, an earlier leader's change
+ * may still win, and the two could have majorities with no voter in common. */
+static bool is_early_change(const struct raft *raft, const struct request_call *call)
+{
+	bool is_change = call->type == DQLITE_REQUEST_ADD || call->type == DQLITE_REQUEST_ASSIGN || call->type == DQLITE_REQUEST_REMOVE;
+	return is_change && logTermOf(raft->log, raft->commit_index) != raft->current_term;
+}
+
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call)
 {
 	struct lease *lease = &patches->lease;
 	struct raft *raft = &patches->node->raft;
 	/* The only voter confirms itself, at any time. */
-	if (!leads(lease, raft) || is_confirmed(lease, raft, UINT64_MAX) || !may_begin_reading(call)) {
+	if (!leads(lease, raft) || is_confirmed(lease, raft, UINT64_MAX) || !(may_begin_reading(call) || is_early_change(raft, call))) {
 		return RUN;
 	}
 	uint64_t time = now(lease), span = duration(raft);
 	if (call->gateway->client_id >> 32 != WANTS_PROOF && !may_be_replaced_at_once(lease, raft) && time > span &&
-	    is_confirmed(lease, raft, time - span)) {
+	    is_confirmed(lease, raft, time - span) && !is_early_change(raft, call)) {
 		ask(lease, raft, time - span / 2, false);
 		return RUN;
 	}
@@ -213,7 +215,8 @@ void quorate_lease_forget(struct patches *patches, struct gateway *gateway)
 /* Passes on the requests that are confirmed, or all if the node does not lead: dqlite then refuses them itself. */
 static void release(struct lease *lease, struct raft *raft, bool repeats)
 {
-	while (lease->first != NULL && (!leads(lease, raft) || is_confirmed(lease, raft, lease->first->arrived))) {
+	while (lease->first != NULL &&
+	       (!leads(lease, raft) || (is_confirmed(lease, raft, lease->first->arrived) && !is_early_change(raft, &lease->first->call)))) {
 		struct held_request held = *lease->first;
 		free(lease->first);
 		lease->first = held.next;
@@ -251,6 +254,17 @@ static void wait_for_earlier_lease(struct lease *lease, const struct raft *raft)
 	}
 }
 
+void quorate_note_heard(struct raft *raft)
+{
+	struct patches *patches = quorate_patches_of(raft->io);
+	if (patches != NULL) {
+		/* The election timer would begin when the loop last read its clock, which may be before the question. */
+		quorate_update_time(raft);
+		patches->lease.heard = now(&patches->lease);
+		patches->lease.is_asked_to_vote = false;
+	}
+}
+
 void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 {
 	struct patches *patches = quorate_patches_of(io);
@@ -259,11 +273,12 @@ void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 	}
 	struct lease *lease = &patches->lease;
 	struct raft *raft = &patches->node->raft;
+	/* An earlier error is not the cause if raft gives up now. */
+	raft->errmsg[0] = '\0';
 	if (message->type == RAFT_IO_APPEND_ENTRIES) {
-		/* The election timer would begin when the loop last read its clock, which may be before the question. */
-		uv_update_time(&patches->node->loop);
-		lease->heard = now(lease);
+		quorate_note_heard(raft);
 	} else if (message->type == RAFT_IO_REQUEST_VOTE) {
+		lease->is_asked_to_vote = true;
 		wait_for_earlier_lease(lease, raft);
 	}
 	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message)) {
@@ -279,7 +294,9 @@ void __wrap_tickCb(struct raft_io *io)
 	if (patches != NULL) {
 		leads(&patches->lease, &patches->node->raft);
 	}
+	((struct raft *)io->data)->errmsg[0] = '\0';
 	__real_tickCb(io);
+	quorate_replication_tick(io->data);
 	if (patches != NULL) {
 		release(&patches->lease, &patches->node->raft, true);
 	}
@@ -291,6 +308,12 @@ uint64_t quorate_engine_silence(struct patches *patches)
 	struct lease clock = { 0 };
 	uint64_t heard = patches->lease.heard, time = now(&clock);
 	return time > heard ? (time - heard) / MILLISECOND : 0;
+}
+
+/* May be called from any thread. */
+bool quorate_engine_is_asked_to_vote(struct patches *patches)
+{
+	return patches->lease.is_asked_to_vote;
 }
 
 void quorate_lease_begin(struct patches *patches)

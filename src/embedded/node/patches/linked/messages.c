@@ -1,14 +1,11 @@
-/* Shows raft's messages and progress to the filter of ../messages.rs, and gives a lone voter a new term when it leads again. */
+/* Shows raft's messages and progress to the filter of ../messages.rs. */
 #include "patches.h"
 
 #include <stddef.h>
 
-#include "src/raft/configuration.h"
-#include "src/raft/convert.h"
 #include "src/raft/entry.h"
 
 EXPORTED void quorate_engine_set_filter(struct patches *patches, const struct filter_calls *calls, const void *context);
-WRAPPED(convertToCandidate);
 
 /* The types of ../messages.rs. */
 struct filter_message {
@@ -55,6 +52,7 @@ static struct filter_message summary_of(const struct raft_message *message)
 		summary.log_term = message->append_entries.prev_log_term;
 		summary.entries = message->append_entries.n_entries;
 		summary.first_term = summary.entries == 0 ? 0 : message->append_entries.entries[0].term;
+		summary.rejected = summary.index + summary.entries < message->append_entries.leader_commit;
 		break;
 	case RAFT_IO_APPEND_ENTRIES_RESULT:
 		summary.term = message->append_entries_result.term;
@@ -146,24 +144,4 @@ void quorate_engine_set_filter(struct patches *patches, const struct filter_call
 	node->raft_io.start = start;
 	node->raft_io.send = send_message;
 	node->raft_fsm.apply = apply;
-}
-
-/* A lone voter leads without an election, and so in the term that it had. After a write that has failed, it would give the
- * index and the term of an entry that its stand-by has to another one. Its first term after a start is new already. */
-int __wrap_convertToCandidate(struct raft *raft, bool disrupts_leader)
-{
-	struct patches *patches = quorate_patches_of(raft->io);
-	if (patches == NULL) {
-		return __real_convertToCandidate(raft, disrupts_leader);
-	}
-	/* raft_start calls this before the node runs, and asserts that it then leads. */
-	if (patches->node->running && raft->configuration.n > 1 && configurationVoterCount(&raft->configuration) == 1) {
-		if (raft->io->set_term(raft->io, raft->current_term + 1) != 0) {
-			/* The next tick tries again. */
-			return 0;
-		}
-		raft->current_term++;
-		raft->voted_for = 0;
-	}
-	return __real_convertToCandidate(raft, disrupts_leader);
 }

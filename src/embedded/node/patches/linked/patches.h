@@ -78,6 +78,8 @@ struct lease {
 	uint64_t started, last_time;
 	/* When a leader was last heard, or 0. Other threads read it. */
 	_Atomic uint64_t heard;
+	/* Whether a candidate has called since. */
+	atomic_bool is_asked_to_vote;
 	/* The term that the rest belongs to. */
 	raft_term term;
 	uint64_t term_began;
@@ -174,8 +176,21 @@ uint64_t quorate_now(void);
 enum hold { RUN, HELD, NO_MEMORY };
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
 void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
+void quorate_note_heard(struct raft *raft);
 void quorate_lease_begin(struct patches *patches);
 void quorate_lease_end(struct patches *patches);
+
+/* SQLite never writes the page at this offset, so dqlite may have none there. */
+#define LOCK_BYTE 0x40000000
+
+/* load.c. Keeps `count` pages, at least one, for the COMMIT of a connection whose database has `before`. Returns a code of SQLite. */
+int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
+
+/* replication.c. The bytes of entries in one message of a backlog, which only a simulation changes. */
+extern size_t quorate_part_size;
+/* Sends a message without entries, which may be lost. */
+void quorate_send(struct raft *raft, const struct raft_message *message);
+void quorate_replication_tick(struct raft *raft);
 
 /* copies.c. The first returns false unless it has answered the request. */
 bool quorate_copies_handle(const struct request_call *call);

@@ -1,0 +1,139 @@
+/* Keeps a majority able to elect a leader, after any change of roles and on slow disks. engine/changes/votes.change calls the
+ * functions that are no wrappers. The sections are those of Ongaro, "Consensus: Bridging Theory and Practice". */
+#include "patches.h"
+
+#include <string.h>
+
+#include "src/raft/configuration.h"
+#include "src/raft/convert.h"
+#include "src/raft/log.h"
+#include "src/raft/membership.h"
+#include "src/raft/recv.h"
+#include "src/raft/recv_request_vote.h"
+#include "src/raft/recv_request_vote_result.h"
+#include "src/raft/replication.h"
+
+WRAPPED(convertToCandidate);
+WRAPPED(raft_assign);
+WRAPPED(raft_remove);
+WRAPPED(recvRequestVote);
+WRAPPED(recvRequestVoteResult);
+
+static bool votes_in(const struct raft_configuration *members, raft_id id)
+{
+	return configurationIndexOfVoter(members, id) < members->n;
+}
+
+bool quorate_is_only_voter(const struct raft *raft, uint64_t id)
+{
+	return configurationVoterCount(&raft->configuration) == 1 && votes_in(&raft->configuration, id);
+}
+
+/* Returns the number of voters before a change that is not known to be committed, or 0 unless this node was among them. */
+static unsigned former_voters(struct raft *raft)
+{
+	struct raft_configuration before;
+	if (raft->configuration_uncommitted_index == 0 || replicationInstallSnapshotBusy(raft) || raft->configuration_committed_index == 0 ||
+	    membershipFetchLastCommittedConfiguration(raft, &before) != 0) {
+		return 0;
+	}
+	unsigned count = votes_in(&before, raft->id) ? configurationVoterCount(&before) : 0;
+	configurationClose(&before);
+	return count;
+}
+
+/* A leader that has demoted or removed itself may have that entry alone, and then nobody else gets its vote (4.2.2). */
+bool quorate_may_campaign(struct raft *raft)
+{
+	return votes_in(&raft->configuration, raft->id) || former_voters(raft) > 1;
+}
+
+int __wrap_raft_assign(struct raft *raft, struct raft_change *request, raft_id id, int role, raft_change_cb done)
+{
+	return quorate_is_only_voter(raft, id) ? RAFT_BADROLE : __real_raft_assign(raft, request, id, role, done);
+}
+
+int __wrap_raft_remove(struct raft *raft, struct raft_change *request, raft_id id, raft_change_cb done)
+{
+	return quorate_is_only_voter(raft, id) ? RAFT_BADID : __real_raft_remove(raft, request, id, done);
+}
+
+/* A lone voter leads without an election, and so in the term that it had. It would give an index and a term to an entry which
+ * another node has for a different one: its stand-by after a failed write, or the leader that has just left. */
+int __wrap_convertToCandidate(struct raft *raft, bool disrupts_leader)
+{
+	struct patches *patches = quorate_patches_of(raft->io);
+	bool is_alone = raft->configuration.n == 1;
+	/* With other members, the first term after a start is new already (../../lifecycle/startup.rs). */
+	if (patches != NULL && quorate_is_only_voter(raft, raft->id) && (patches->node->running || (is_alone && former_voters(raft) > 1))) {
+		if (raft->io->set_term(raft->io, raft->current_term + 1) == 0) {
+			raft->current_term++;
+			raft->voted_for = 0;
+		} else if (!is_alone) {
+			/* The next tick tries again. A node by itself serves reads from a full disk. */
+			return 0;
+		}
+	}
+	return __real_convertToCandidate(raft, disrupts_leader);
+}
+
+void quorate_update_time(struct raft *raft)
+{
+	uv_update_time(&CONTAINER_OF(raft, struct dqlite_node, raft)->loop);
+}
+
+/* Behind its votes, a candidate has those of the election of its term, if it `has_begun` that one. */
+static bool *earlier_votes(const struct raft *raft)
+{
+	return raft->candidate_state.votes + configurationVoterCount(&raft->configuration);
+}
+
+/* dqlite begins a new term at each timeout, so a voter whose disk takes longer than that is never in time. Here the candidate first
+ * asks again whether it could win (9.6), and counts the votes that arrive meanwhile. */
+void quorate_return_to_pre_vote(struct raft *raft)
+{
+	unsigned count = configurationVoterCount(&raft->configuration);
+	raft->candidate_state.yields = false;
+	if (!raft->candidate_state.in_pre_vote) {
+		memcpy(earlier_votes(raft), raft->candidate_state.votes, count * sizeof(bool));
+		raft->candidate_state.has_begun = true;
+		raft->candidate_state.in_pre_vote = true;
+		raft->candidate_state.disrupt_leader = false;
+	}
+}
+
+int __wrap_recvRequestVoteResult(struct raft *raft, raft_id id, const char *address, const struct raft_request_vote_result *answer)
+{
+	unsigned count = configurationVoterCount(&raft->configuration), granted = 0;
+	/* The first version of the answer does not tell a vote from a pre-vote. */
+	bool is_vote = answer->version > 1 && !answer->pre_vote && answer->vote_granted && answer->term == raft->current_term;
+	if (raft->state == RAFT_CANDIDATE && raft->candidate_state.yields && answer->version > 1 && answer->pre_vote && answer->vote_granted) {
+		return 0;
+	}
+	if (!is_vote || raft->state != RAFT_CANDIDATE || !raft->candidate_state.in_pre_vote || !raft->candidate_state.has_begun ||
+	    !votes_in(&raft->configuration, id)) {
+		return __real_recvRequestVoteResult(raft, id, address, answer);
+	}
+	earlier_votes(raft)[configurationIndexOfVoter(&raft->configuration, id)] = true;
+	for (unsigned i = 0; i < count; i++) {
+		granted += earlier_votes(raft)[i];
+	}
+	return granted > count / 2 ? convertToLeader(raft) : 0;
+}
+
+int __wrap_recvRequestVote(struct raft *raft, raft_id id, const char *address, const struct raft_request_vote *request)
+{
+	int code = 0;
+	if (raft->state == RAFT_CANDIDATE && request->pre_vote && votes_in(&raft->configuration, id)) {
+		/* Two equal candidates that ask at once would grant each other's pre-vote, and split the votes. Nodes that have started
+		 * together do so each time. */
+		if (id < raft->id && request->term == raft->current_term + 1 && request->last_log_term == logLastTerm(raft->log) &&
+		    request->last_log_index == logLastIndex(raft->log)) {
+			raft->candidate_state.yields = true;
+		}
+		/* dqlite refuses a pre-vote whose term is too low without telling its own. If that candidate has the newest log, nobody is
+		 * elected. So it learns the term from the other's request. */
+		code = request->term > raft->current_term + 2 ? recvBumpCurrentTerm(raft, request->term - 1) : 0;
+	}
+	return code != 0 ? code : __real_recvRequestVote(raft, id, address, request);
+}

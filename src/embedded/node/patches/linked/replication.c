@@ -1,0 +1,193 @@
+/* How a leader brings a follower up to date, whatever the size of the backlog and the speed of the link or the disk.
+ *
+ * dqlite sends a whole backlog as one message, and learns nothing until that is stored. Here a follower that says TAKES_PARTS gets
+ * one part at a time, and says IS_BUSY for as long as it works. So the leader keeps its majority meanwhile, repeats nothing that is
+ * on its way, and soon repeats what was lost. engine/changes/backlog.change calls the functions that are no wrappers. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "src/raft/convert.h"
+#include "src/raft/configuration.h"
+#include "src/raft/log.h"
+#include "src/raft/progress.h"
+#include "src/raft/replication.h"
+
+WRAPPED(replicationAppend);
+WRAPPED(replicationUpdate);
+
+size_t quorate_part_size = 8 << 20;
+
+/* The leader. */
+
+static raft_time patience(const struct raft *raft)
+{
+	return raft->election_timeout / 2;
+}
+
+bool quorate_awaits_part(const struct raft_progress *follower)
+{
+	return follower->state == PROGRESS__PIPELINE && follower->match_index < follower->part_end && follower->next_index > follower->part_end;
+}
+
+bool quorate_is_busy(const struct raft_progress *follower)
+{
+	return (follower->features & IS_BUSY) != 0;
+}
+
+unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request)
+{
+	struct raft_progress *follower = &raft->leader_state.progress[index];
+	if (quorate_awaits_part(follower) && message->prev_log_index < raft->commit_index) {
+		return 0;
+	}
+	unsigned count = 0;
+	size_t bytes = 0;
+	while (count < message->n_entries && bytes < quorate_part_size) {
+		bytes += message->entries[count++].buf.len;
+	}
+	if (follower->state == PROGRESS__PROBE && bytes >= quorate_part_size / 32) {
+		follower->leaving = request;
+	}
+	/* A follower tells a part by the commit index beyond its end. */
+	bool is_part = (follower->features & TAKES_PARTS) != 0 && message->prev_log_index + count < raft->commit_index;
+	follower->part_end = is_part ? message->prev_log_index + count : 0;
+	return is_part ? count : message->n_entries;
+}
+
+void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int status)
+{
+	unsigned index = configurationIndexOf(&raft->configuration, id);
+	if (raft->state != RAFT_LEADER || index == raft->configuration.n) {
+		return;
+	}
+	struct raft_progress *follower = &raft->leader_state.progress[index];
+	if (follower->leaving == request) {
+		follower->leaving = NULL;
+		follower->snapshot_last_send = raft->io->time(raft->io);
+		follower->quiet_until = status == 0 && follower->state == PROGRESS__PROBE ? follower->snapshot_last_send + patience(raft) : 0;
+	}
+	if (status != 0 && follower->state == PROGRESS__PROBE) {
+		/* The next connection may be to another process. An empty probe asks what that has, and what it takes. */
+		follower->next_index = logLastIndex(raft->log) + 1;
+		follower->features = 0;
+	}
+}
+
+int __wrap_replicationUpdate(struct raft *raft, const struct raft_server *server, const struct raft_append_entries_result *answer)
+{
+	struct raft_progress *follower = &raft->leader_state.progress[configurationIndexOf(&raft->configuration, server->id)];
+	raft_time time = raft->io->time(raft->io);
+	raft_index end = logLastIndex(raft->log);
+	follower->recent_recv = true;
+	follower->features = answer->features;
+	if (quorate_is_busy(follower)) {
+		follower->snapshot_last_send = time;
+		if (answer->last_log_index == 0) {
+			follower->quiet_until = follower->quiet_until > time ? time + patience(raft) : 0;
+			return 0;
+		}
+	}
+	if (follower->state == PROGRESS__SNAPSHOT && (answer->features & TAKES_PARTS) != 0) {
+		bool has_arrived = answer->rejected == 0 && answer->last_log_index >= follower->snapshot_index;
+		if (!has_arrived && (follower->leaving != NULL || time - follower->snapshot_last_send < patience(raft))) {
+			return 0;
+		}
+		/* Unless it has arrived, the follower has restarted, was taking a snapshot of its own, or its answer is lost. */
+		follower->state = PROGRESS__PROBE;
+		follower->snapshot_index = 0;
+		follower->next_index = (answer->last_log_index < end ? answer->last_log_index : end) + 1;
+	}
+	if (follower->state == PROGRESS__PROBE && answer->rejected != 0 && answer->rejected == follower->next_index - 1) {
+		/* The next probe need not wait for a heartbeat. */
+		follower->last_send = follower->quiet_until = 0;
+	} else if (follower->state == PROGRESS__PROBE && answer->rejected == 0 && answer->last_log_index == end) {
+		/* dqlite goes on probing a follower that has nothing new to confirm. */
+		follower->state = PROGRESS__PIPELINE;
+	}
+	return __real_replicationUpdate(raft, server, answer);
+}
+
+/* The follower. */
+
+uint64_t quorate_features(const struct raft *raft)
+{
+	return TAKES_PARTS | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
+}
+
+int __wrap_replicationAppend(struct raft *raft, const struct raft_append_entries *message, raft_index *rejected, bool *is_later)
+{
+	struct raft_append_entries part = *message;
+	raft_index end = part.prev_log_index + part.n_entries;
+	/* What the log has behind a part may be of an earlier leader. */
+	part.leader_commit = part.leader_commit < end ? part.leader_commit : end;
+	/* The leader may begin with entries that are only in this node's snapshot. dqlite would refuse them for ever, or abort. */
+	raft_index known = logSnapshotIndex(raft->log);
+	if (part.prev_log_index < known && (part.prev_log_index == 0 || logTermOf(raft->log, part.prev_log_index) == 0)) {
+		if (end < known) {
+			*rejected = 0;
+			*is_later = false;
+			return 0;
+		}
+		unsigned skipped = (unsigned)(known - part.prev_log_index);
+		part.prev_log_index = known;
+		part.prev_log_term = part.entries[skipped - 1].term;
+		part.n_entries -= skipped;
+		/* Any of the entries frees the data of all. */
+		memmove(part.entries, part.entries + skipped, part.n_entries * sizeof *part.entries);
+	}
+	return __real_replicationAppend(raft, &part, rejected, is_later);
+}
+
+static void free_request(struct raft_io_send *request, int status)
+{
+	(void)status;
+	free(request);
+}
+
+void quorate_send(struct raft *raft, const struct raft_message *message)
+{
+	struct raft_io_send *request = calloc(1, sizeof *request);
+	if (request != NULL && raft->io->send(raft->io, request, message, free_request) != 0) {
+		free(request);
+	}
+}
+
+/* The answer confirms no entry. A leader of any version counts it as a sign of life. */
+static void report_busy(struct raft *raft)
+{
+	struct raft_message message = {
+		.type = RAFT_IO_APPEND_ENTRIES_RESULT,
+		.server_id = raft->follower_state.current_leader.id,
+		.server_address = raft->follower_state.current_leader.address,
+		.append_entries_result = { .version = RAFT_APPEND_ENTRIES_RESULT_VERSION, .term = raft->current_term, .features = TAKES_PARTS | IS_BUSY },
+	};
+	quorate_send(raft, &message);
+}
+
+void quorate_note_arriving(struct raft *raft, const struct raft_message *message)
+{
+	raft_term term = message->type == RAFT_IO_APPEND_ENTRIES ? message->append_entries.term : message->install_snapshot.term;
+	if (raft->state != RAFT_FOLLOWER || term != raft->current_term || message->server_id != raft->follower_state.current_leader.id) {
+		return;
+	}
+	quorate_note_heard(raft);
+	raft_time time = raft->io->time(raft->io);
+	if (time - raft->election_timer_start > raft->heartbeat_timeout) {
+		raft->election_timer_start = time;
+		report_busy(raft);
+	}
+}
+
+void quorate_replication_tick(struct raft *raft)
+{
+	if (raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.address != NULL &&
+	    (raft->follower_state.append_in_flight_count > 0 || replicationInstallSnapshotBusy(raft))) {
+		report_busy(raft);
+	}
+	/* A leader that has failed to apply an entry would try again only with the next one, for which its writers wait. */
+	if (raft->state == RAFT_LEADER && replicationApply(raft) != 0 && raft->last_applied < raft->commit_index) {
+		convertToUnavailable(raft);
+	}
+}
