@@ -158,6 +158,14 @@ impl ClusterClient {
         )?)))
     }
 
+    /// Returns this client with its deadline fixed, and not bound to [one node](ClusterClient::only).
+    #[cfg(feature = "sqlite-store")]
+    pub(crate) fn for_many_calls(&self) -> Self {
+        let mut client = self.within(self.call().deadline);
+        client.only = None;
+        client
+    }
+
     /// Returns the configuration for a client of the database `name`.
     #[cfg(feature = "sqlite-store")]
     pub(crate) fn config_of(&self, name: &str) -> Result<Config> {

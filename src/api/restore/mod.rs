@@ -1,9 +1,12 @@
 //! Restoring a database of a cluster from an SQLite file.
 //!
-//! A small file is one transaction. A large one cannot be: a transaction is one entry of raft's log, and a leader that
+//! The engine [takes its pages](crate::dqlite::copies::load). For another dqlite, or pages of another format, it is replayed as SQL.
+//!
+//! A small file is then one transaction. A large one cannot be: a transaction is one entry of raft's log, and a leader that
 //! spends longer on an entry than the others wait for it loses its role. Its tables are therefore filled in many
 //! transactions, under other names, and the last one gives them their own.
 
+mod pages;
 mod source;
 mod staging;
 
@@ -11,12 +14,14 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use crate::api::pool::Pool;
+use crate::api::restore::pages::Pages;
 use crate::api::restore::source::{Object, Source, quoted};
 use crate::api::restore::staging::{Staging, begin, connect, rows};
 use crate::config::Config;
 use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
+use crate::dqlite::copies::load::Load;
 use crate::error::{Outcome, Result};
 use crate::sql::TransactionMode;
 
@@ -32,8 +37,9 @@ impl ClusterClient {
     ///
     /// The copy is that of one moment. Other programs can write to the file meanwhile if it is in WAL mode.
     ///
-    /// A file above 4 MiB is first written to tables whose names begin with `quorate_restore`. If the restore is
-    /// interrupted and cannot remove them, the next one does.
+    /// The engine takes a UTF-8 file with pages of 4 KiB page by page, whatever its schema uses, and the rows so far are an
+    /// estimate. Otherwise a file above 4 MiB is first written to tables whose names begin with `quorate_restore`. If the
+    /// restore is interrupted and cannot remove them, the next one does.
     ///
     /// A text in a BOOLEAN column, or a float in a TIMESTAMP column, ends a node that is not run by this library. Unless
     /// the client is that of a directory, such a column gets the type `BOOLEAN_ANY`, `TIMESTAMP_ANY` and so on, with a
@@ -64,7 +70,8 @@ impl ClusterClient {
             progress: &mut progress,
         };
         let pool = Pool::with_config(config)?;
-        let deadline = self.call().deadline;
+        let client = self.for_many_calls();
+        let deadline = client.call().deadline;
         let acquire = || {
             let bounded = pool.within(deadline);
             match &self.cancel {
@@ -72,6 +79,23 @@ impl ClusterClient {
                 None => bounded.acquire(),
             }
         };
+        let pages = Pages::of(&source, &copy.objects)?;
+        if let Some(pages) = &pages
+            && pages.are_plain()?
+        {
+            let version = staging::version_if_empty(&mut acquire()?, name);
+            let version = version.map_err(|error| error.with_outcome(Outcome::Rejected))?;
+            if copy.run_by_pages(
+                Load {
+                    client: &client,
+                    name,
+                    version,
+                },
+                pages,
+            )? {
+                return Ok(copy.total);
+            }
+        }
         if source.setting("page_count")? * source.setting("page_size")? > SMALL {
             let mut staging = Staging::new(&acquire, name);
             let copied = copy.run_in_steps(&mut staging);
@@ -135,6 +159,19 @@ struct Copy<'a> {
 }
 
 impl Copy<'_> {
+    /// Returns false if the leader takes no pages.
+    fn run_by_pages(&mut self, load: Load<'_>, pages: &Pages) -> Result<bool> {
+        let rows = |done: u32| {
+            (u128::from(self.total) * u128::from(done) / u128::from(pages.count)) as u64
+        };
+        let progress = |done| (self.progress)(rows(done), self.total);
+        let is_loaded = load.run(pages.count, |number| pages.read(number), progress)?;
+        if is_loaded {
+            (self.progress)(self.total, self.total);
+        }
+        Ok(is_loaded)
+    }
+
     fn run_at_once(&mut self, target: &mut Transaction<'_>) -> Result<()> {
         self.create_tables(target)?;
         for table in self.tables_with_rows() {

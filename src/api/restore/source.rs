@@ -16,7 +16,7 @@ const BATCH: usize = 256;
 const OVERHEAD: usize = 8;
 
 pub(super) struct Source {
-    database: Sqlite,
+    pub(super) database: Sqlite,
     path: PathBuf,
 }
 
@@ -58,11 +58,18 @@ impl Source {
     /// Returns the number of rows in all tables that are not virtual.
     pub(super) fn count(&self) -> Result<u64> {
         let mut rows = 0;
-        // The statistics of ANALYZE are not copied.
+        // The statistics of ANALYZE are no data.
         let is_copied =
             |one: &&Object| one.is_plain_table() && !one.name.starts_with("sqlite_stat");
         for table in self.objects()?.iter().filter(is_copied) {
-            let sql = format!("SELECT count(*) FROM {}", quoted(&table.name));
+            let mut sql = format!("SELECT count(*) FROM {} NOT INDEXED", quoted(&table.name));
+            // The key of a table WITHOUT ROWID may have a collation of the application. Each of its cells is a row.
+            if self.database.prepare(&sql).is_err() {
+                sql = format!(
+                    "SELECT sum(ncell) FROM dbstat WHERE name = {}",
+                    text(&table.name)
+                );
+            }
             let count = self.select(&sql, |row| row.get::<_, i64>(0))?;
             rows += count.first().map_or(0, |count| count.unsigned_abs());
         }
@@ -141,9 +148,11 @@ impl Source {
                 _ => continue,
             };
             let (name, table) = (quoted(&column), quoted(table));
-            let sql =
-                format!("SELECT 1 FROM {table} WHERE typeof({name}) NOT IN ({expected}) LIMIT 1");
-            if !self.select(&sql, |_| Ok(()))?.is_empty() {
+            let sql = format!(
+                "SELECT 1 FROM {table} NOT INDEXED WHERE typeof({name}) NOT IN ({expected}) LIMIT 1"
+            );
+            // What needs a function or a collation of the application cannot be read by such a node either.
+            if self.database.prepare(&sql).is_ok() && !self.select(&sql, |_| Ok(()))?.is_empty() {
                 odd.push((column, declared));
             }
         }
@@ -202,7 +211,13 @@ impl Object {
     pub(super) fn retype(&mut self, column: &str, old: &str, new: &str) -> Result<()> {
         let has_new_type = |sql: &String| {
             let trial = Sqlite::open_in_memory().and_then(|trial| {
-                trial.execute_batch(sql)?;
+                // Unlike CREATE TABLE, this needs no function or collation of the application.
+                trial.execute_batch("CREATE TABLE t (a); PRAGMA writable_schema = ON")?;
+                trial.execute(
+                    "UPDATE sqlite_master SET name = ?1, tbl_name = ?1, sql = ?2",
+                    (&self.name, sql),
+                )?;
+                trial.execute_batch("PRAGMA writable_schema = RESET")?;
                 declared_types(&trial, &self.name)
             });
             trial.is_ok_and(|types| types.contains(&(column.to_owned(), new.to_owned())))

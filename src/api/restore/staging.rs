@@ -185,12 +185,27 @@ pub(super) fn is_empty(target: &mut Transaction<'_>) -> Result<bool> {
     Ok(objects == 0)
 }
 
-/// Fails unless the database [is empty](is_empty), and removes what is left in it.
-pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> {
+fn check_empty(target: &mut Transaction<'_>, database: &str) -> Result<()> {
     if !is_empty(target)? {
         let text = format!("the database {database} is not empty: restore into a new one");
         return Err(Error::new(ErrorKind::Misuse, text));
     }
+    Ok(())
+}
+
+/// Fails unless the database [is empty](is_empty), and returns its schema version.
+pub(super) fn version_if_empty(connection: &mut Connection, database: &str) -> Result<u32> {
+    let mut target = begin(connection)?;
+    check_empty(&mut target, database)?;
+    let (version,): (i32,) =
+        target.query_row("SELECT schema_version FROM pragma_schema_version", ())?;
+    target.rollback()?;
+    Ok(version.cast_unsigned())
+}
+
+/// Fails unless the database [is empty](is_empty), and removes what is left in it.
+pub(super) fn clear(target: &mut Transaction<'_>, database: &str) -> Result<()> {
+    check_empty(target, database)?;
     target.exec(format!("DROP TABLE IF EXISTS {RECEIPTS}"), ())?;
     drop_staged(target)
 }

@@ -101,6 +101,32 @@ pub(super) fn lag(leader: &mut Link, node: &mut Link, settle: Duration) -> Resul
     }))
 }
 
+pub(super) fn surplus(
+    leader: &mut Link,
+    node: &mut Link,
+    settle: Duration,
+) -> Result<Option<String>> {
+    let (Some(_), Some(own)) = (engine::state(leader)?, engine::state(node)?) else {
+        return Ok(None);
+    };
+    // A table needs a second page.
+    let has_tables = |link: &mut Link, name: &str| engine::pin(link, name).map(|pin| pin.pages > 1);
+    for name in own.names {
+        if has_tables(leader, &name)? || !has_tables(node, &name)? {
+            continue;
+        }
+        // It may just have been deleted, and even made again.
+        let index = engine::state(leader)?.map_or(0, |state| state.applied);
+        if wait_for(node, index, settle)? == Arrival::Applied
+            && has_tables(node, &name)?
+            && !has_tables(leader, &name)?
+        {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
 /// Compares the database `name`, which has about `size` bytes.
 pub(super) fn copies(
     leader: &mut Link,

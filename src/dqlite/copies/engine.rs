@@ -16,10 +16,10 @@ use crate::error::{ErrorKind, Result};
 /// The number of pages of one request.
 const STEP: u32 = 512;
 
-pub(super) struct State {
-    pub(super) applied: u64,
-    pub(super) stored: u64,
-    pub(super) term: u64,
+pub(crate) struct State {
+    pub(crate) applied: u64,
+    pub(crate) stored: u64,
+    pub(crate) term: u64,
     pub(super) names: Vec<String>,
 }
 

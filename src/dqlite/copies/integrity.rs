@@ -65,7 +65,10 @@ pub(crate) fn check_integrity(database: &Connection, path: &Path) -> Result<Opti
         let quoted = format!("\"{}\"", table.replace('"', "\"\""));
         if run(&format!("integrity_check({quoted})"))?.is_some() {
             let count = format!("SELECT count(*) FROM {quoted} NOT INDEXED");
-            database.query_row(&count, (), |_| Ok(())).map_err(failed)?;
+            // Without the collation of its key, a table WITHOUT ROWID cannot be opened.
+            if let Ok(mut count) = database.prepare(&count) {
+                count.query_row((), |_| Ok(())).map_err(failed)?;
+            }
             unchecked.push(table);
         }
     }

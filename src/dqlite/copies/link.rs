@@ -145,7 +145,7 @@ pub(super) fn text(name: Vec<u8>) -> Result<String> {
 }
 
 /// Returns the only value of a query, which is a text or a blob.
-fn select(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<Vec<u8>> {
+pub(super) fn select(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<Vec<u8>> {
     let (db, params) = (0, &[]);
     channel.request(&Request::QuerySql { db, sql, params }, call)?;
     let mut value = None;

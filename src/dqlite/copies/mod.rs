@@ -7,6 +7,7 @@
 //! | `integrity` | SQLite's check of such a file |
 //! | `link` | a connection to a node, and what every node answers |
 //! | `engine` | what only this project's libdqlite answers |
+//! | `load` | the pages of a file as those of a database |
 //! | `compare` | whether two nodes have the same copy |
 
 mod compare;
@@ -15,6 +16,8 @@ pub(crate) mod image;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod integrity;
 mod link;
+#[cfg(feature = "sqlite-store")]
+pub(crate) mod load;
 pub(crate) mod pages;
 
 use std::path::Path;
@@ -94,6 +97,19 @@ impl Copies {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Returns the progress of the node at `address`, if it runs this project's libdqlite.
+    pub(crate) fn state(&self, address: &str) -> Result<Option<engine::State>> {
+        engine::state(&mut Link::to(&self.client, address, self.patience)?)
+    }
+
+    /// Returns a database that has tables on the node at `address`, and none on the leader. Finds none unless both run this
+    /// project's libdqlite, and the node catches up within `settle`.
+    pub fn surplus(&self, address: &str, settle: Duration) -> Result<Option<String>> {
+        let (mut leader, _) = self.open(self.client.own_database())?;
+        let mut node = Link::to(&self.client, address, self.patience)?;
+        compare::surplus(&mut leader, &mut node, settle)
     }
 
     /// Returns how far the node at `address` is behind the leader, after it had `settle` to catch up, and longer while it

@@ -29,6 +29,7 @@ from_header! {
     COPY_PIN: u64,
     COPY_PAGES: u64,
     COPY_DIGESTS: u64,
+    COPY_LOAD: u64,
     DIGEST_WRITTEN: u64,
     NO_ENTRY: u64,
     HAS_NO_LOG: u64,

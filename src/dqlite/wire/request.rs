@@ -1,7 +1,7 @@
 //! Requests, as a client sends them (dqlite, `src/request.h`).
 
 use crate::dqlite::wire::error::{Message, Place, WireError};
-use crate::dqlite::wire::extensions::REQUEST_COPY;
+use crate::dqlite::wire::extensions::{COPY_LOAD, REQUEST_COPY};
 use crate::dqlite::wire::frame::frame;
 use crate::dqlite::wire::tuple::{encode_params, params_schema};
 use crate::dqlite::wire::{
@@ -78,6 +78,9 @@ pub(crate) enum Request<'a> {
         count: u64,
         name: &'a str,
     },
+    /// Gives this project's libdqlite `count` pages to commit, each behind its number.
+    #[cfg_attr(not(feature = "sqlite-store"), allow(dead_code))]
+    Load { count: u64, pages: &'a [u8] },
 }
 
 /// Returns the name of a request's type tag for error messages.
@@ -128,7 +131,7 @@ impl Request<'_> {
             Request::Transfer { .. } => REQUEST_TRANSFER,
             Request::Describe { .. } => REQUEST_DESCRIBE,
             Request::Weight { .. } => REQUEST_WEIGHT,
-            Request::Copy { .. } => REQUEST_COPY,
+            Request::Copy { .. } | Request::Load { .. } => REQUEST_COPY,
         }
     }
 
@@ -194,6 +197,13 @@ impl Request<'_> {
                 Request::Dump { name } => writer.text(Place::Field("name"), name)?,
                 Request::Cluster { format } | Request::Describe { format } => writer.u64(format),
                 Request::Weight { weight } => writer.u64(weight),
+                Request::Load { count, pages } => {
+                    [COPY_LOAD, 0, count]
+                        .into_iter()
+                        .for_each(|word| writer.u64(word));
+                    writer.raw(pages);
+                    writer.u64(0);
+                }
                 Request::Copy {
                     action,
                     first,

@@ -4,7 +4,8 @@ mod copies;
 mod members;
 mod nodes;
 
-use std::time::Duration;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::store::NodeRole;
@@ -70,6 +71,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
                 options,
                 report,
             );
+            report_roles(&client, &leader.address, time_limit, report);
             if options.write {
                 report_write(config, &leader.address, report);
             }
@@ -89,6 +91,44 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
         }
         Some(_) => {}
         None => report_open_ports(&answering, report),
+    }
+}
+
+/// Reports a node whose role changes back and forth. Roles are watched for as long as they change, up to the time limit.
+fn report_roles(client: &ClusterClient, leader: &str, time_limit: Duration, report: &mut Report) {
+    /// A node that joins or hands over has fewer.
+    const CHANGES: u32 = 4;
+    const FIRST_WATCH: Duration = Duration::from_millis(200);
+    const PAUSE: Duration = Duration::from_millis(5);
+    let (client, began) = (client.only(leader), Instant::now());
+    let (mut seen, mut watch) = (HashMap::new(), FIRST_WATCH);
+    while began.elapsed() < watch {
+        let nodes = match client.within(time_limit).view(leader) {
+            Ok(view) => view.nodes,
+            Err(error) => {
+                return report.skipped(
+                    "roles",
+                    format!("they are not watched: {}", error.message()),
+                );
+            }
+        };
+        for node in nodes {
+            let (role, changes) = seen.entry(node.id).or_insert((node.role, 0));
+            if *role != node.role {
+                (*role, *changes, watch) = (node.role, *changes + 1, time_limit);
+            }
+            if *changes == CHANGES {
+                let advice = "give all nodes the same version and the same numbers of voters and stand-bys, and stop other \
+                              programs that assign roles";
+                return report.problem(
+                    "unstable-roles",
+                    &node.address,
+                    "its role keeps changing",
+                    advice,
+                );
+            }
+        }
+        std::thread::sleep(PAUSE);
     }
 }
 

@@ -48,7 +48,11 @@ pub(super) fn check(
             if !keeps_up(&copies, node, settle, report)? {
                 return Ok(());
             }
-            if options.no_compare {
+            if let Some(name) = copies.surplus(node, settle)? {
+                let text = format!("it has the database {name}, which the leader has not");
+                let advice = "stop it, save what it has with quorate backup DIR, and let it join from an empty directory";
+                report.problem("behind", node, text, advice);
+            } else if options.no_compare {
                 report.skipped(node, "its copies are not compared, because of --no-compare");
             } else if !names.is_empty() {
                 compare(&copies, &names, node, settle, report)?;

@@ -1,0 +1,101 @@
+//! The pages of the SQLite file of a restore.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use rusqlite::Connection as Sqlite;
+use rusqlite::backup::{Backup, StepResult};
+
+use crate::api::restore::source::{Object, Source};
+use crate::dqlite::copies::integrity::broken;
+use crate::dqlite::copies::load::{PAGE_SIZE, Page};
+use crate::error::{Error, ErrorKind, Result};
+
+/// It must be kept for as long as its source is read: closing a file drops the locks that SQLite has on it.
+pub(super) struct Pages {
+    file: File,
+    path: PathBuf,
+    pub(super) count: u32,
+}
+
+impl Pages {
+    /// Returns the pages of the source with `objects` as its schema, if they have dqlite's size.
+    pub(super) fn of(source: &Source, objects: &[Object]) -> Result<Option<Pages>> {
+        let Some(path) = source.database.path().filter(|path| !path.is_empty()) else {
+            return Ok(None);
+        };
+        if objects.is_empty() || source.setting("page_size")? != PAGE_SIZE as i64 {
+            return Ok(None);
+        }
+        let stored = source.objects()?;
+        let changed = objects
+            .iter()
+            .zip(&stored)
+            .filter(|(new, old)| new.sql != old.sql);
+        let changed: Vec<_> = changed.map(|(new, _)| new).collect();
+        // A transaction that has begun without a write-ahead log keeps checkpoints from changing the file.
+        let has_log = match fs::metadata(format!("{path}-wal")) {
+            Ok(log) => log.len() > 0,
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        };
+        if has_log || !changed.is_empty() {
+            return Pages::of_copy(source, &changed).map(Some);
+        }
+        let (path, count) = (PathBuf::from(path), source.setting("page_count")? as u32);
+        let file = File::open(&path).map_err(|error| failed(&path, error))?;
+        Ok(Some(Pages { file, path, count }))
+    }
+
+    fn of_copy(source: &Source, changed: &[&Object]) -> Result<Pages> {
+        let path = std::env::temp_dir().join(format!("quorate-restore-{:016x}", fastrand::u64(..)));
+        let mut options = File::options();
+        options.read(true).write(true).create_new(true).mode(0o600);
+        let file = options.open(&path).map_err(|error| failed(&path, error))?;
+        let write = || {
+            let mut copy = Sqlite::open(&path)?;
+            copy.execute_batch("PRAGMA synchronous = OFF")?;
+            if Backup::new(&source.database, &mut copy)?.step(-1)? != StepResult::Done {
+                return Err(rusqlite::Error::SqliteFailure(
+                    rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_BUSY),
+                    None,
+                ));
+            }
+            copy.execute_batch("SELECT 1 FROM sqlite_master; PRAGMA journal_mode = DELETE; PRAGMA writable_schema = ON")?;
+            for table in changed {
+                let sql = "UPDATE sqlite_master SET sql = ? WHERE type = 'table' AND name = ?";
+                copy.execute(sql, (&table.sql, &table.name))?;
+            }
+            copy.query_row("PRAGMA page_count", (), |row| row.get(0))
+        };
+        let count = write().map_err(|error| {
+            broken(&path, error).context("cannot make a temporary copy; TMPDIR chooses its place")
+        });
+        fs::remove_file(&path).map_err(|error| failed(&path, error))?;
+        Ok(Pages {
+            file,
+            path,
+            count: count?,
+        })
+    }
+
+    /// Reports whether the pages have no reserved bytes and their text is UTF-8, as in a new database.
+    pub(super) fn are_plain(&self) -> Result<bool> {
+        let header = self.read(1)?;
+        Ok(header[20] == 0 && header[56..60] == [0, 0, 0, 1])
+    }
+
+    pub(super) fn read(&self, number: u32) -> Result<Page> {
+        let mut page = [0; PAGE_SIZE];
+        let read = self
+            .file
+            .read_exact_at(&mut page, u64::from(number - 1) * PAGE_SIZE as u64);
+        read.map(|()| page)
+            .map_err(|error| failed(&self.path, error))
+    }
+}
+
+fn failed(path: &Path, error: io::Error) -> Error {
+    Error::new(ErrorKind::Store, format!("{}: {error}", path.display())).with_source(error)
+}
