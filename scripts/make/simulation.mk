@@ -9,7 +9,13 @@ RUNS ?= 50000
 # The parts of a run that are left in, as a failing one names them; all unless set.
 KEEP ?=
 
-.PHONY: simulation
+.PHONY: simulation simulation-raft
+
+# The raft of the engine: tests/raft/README.md.
+simulation-raft: SEEDS ?= 10000
+simulation-raft: engine
+	@scripts/install-deps.sh simulation
+	RAFT_SEED='$(SEED)' RAFT_SEEDS='$(SEEDS)' cargo test --all-features --lib consensus::simulation
 
 # Many runs are worth the time that it takes to optimise the library, and one is not.
 simulation:

@@ -1,13 +1,19 @@
 //! A cluster starts again, elects a leader and takes new nodes, whatever its databases contain and in whichever order it stops.
 
+use std::collections::HashSet;
 use std::fs;
-use std::process::Command;
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate::Pool;
 use quorate::dqlite::ClusterClient;
+use quorate::dqlite::copies::{Comparison, Copies};
+use quorate::dqlite::store::NodeRole;
+use quorate::{Outcome, Pool};
 use quorate_testing::not_run;
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
+use crate::common::apps::Apps;
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::proxy::{Direction, Proxy};
 use crate::common::raw::{Cell, Raw, STANDBY, VOTER};
@@ -15,7 +21,7 @@ use crate::common::{loopback, size, wait_for};
 
 const OFTEN: [&str; 4] = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
 
-fn start(count: usize, options: &[&str]) -> Option<Cluster> {
+pub(crate) fn start(count: usize, options: &[&str]) -> Option<Cluster> {
     let cluster = Cluster::start_with(count, options);
     if !cluster.has_own_engine() {
         not_run("it needs the engine");
@@ -32,7 +38,7 @@ fn open(cluster: &Cluster, database: &str) -> Pool {
     .unwrap()
 }
 
-fn on_leader(cluster: &Cluster, database: &str) -> Raw {
+pub(crate) fn on_leader(cluster: &Cluster, database: &str) -> Raw {
     wait_for("a database on the leader", DEADLINE, || {
         Raw::open(cluster.address(cluster.leader_now()?), database).ok()
     })
@@ -47,7 +53,7 @@ fn age(cluster: &Cluster) {
     }
 }
 
-fn make_leader(cluster: &Cluster, index: usize) {
+pub(crate) fn make_leader(cluster: &Cluster, index: usize) {
     let url = format!("dqlite://{}/any", cluster.addresses().join(","));
     let client = ClusterClient::open(&url).unwrap();
     wait_for("the transfer", DEADLINE, || {
@@ -65,7 +71,7 @@ fn make_leader(cluster: &Cluster, index: usize) {
 }
 
 /// Each has a table `t` with the one value 7, and is no good to `PRAGMA quick_check`.
-const CONTENTS: [(&str, &str); 5] = [
+pub(crate) const CONTENTS: [(&str, &str); 5] = [
     ("check", "CREATE TABLE t (a CHECK (a < 0)); PRAGMA ignore_check_constraints = ON; INSERT INTO t VALUES (7)"),
     ("fts4", "CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts4 (a, content=t); INSERT INTO t VALUES (7)"),
     (
@@ -136,8 +142,6 @@ fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
         .exec("CREATE TABLE u (a)")
         .unwrap();
     age(&cluster);
-    // A node that is taking a snapshot of its own drops the leader's, which is sent again only after 30 s.
-    cluster.set_options(&["--snapshot-threshold", "999", "--snapshot-trailing", "999"]);
     cluster.restart(away);
     make_leader(&cluster, away);
     for (name, tables) in [("gone", ""), ("kept", "t"), ("again", "u")] {
@@ -252,6 +256,195 @@ fn a_node_joins_a_large_cluster() {
     assert_eq!(
         pool.query_row::<i64>("SELECT count(*) FROM t", ()).unwrap(),
         rows
+    );
+}
+
+#[test]
+fn a_snapshot_is_in_the_memory_of_neither_node_twice() {
+    const DATA: u64 = 120_000_000;
+    let options = [
+        "--network-latency",
+        "500",
+        "--snapshot-threshold",
+        "8",
+        "--snapshot-trailing",
+        "8",
+    ];
+    let Some(mut cluster) = start(1, &options) else {
+        return;
+    };
+    let pool = open(&cluster, "test");
+    pool.exec("CREATE TABLE t (a)", ()).unwrap();
+    for _ in 0..12 {
+        pool.exec(
+            "INSERT INTO t VALUES (zeroblob(?))",
+            [(DATA / 12).cast_signed()],
+        )
+        .unwrap();
+    }
+    let client =
+        ClusterClient::open(&format!("dqlite://{}/any?timeout=60s", cluster.address(0))).unwrap();
+    let copies = Copies::new(client.clone(), DEADLINE);
+    let snapshots = |directory| {
+        let names = fs::read_dir(directory)
+            .unwrap()
+            .map(|file| file.unwrap().file_name().into_string().unwrap());
+        names
+            .filter(|name| name.ends_with(".meta"))
+            .collect::<Vec<_>>()
+    };
+    // First the follower is new, and then it has the pages of before.
+    for is_new in [true, false] {
+        // Once a fourth snapshot has begun, no entry of before is left.
+        let mut seen: HashSet<_> = snapshots(cluster.data_directory(0)).into_iter().collect();
+        let goal = seen.len() + 4;
+        while seen.len() < goal {
+            pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
+            seen.extend(snapshots(cluster.data_directory(0)));
+        }
+        cluster.kill(0);
+        cluster.restart(0);
+        if is_new {
+            cluster.add();
+            client.add(2, cluster.address(1)).unwrap();
+            client.assign(2, NodeRole::StandBy).unwrap();
+        } else {
+            cluster.restart(1);
+        }
+        let compared = copies
+            .compare("test", cluster.address(1), DEADLINE)
+            .unwrap();
+        assert_eq!(compared, Comparison::Equal { written: 0 });
+        for index in 0..2 {
+            let status =
+                fs::read_to_string(format!("/proc/{}/status", cluster.pid(index))).unwrap();
+            let peak = status
+                .split("VmHWM:")
+                .nth(1)
+                .unwrap()
+                .split_whitespace()
+                .next();
+            let peak = peak.unwrap().parse::<u64>().unwrap() * 1024;
+            assert!(
+                (DATA..DATA * 19 / 10).contains(&peak),
+                "node {index}: {peak}"
+            );
+        }
+        cluster.kill(1);
+    }
+}
+
+#[test]
+fn a_node_that_is_ready_has_the_data() {
+    if start(1, &[]).is_none() {
+        return;
+    }
+    let mut apps = Apps::new(&[]);
+    apps.add();
+    let pool = Pool::with_config(apps.config()).unwrap();
+    pool.exec("CREATE TABLE t AS SELECT 7", ()).unwrap();
+    apps.add();
+    assert_eq!(apps.rows_of(1), Some(1));
+    apps.end(1, Signal::KILL);
+    pool.exec("INSERT INTO t VALUES (8)", ()).unwrap();
+    apps.start(1);
+    assert_eq!(apps.rows_of(1), Some(2));
+}
+
+#[test]
+fn the_last_voter_keeps_its_vote() {
+    let Some(cluster) = start(1, &[]) else { return };
+    let client = ClusterClient::open(&format!("dqlite://{}/any", cluster.address(0))).unwrap();
+    assert_eq!(
+        client.assign(1, NodeRole::Spare).unwrap_err().outcome(),
+        Outcome::Rejected
+    );
+    assert_eq!(client.remove(1).unwrap_err().outcome(), Outcome::Rejected);
+    open(&cluster, "test")
+        .exec("CREATE TABLE t (a)", ())
+        .unwrap();
+}
+
+#[test]
+fn check_finds_roles_that_keep_changing() {
+    let Some(mut cluster) = start(1, &[]) else {
+        return;
+    };
+    cluster.add();
+    let url = format!("dqlite://{}/any", cluster.address(0));
+    let client = ClusterClient::open(&url).unwrap();
+    client.add(2, cluster.address(1)).unwrap();
+    wait_for("the finding", DEADLINE, || {
+        let mut check = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut check = check
+            .args(["check", "--json", &url])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        while check.try_wait().unwrap().is_none() {
+            client.assign(2, NodeRole::StandBy).unwrap();
+            client.assign(2, NodeRole::Spare).unwrap();
+        }
+        let report = String::from_utf8(check.wait_with_output().unwrap().stdout).unwrap();
+        report.contains("unstable-roles").then_some(())
+    });
+}
+
+#[test]
+fn a_node_without_descriptors_keeps_its_log_whole() {
+    let Some(mut cluster) = start(1, &[]) else {
+        return;
+    };
+    let pid = Pid::from_raw(cluster.pid(0).cast_signed());
+    let limit = |count| {
+        prlimit(
+            pid,
+            Resource::Nofile,
+            Rlimit {
+                current: Some(count),
+                maximum: Some(count),
+            },
+        )
+        .unwrap()
+    };
+    let mut writer = on_leader(&cluster, "test");
+    writer.set_timeout(DEADLINE);
+    writer.exec("CREATE TABLE t (a)").unwrap();
+    // These fill several segments.
+    let mut write = || {
+        (0..30)
+            .take_while(|_| {
+                writer
+                    .exec("INSERT INTO t VALUES (zeroblob(1000000))")
+                    .is_ok()
+            })
+            .count()
+    };
+    limit(100);
+    let crowd: Vec<_> = (0..100)
+        .map(|_| TcpStream::connect(cluster.address(0)).unwrap())
+        .collect();
+    assert_eq!(write(), 30, "{}", cluster.log(0));
+    drop(crowd);
+    // As if the program around the node had taken them all.
+    limit(3);
+    let written = 30 + write() as i64;
+    wait_for("the node stops", DEADLINE, || {
+        cluster.has_lost_a_node().then_some(())
+    });
+    assert!(
+        cluster.log(0).contains("raise its limit of open files"),
+        "{}",
+        cluster.log(0)
+    );
+    cluster.kill(0);
+    cluster.restart(0);
+    let stored: i64 = open(&cluster, "test")
+        .query_row("SELECT count(*) FROM t", ())
+        .unwrap();
+    assert!(
+        (written..=written + 1).contains(&stored),
+        "{written} {stored}"
     );
 }
 

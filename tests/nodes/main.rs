@@ -5,6 +5,7 @@ mod clients;
 mod damage;
 mod engine;
 mod foreign_files;
+mod going_back;
 mod history;
 mod home;
 mod host;
@@ -20,6 +21,7 @@ mod other_systems;
 mod patches;
 #[cfg(target_os = "linux")]
 mod repairs;
+mod restore;
 mod stores;
 #[cfg(target_os = "linux")]
 mod surface;

@@ -11,7 +11,7 @@ use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
 use quorate::dqlite::node::{Node, NodeBuilder, library_version, sqlite_version};
 use quorate::dqlite::store::NodeRole;
-use quorate::{Config, Deadline, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
+use quorate::{Config, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
 use rustix::process::getppid;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -171,7 +171,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         Work::App(builder) => {
             let app = Arc::new(builder.log(log).start()?);
             let joining = Arc::clone(&app);
-            join(Box::new(move || joining.ready(Deadline::NONE)));
+            join(Box::new(move || joining.caught_up()));
             wait(&events, app.id(), app.address(), || app.failure())?;
             if let Err(error) = app.handover(HANDOVER_TIMEOUT) {
                 tell(&format!(

@@ -13,7 +13,7 @@ use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
 use crate::embedded::app::{App, first};
 use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::{
-    Directory, Node, NodeBuilder, OptionValue, dial_local, interface_address, start_within,
+    Directory, Node, NodeBuilder, OptionValue, Peers, dial_local, interface_address, start_within,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -307,9 +307,14 @@ impl AppBuilder {
         let mut node = self.node.of(identity.id, &identity.address);
         node.is_shared = true;
         node.logger = self.client.logger.clone();
+        let mut client = self.client;
+        client.set_tls(tls);
+        node.peers = Some(Box::new(Peers {
+            client: client.clone(),
+            joined: self.cluster.clone(),
+        }));
         let node = node.moved(identity.has_moved).start_in(directory)?;
 
-        let mut client = self.client;
         if identity.stays_alone {
             client.logger.warn(format_args!(
                 "the node in {} does not join {}: it has a cluster of its own, as after a recovery. If those nodes have \
@@ -318,7 +323,6 @@ impl AppBuilder {
                 self.cluster.join(",")
             ));
         }
-        client.set_tls(tls);
         client.set_store(YamlNodeStore::open(store_path(&path))?);
         if node.local_address() != node.address() {
             let local = node.local_address().to_owned();

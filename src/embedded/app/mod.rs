@@ -26,10 +26,11 @@
 //! processes of the machine reach the node with `dqlite:///directory/database`.
 
 mod builder;
+mod catch_up;
 pub(crate) mod files;
 mod first;
 mod keeper;
-mod roles;
+pub(crate) mod roles;
 
 use std::fmt;
 use std::os::fd::OwnedFd;
@@ -120,6 +121,13 @@ impl App {
         };
         let ready = self.keeper.wait_ready(&call);
         self.failure().map_or(ready, Err)
+    }
+
+    /// Waits until the node is ready and, unless it is a spare, has the data of its cluster. For the CLI alone.
+    #[doc(hidden)]
+    pub fn caught_up(&self) -> Result<()> {
+        self.ready(Deadline::NONE)?;
+        catch_up::wait(&self.cluster()?, &self.keeper.task, || self.check_open())
     }
 
     /// Returns the reason if the node has stopped by itself; see [`Node::failure`].

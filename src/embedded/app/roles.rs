@@ -12,7 +12,7 @@ const LEAST_NODES: usize = 3;
 
 /// Reports whether a node should become a stand-by although the cluster is too small for roles. Without one, only the
 /// single voter has the data.
-pub(super) fn wants_copy(id: u64, nodes: &[NodeInfo]) -> bool {
+pub(crate) fn wants_copy(id: u64, nodes: &[NodeInfo]) -> bool {
     let is_own = |node: &NodeInfo| node.id == id && node.role == NodeRole::Spare;
     nodes.len() < LEAST_NODES
         && nodes.iter().any(is_own)
@@ -21,10 +21,10 @@ pub(super) fn wants_copy(id: u64, nodes: &[NodeInfo]) -> bool {
 
 /// A node of the cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Member {
-    pub(super) info: NodeInfo,
+pub(crate) struct Member {
+    pub(crate) info: NodeInfo,
     /// The metadata that the node reports, or `None` if it does not answer.
-    pub(super) metadata: Option<NodeMetadata>,
+    pub(crate) metadata: Option<NodeMetadata>,
 }
 
 impl Member {
@@ -43,10 +43,10 @@ impl Member {
 
 /// A role that one of several nodes should get: the first one that accepts it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct RoleChange {
-    pub(super) role: NodeRole,
+pub(crate) struct RoleChange {
+    pub(crate) role: NodeRole,
     /// The candidates in order of preference, at least one.
-    pub(super) candidates: Vec<NodeInfo>,
+    pub(crate) candidates: Vec<NodeInfo>,
 }
 
 impl RoleChange {
@@ -61,15 +61,15 @@ impl RoleChange {
 
 /// A cluster, and the number of voters and stand-bys that it should have.
 #[derive(Debug, Clone)]
-pub(super) struct Roles {
-    pub(super) voters: usize,
-    pub(super) standbys: usize,
-    pub(super) members: Vec<Member>,
+pub(crate) struct Roles {
+    pub(crate) voters: usize,
+    pub(crate) standbys: usize,
+    pub(crate) members: Vec<Member>,
 }
 
 impl Roles {
     /// Returns the role that a node should take after its start.
-    pub(super) fn on_start(&self, id: u64) -> Option<NodeRole> {
+    pub(crate) fn on_start(&self, id: u64) -> Option<NodeRole> {
         let own = self.members.iter().find(|member| member.info.id == id)?;
         if self.members.len() < LEAST_NODES || own.info.role != NodeRole::Spare {
             return None;
@@ -84,7 +84,7 @@ impl Roles {
     }
 
     /// Returns the nodes that should take the role of a node that is about to stop.
-    pub(super) fn on_handover(&self, id: u64) -> Option<RoleChange> {
+    pub(crate) fn on_handover(&self, id: u64) -> Option<RoleChange> {
         let own = self.members.iter().find(|member| member.info.id == id)?;
         let role = own.info.role;
         let mut candidates = match role {
@@ -99,7 +99,7 @@ impl Roles {
     }
 
     /// Returns the next change that the leader should make, or `None` if all roles are as they should be.
-    pub(super) fn adjustment(&self, leader: u64) -> Option<RoleChange> {
+    pub(crate) fn adjustment(&self, leader: u64) -> Option<RoleChange> {
         let not_leader = |members: Vec<_>| -> Vec<&Member> {
             let others = members.into_iter();
             others
@@ -149,7 +149,7 @@ impl Roles {
     }
 
     /// Returns the nodes that have a role and answer.
-    pub(super) fn online(&self, role: NodeRole) -> Vec<&Member> {
+    pub(crate) fn online(&self, role: NodeRole) -> Vec<&Member> {
         let members = self.members.iter();
         members
             .filter(|member| member.info.role == role && member.is_online())

@@ -9,6 +9,7 @@ use std::{fmt, io};
 
 use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
+use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::engine::library::{Library, Optional, Setter};
 use crate::embedded::node::engine::raw::RawNode;
@@ -46,6 +47,8 @@ pub struct NodeBuilder {
     pub(crate) has_socket_file: bool,
     /// Where the node's warnings go while it runs.
     pub(crate) logger: Logger,
+    /// Set by an app.
+    pub(crate) peers: Option<Box<Peers>>,
     /// Whether values are sent as they are stored where other dqlite nodes change them, such as NULL in a BOOLEAN.
     pub(crate) has_exact_values: bool,
     library: Option<PathBuf>,
@@ -79,6 +82,7 @@ impl NodeBuilder {
             is_shared: false,
             has_socket_file: true,
             logger: Logger::default(),
+            peers: None,
             has_exact_values: false,
             library: None,
             failure_domain: None,

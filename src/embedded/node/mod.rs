@@ -83,6 +83,7 @@ pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspe
 pub use crate::embedded::node::storage::survey::Damage;
 pub use crate::embedded::node::storage::terms::History;
 
+pub(crate) use crate::embedded::node::consensus::outdated::Peers;
 pub(crate) use crate::embedded::node::directory::files::{
     has_log, is_empty_file, is_socket, is_sqlite_file, refuse,
 };

@@ -20,6 +20,7 @@ use crate::dqlite::probe::Prober;
 use crate::dqlite::voters::{Contact, Voters};
 use crate::dqlite::wire::request::Request;
 use crate::embedded::node::consensus::isolation::{self, LIMIT};
+use crate::embedded::node::consensus::suspicion::{Leader, PAUSE, Suspicion};
 use crate::embedded::node::lifecycle::periodic::Periodic;
 use crate::embedded::node::patches::Clock;
 use crate::error::{Error, ErrorKind, Result};
@@ -32,10 +33,6 @@ use crate::net::tls::TlsConfig;
 /// The file that marks a directory whose node does this by default, and its content.
 pub(crate) const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: true\n");
 
-/// The pause between two questions to the leader.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The silence after which the lease of a leader has ended, with a margin for clocks that differ in their rate.
-const LEASE_ENDED: Duration = Duration::from_millis(350);
 /// The age at which a [`Witness`] is replaced. At twice this age the kernel sends a keepalive probe on it.
 const WITNESS_AGE: Duration = Duration::from_secs(30);
 /// A leader is judged only after it has answered within this time. A distant one may need more than [`LIMIT`].
@@ -44,8 +41,6 @@ const NEAR: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Range<u32> = 60..140;
 /// libdqlite's election timeout, and the interval at which raft looks at its timers, without a network latency.
 const DEFAULT_TIMES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_millis(500));
-/// The most elections that are started for one lost leader. A cluster without a majority returns to raft's pace.
-const ATTEMPTS: u32 = 6;
 
 /// Reports whether [`mark`] was called for the directory.
 pub(crate) fn is_marked(directory: &Path) -> bool {
@@ -84,17 +79,6 @@ pub(crate) fn watch(node: Follower, tls: &TlsConfig) -> Result<Periodic> {
     })
 }
 
-/// What a follower knows of its leader.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Leader {
-    /// It answers, is busy, or may still answer clients that this node cannot see.
-    MayServe,
-    /// It says that it does not lead, or its process has ended.
-    Ended,
-    /// It has accepted no connection since then, and stops serving by itself after its lease.
-    Unreachable(Instant),
-}
-
 /// A connection to the leader on which nothing is sent. The end of its process closes it; a firewall only answers packets.
 struct Witness {
     channel: Channel,
@@ -113,8 +97,9 @@ struct Watch {
     /// Dial without TLS: this node, and another one within [`LIMIT`].
     local: Prober,
     plain: Dialer,
-    attempts_left: u32,
-    state: Leader,
+    suspicion: Suspicion,
+    /// When the leader was last seen in another state.
+    changed: Instant,
 }
 
 impl Watch {
@@ -132,14 +117,20 @@ impl Watch {
             peers,
             local,
             plain: Dialer::new(None, None, LIMIT),
-            attempts_left: 0,
-            state: Leader::MayServe,
+            suspicion: Suspicion::default(),
+            changed: Instant::now(),
         })
     }
 
     /// Returns the address of the leader that this node names, which is empty if it knows none.
     fn named(&mut self, call: &Call<'_>) -> Result<String> {
         (self.own).ask(self.local.dialer(), call, |channel| channel.leader(call))
+    }
+
+    /// Returns raft's election timeout, and the interval of its heartbeats.
+    fn times(&self) -> (Duration, Duration) {
+        let times = self.node.latency.map(|one| (one * 15, one * 3 / 2));
+        times.unwrap_or(DEFAULT_TIMES)
     }
 
     /// Returns the pause before the next step.
@@ -150,10 +141,9 @@ impl Watch {
         };
         if !named.is_empty() && named != self.leader.address {
             (self.leader, self.witness) = (Contact::new(&named), None);
-            (self.attempts_left, self.state) = (0, Leader::MayServe);
+            self.suspicion = Suspicion::default();
         }
-        let times = self.node.latency.map(|one| (one * 15, one * 3 / 2));
-        let (timeout, tick) = times.unwrap_or(DEFAULT_TIMES);
+        let (timeout, tick) = self.times();
         if named == self.node.address {
             if self.is_cut_off(call) {
                 // Raft then counts its followers at the next tick, and steps down if too few have answered since the last count.
@@ -162,20 +152,15 @@ impl Watch {
             return PAUSE;
         }
         if !named.is_empty() {
-            self.state = self.look_at_leader(call);
-        }
-        if self.attempts_left == 0 {
-            return PAUSE;
-        }
-        match self.state {
-            Leader::MayServe => return PAUSE,
-            Leader::Unreachable(since) => {
-                let silence = self.node.clock.silence().unwrap_or(since.elapsed());
-                if silence < LEASE_ENDED {
-                    return (LEASE_ENDED - silence).min(PAUSE);
-                }
+            let leader = self.look_at_leader(call);
+            if std::mem::replace(&mut self.suspicion.leader, leader) != leader {
+                self.changed = Instant::now();
             }
-            Leader::Ended => {}
+        }
+        let clock = &self.node.clock;
+        let silence = clock.silence().unwrap_or(self.changed.elapsed());
+        if let Some(pause) = self.suspicion.pause(silence, clock.is_asked_to_vote()) {
+            return pause;
         }
         // The node may have found another leader while this one was asked.
         let named = self.named(call);
@@ -183,7 +168,6 @@ impl Watch {
             return PAUSE;
         }
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
-        self.attempts_left -= 1;
         // Raft waits for a random time of up to twice the timeout.
         self.node.clock.advance(timeout * 2);
         tick * fastrand::u32(RETRY_PAUSE) / 100
@@ -201,30 +185,33 @@ impl Watch {
     fn look_at_leader(&mut self, call: &Call<'_>) -> Leader {
         let (start, bounded) = (Instant::now(), call.at_most(Deadline::after(LIMIT)));
         let ask = |channel: &mut Channel| channel.leader(&bounded);
-        match self.leader.ask(self.peers.dialer(), &bounded, ask) {
+        let has_answered = match self.leader.ask(self.peers.dialer(), &bounded, ask) {
             Ok(named) if named == self.leader.address => {
                 if start.elapsed() <= NEAR {
-                    self.attempts_left = ATTEMPTS;
                     self.renew_witness(call);
                 }
-                Leader::MayServe
+                return Leader::Answers;
             }
-            Ok(_) => Leader::Ended,
-            Err(_) if isolation::is_unreachable(&self.plain, &self.leader.address, call) => {
-                let Some(Witness { channel, opened }) = &mut self.witness else {
-                    return Leader::MayServe;
-                };
-                match (channel.has_own_engine(), self.state) {
-                    // A proxy that ends closes the connection too, so the lease is the better proof.
-                    (true, Leader::Unreachable(since)) => Leader::Unreachable(since),
-                    (true, _) => Leader::Unreachable(Instant::now()),
-                    _ if opened.elapsed() < WITNESS_AGE * 2 && channel.idle() != Idle::Ready => {
-                        Leader::Ended
-                    }
-                    _ => Leader::MayServe,
-                }
-            }
-            Err(_) => Leader::MayServe,
+            Ok(_) => true,
+            Err(_) if isolation::is_unreachable(&self.plain, &self.leader.address, call) => false,
+            Err(_) => return Leader::MayServe,
+        };
+        let Some(Witness { channel, opened }) = &mut self.witness else {
+            // A connection that takes too long may be to a distant leader, whose heartbeats arrive.
+            return Leader::Doubtful(match start.elapsed() < LIMIT {
+                true => Duration::ZERO,
+                false => self.times().1 * 2,
+            });
+        };
+        if has_answered {
+            Leader::Ended
+        } else if channel.has_own_engine() {
+            // A proxy that ends closes the connection too, so the lease is the better proof.
+            Leader::Unreachable
+        } else if opened.elapsed() < WITNESS_AGE * 2 && channel.idle() != Idle::Ready {
+            Leader::Ended
+        } else {
+            Leader::MayServe
         }
     }
 

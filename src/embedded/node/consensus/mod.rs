@@ -6,3 +6,7 @@ pub(crate) mod guard;
 pub(crate) mod history;
 pub(crate) mod isolation;
 pub(crate) mod log_size;
+pub(crate) mod outdated;
+#[cfg(all(test, target_os = "linux"))]
+mod simulation;
+mod suspicion;

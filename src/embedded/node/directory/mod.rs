@@ -8,6 +8,7 @@
 // For the CLI alone.
 #[doc(hidden)]
 pub mod copy;
+pub(crate) mod downgrade;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod marks;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::embedded::node::consensus::election::{self, Follower};
 use crate::embedded::node::consensus::log_size::{self, DEFAULT_SNAPSHOT_PARAMS};
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::directory::{files, identity, tls_record};
+use crate::embedded::node::directory::{downgrade, files, identity, tls_record};
 use crate::embedded::node::engine::raw::{RawNode, text};
 use crate::embedded::node::engine::version::check_sqlite;
 use crate::embedded::node::lifecycle::running::Running;
@@ -36,7 +36,13 @@ impl NodeBuilder {
         }
         identity::check(&directory, self.id, &self.address, self.moved)?;
         let own = NodeInfo::voter(self.id, &self.address);
-        let mut startup = Startup::begin(directory.path(), &own, self.auto_recovery)?;
+        downgrade::check(directory.path(), library.version())?;
+        let mut startup = Startup::begin(
+            directory.path(),
+            &own,
+            self.auto_recovery,
+            self.peers.as_deref(),
+        )?;
         let outer =
             Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
+use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::{identity, salvage};
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::engine::version::{self, Version};
@@ -43,6 +44,7 @@ impl Startup {
         directory: &Path,
         own: &NodeInfo,
         auto_recovery: Option<bool>,
+        peers: Option<&Peers>,
     ) -> Result<Startup> {
         history::check(directory)?;
         let mut survey = Survey::of(directory)?;
@@ -73,6 +75,14 @@ impl Startup {
             survey = Survey::of(directory)?;
         }
         if is_lone_voter(&survey, own.id) {
+            if let Some(peers) = peers
+                && let Some(newer) = peers.find_newer(directory, &survey, own)?
+            {
+                let why = format!(
+                    "it would lead by itself, although the cluster of {newer} has got other voters since"
+                );
+                return Err(has_lost_entries(directory, &why));
+            }
             prepare_to_lead(directory, &mut survey)?;
         } else if let Some(behind) = Behind::suspected(&survey) {
             behind.record(directory)?;
@@ -256,10 +266,19 @@ impl Drop for Startup {
 
 /// Stops a node from its own thread, for which the stop waits.
 fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
-    let message = format!(
-        "the node has stopped, because {cause}: make room on the disk of {}, or repair it, and start the node again",
-        directory.display()
-    );
+    // The engine passes on only the text of the system's error.
+    let cure = match cause.to_lowercase() {
+        cause if cause.contains("open files") => {
+            "raise its limit of open files (ulimit -n)".to_owned()
+        }
+        cause if cause.contains("memory") => "give it more memory".to_owned(),
+        _ => format!(
+            "make room on the disk of {}, or repair it",
+            directory.display()
+        ),
+    };
+    let message =
+        format!("the node has stopped, because {cause}: {cure}, and start the node again");
     let stop = move || node.stop_for(Error::new(ErrorKind::Node, message));
     if let Err(error) = start_thread("quorate-stop", "that stops the node", stop) {
         // The node refuses every write nevertheless.

@@ -19,10 +19,17 @@ type Tell = unsafe extern "C" fn(*const Failure, *const c_char);
 unsafe extern "C" fn tell(failure: *const Failure, cause: *const c_char) {
     // SAFETY: guaranteed by the caller.
     let (failure, cause) = unsafe { (&*failure, CStr::from_ptr(cause).to_string_lossy()) };
-    failure.fail(match cause.is_empty() {
-        true => "raft cannot go on, for want of memory or because its log contradicts the leader's"
-            .into(),
-        false => format!("raft cannot go on without its log on disk ({cause})"),
+    // dqlite's file system reports the lack of a descriptor as one of memory.
+    let refused = std::fs::File::open("/")
+        .err()
+        .filter(|error| matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)));
+    failure.fail(match (refused, cause.is_empty()) {
+        (Some(error), _) => format!("raft cannot go on ({error})"),
+        (None, true) => {
+            "raft cannot go on, for want of memory or because its log contradicts the leader's"
+                .into()
+        }
+        (None, false) => format!("raft cannot go on ({cause})"),
     });
 }
 
@@ -33,6 +40,8 @@ pub(crate) struct Functions {
     set_filter: Option<unsafe extern "C" fn(*mut c_void, &'static Calls, *const Arc<dyn Filter>)>,
     /// Nor this.
     on_failure: Option<unsafe extern "C" fn(*mut c_void, Tell, *const Failure)>,
+    /// Nor this.
+    is_asked_to_vote: Option<unsafe extern "C" fn(*mut c_void) -> bool>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -55,6 +64,10 @@ impl Functions {
                     .map(|found| *found),
                 on_failure: library
                     .get(b"quorate_engine_on_failure\0")
+                    .ok()
+                    .map(|found| *found),
+                is_asked_to_vote: library
+                    .get(b"quorate_engine_is_asked_to_vote\0")
                     .ok()
                     .map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
@@ -129,6 +142,12 @@ impl Node {
         let by = u64::try_from(by.as_millis()).unwrap_or(0);
         // SAFETY: as above.
         unsafe { (self.functions.advance_clock)(self.patches.as_ptr(), by) }
+    }
+
+    pub(super) fn is_asked_to_vote(self) -> bool {
+        let function = self.functions.is_asked_to_vote;
+        // SAFETY: as above.
+        function.is_some_and(|function| unsafe { function(self.patches.as_ptr()) })
     }
 
     pub(super) fn silence(self) -> Duration {

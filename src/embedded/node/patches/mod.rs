@@ -183,7 +183,7 @@ impl NodePatches {
 }
 
 /// The clock by which the raft of a node measures its timeouts.
-pub(super) enum Clock {
+pub(crate) enum Clock {
     Linked(linked::Node),
     System(Range<usize>),
 }
@@ -194,6 +194,11 @@ impl Clock {
             Clock::Linked(node) => node.advance_clock(by),
             Clock::System(memory) => clock::advance(memory, by),
         }
+    }
+
+    /// Reports whether a candidate is known to have called since the node has last heard a leader.
+    pub(super) fn is_asked_to_vote(&self) -> bool {
+        matches!(self, Clock::Linked(node) if node.is_asked_to_vote())
     }
 
     /// Returns for how long the node has not heard a leader, if that is known.
