@@ -8,7 +8,7 @@ SEED ?= 1
 # All unless set.
 DATABASE ?=
 
-.PHONY: faults faults-quick faults-clients faults-operator faults-judge faults-lint
+.PHONY: faults faults-quick faults-clients faults-operator faults-liveness bench-cluster faults-judge faults-lint
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
@@ -18,6 +18,18 @@ faults: faults-clients
 faults-operator: faults-judge
 	$(DEBUG_BUILD)
 	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
+
+LIVENESS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:tests/faults python3 tests/faults/liveness
+
+faults-liveness:
+	@scripts/install-deps.sh faults
+	$(DEBUG_BUILD)
+	$(LIVENESS)/crossings.py --seed $(SEED) $(OPTIONS)
+
+bench-cluster: MEASURE ?= megabytes 2000
+bench-cluster: build
+	@scripts/install-deps.sh faults
+	QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(subst /debug/,/release/,$(LIVENESS))/figures.py $(MEASURE)
 
 # For make test-all: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
@@ -53,3 +65,4 @@ faults-lint:
 	cd tests/faults/operations/porcupine && ! gofmt -l . | grep . && export GOTOOLCHAIN=go1.27.5+auto && go vet . && \
 		go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
 	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/operations
+	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/liveness
