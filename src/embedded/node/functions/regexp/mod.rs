@@ -16,7 +16,7 @@ use fancy_regex::{Regex, RegexBuilder};
 use lru::LruCache;
 
 use crate::embedded::node::functions::binding::must_stop;
-use crate::embedded::node::functions::regexp::syntax::translate;
+use crate::embedded::node::functions::regexp::syntax::{LONGEST, TOO_LONG, translate};
 use crate::embedded::node::functions::regexp::watched::Watched;
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 
@@ -46,6 +46,10 @@ thread_local! {
 pub(super) fn search(arguments: &[Value<'_>]) -> Answer {
     let [pattern, subject] = fixed(arguments)?;
     let (pattern, text) = (pattern.text()?, as_text(subject)?);
+    // Before it is copied into the cache.
+    if pattern.len() > LONGEST {
+        return Err(TOO_LONG.into());
+    }
     RECENT.with_borrow_mut(|recent| {
         let (compiled, is_ascii) = (
             recent.get_or_insert_mut_ref(pattern, Compiled::default),

@@ -9,7 +9,11 @@ use crate::embedded::node::functions::value::Answer;
 /// How deep groups may be nested. Compiling recurses on the node's stack.
 const DEEPEST: usize = 20;
 /// The bytes of a translated pattern. A `\w` takes some 14,000.
-const LONGEST: usize = 4 << 20;
+pub(super) const LONGEST: usize = 4 << 20;
+/// The same with its repeats written out. fancy-regex limits only each part between
+/// two look-arounds, so one repeat counts for no more than `LONGEST`.
+const LONGEST_UNROLLED: u64 = 64 << 20;
+pub(super) const TOO_LONG: &str = "the pattern is too long";
 const UNLIMITED: u64 = u64::MAX;
 
 pub(super) struct Translated {
@@ -52,6 +56,8 @@ struct Piece {
     text: String,
     least: u64,
     most: u64,
+    /// The bytes that writing out its repeats would add.
+    unrolled: u64,
 }
 
 impl Piece {
@@ -59,6 +65,15 @@ impl Piece {
         Piece {
             text: text.into(),
             ..Piece::default()
+        }
+    }
+
+    fn append(&mut self, next: &Piece) -> Answer<()> {
+        self.text += &next.text;
+        self.unrolled += next.unrolled;
+        match self.text.len() > 2 * LONGEST || self.unrolled > LONGEST_UNROLLED {
+            true => Err(TOO_LONG.into()),
+            false => Ok(()),
         }
     }
 
@@ -133,7 +148,8 @@ impl<'a> Parser<'a> {
         let mut all = self.sequence(flags)?;
         while self.rest.take("|") {
             let next = self.sequence(flags)?;
-            all.text.extend(["|", &next.text]);
+            all.text.push('|');
+            all.append(&next)?;
             (all.least, all.most) = (all.least.min(next.least), all.most.max(next.most));
         }
         Ok(all)
@@ -157,7 +173,7 @@ impl<'a> Parser<'a> {
                     self.repeated(atom)?
                 }
             };
-            all.text += &next.text;
+            all.append(&next)?;
             all.least = all.least.saturating_add(next.least);
             all.most = all.most.saturating_add(next.most);
         }
@@ -212,12 +228,13 @@ impl<'a> Parser<'a> {
         let text = written(class, self.for_ascii);
         self.size += text.len();
         if self.size > LONGEST {
-            return Err("the pattern is too long".into());
+            return Err(TOO_LONG.into());
         }
         Ok(Piece {
             text,
             least: 1,
             most: 1,
+            unrolled: 0,
         })
     }
 
@@ -265,6 +282,8 @@ impl<'a> Parser<'a> {
             UNLIMITED => format!("{{{least},}}"),
             _ => format!("{{{least},{most}}}"),
         };
+        let copies = if most == UNLIMITED { least } else { most }.saturating_sub(1);
+        let added = (atom.text.len() as u64 + atom.unrolled).saturating_mul(copies);
         let text = if self.rest.take("?") {
             format!("{}{counts}?", atom.text)
         } else if self.rest.take("+") {
@@ -278,6 +297,7 @@ impl<'a> Parser<'a> {
             text,
             least: atom.least.saturating_mul(least),
             most: atom.most.saturating_mul(most),
+            unrolled: atom.unrolled + added.min(LONGEST as u64),
         })
     }
 
@@ -355,7 +375,11 @@ impl<'a> Parser<'a> {
         if is_behind && body.least != body.most {
             return Err("a look-behind must have a fixed width".into());
         }
-        Ok(Piece::without_width(format!("(?{look}{})", body.text)))
+        Ok(Piece {
+            least: 0,
+            most: 0,
+            ..body.inside(&format!("(?{look}"))
+        })
     }
 
     fn number_of(&self, name: &str) -> Option<usize> {
@@ -378,7 +402,12 @@ impl<'a> Parser<'a> {
         self.depends_on_order = true;
         let case = if flags.ignores_case { "i" } else { "" };
         let text = format!(r"(?{case}:\k<{number}>)");
-        Ok(Piece { text, least, most })
+        Ok(Piece {
+            text,
+            least,
+            most,
+            unrolled: 0,
+        })
     }
 }
 
