@@ -12,6 +12,8 @@ mod identity;
 mod interop_apps;
 mod interop_go_dqlite;
 #[cfg(target_os = "linux")]
+mod limits;
+#[cfg(target_os = "linux")]
 mod liveness;
 mod node;
 #[cfg(feature = "portable-switch")]

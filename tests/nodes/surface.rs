@@ -1,21 +1,20 @@
 //! What a client that has none of the driver's care can do to a node.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
 use quorate::{ErrorKind, Pool};
 use quorate_testing::not_run;
 
-use crate::common::cluster::{Cluster, DEADLINE};
-use crate::common::raw::{Cell, Raw, RawError};
-use crate::common::wait_for;
+use crate::common::cluster::{Cluster, DEADLINE, spawn};
+use crate::common::raw::{Cell, Raw, RawError, text};
+use crate::common::{program_path, wait_for};
 
 const TABLE: &str = include_str!("../../src/embedded/node/patches/linked/surface.h");
 
-fn start() -> Option<(Cluster, Raw)> {
+pub(crate) fn start() -> Option<(Cluster, Raw)> {
     let cluster = Cluster::start(1);
     if !cluster.has_own_engine() {
         not_run("it needs the engine");
@@ -25,7 +24,7 @@ fn start() -> Option<(Cluster, Raw)> {
     Some((cluster, client))
 }
 
-fn connect(cluster: &Cluster, database: &str) -> Raw {
+pub(crate) fn connect(cluster: &Cluster, database: &str) -> Raw {
     let mut client = Raw::open(cluster.address(0), database).unwrap();
     client.set_timeout(DEADLINE);
     client
@@ -52,7 +51,7 @@ fn names(kind: &str, decisions: &[&str]) -> BTreeSet<&'static str> {
 }
 
 #[track_caller]
-fn refusal<T: std::fmt::Debug>(result: Result<T, RawError>) -> String {
+pub(crate) fn refusal<T: std::fmt::Debug>(result: Result<T, RawError>) -> String {
     match result {
         Err(RawError::Failure { message, .. }) => message,
         other => panic!("{other:?}"),
@@ -148,6 +147,15 @@ fn a_name_is_only_a_name() {
         "file:test",
         "test-wal",
         "x-journal",
+        "../up",
+        "..",
+        " ",
+        "a\n",
+        "a\u{3000}",
+        "a\u{feff}b",
+        "x?mode=memory",
+        &"?".repeat(81),
+        &"n".repeat(241),
         &"n".repeat(505),
     ] {
         let message = refusal(Raw::open(cluster.address(0), name).map(drop));
@@ -158,12 +166,14 @@ fn a_name_is_only_a_name() {
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
     let accepted = [
-        "../up",
+        "..up",
         "a?vfs=unix",
         "FILE:x",
-        " ",
+        "a %41",
         "-wal-",
-        &"n".repeat(504),
+        "два 🙂",
+        &"n".repeat(240),
+        &"?".repeat(80),
     ];
     for name in accepted {
         connect(&cluster, name)
@@ -179,6 +189,35 @@ fn a_name_is_only_a_name() {
         );
     }
     assert!(!outside.exists());
+    let latin1 = [&b"\xe9t\xe9"[..], &[0; 21]].concat();
+    let opened = Raw::connect(cluster.address(0)).unwrap().ask(3, &latin1, 4);
+    assert!(refusal(opened).contains("UTF-8"));
+
+    let run = |arguments: &[&str]| {
+        let mut program = Command::new(program_path());
+        let ended = program
+            .args(arguments)
+            .current_dir(cluster.path())
+            .output()
+            .unwrap();
+        assert!(ended.status.success(), "{arguments:?}: {ended:?}");
+    };
+    let (source, target) = (
+        format!("dqlite://{}", cluster.address(0)),
+        Cluster::start(1),
+    );
+    run(&["backup", &source, "backups"]);
+    run(&[
+        "restore",
+        "backups",
+        &format!("dqlite://{}", target.address(0)),
+    ]);
+    for name in accepted {
+        let rows = connect(&target, name).query("SELECT * FROM t");
+        assert_eq!(rows.unwrap(), [[Cell::Int(7)]]);
+        let encoded: Vec<_> = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        run(&["dump", &format!("{source}/{}", encoded.concat()), "dumps"]);
+    }
 }
 
 #[test]
@@ -215,21 +254,8 @@ fn a_write_that_would_not_be_replicated_changes_nothing_and_keeps_no_lock() {
     assert_eq!(rows.unwrap(), [[Cell::Int(writes)]]);
 }
 
-#[test]
-fn a_request_above_2_gib_stops_nobody_else() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
-    let mut socket = TcpStream::connect(cluster.address(0)).unwrap();
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
-    let header = [1, u64::from(3_u32 << 27) | 8 << 32].map(u64::to_le_bytes);
-    socket.write_all(header.as_flattened()).unwrap();
-    assert_eq!(socket.read(&mut [0]).unwrap(), 0);
-    other.query("SELECT 1").unwrap();
-}
-
 /// Returns how many threads of the node run, or wait for a processor.
-fn busy_threads(cluster: &Cluster) -> usize {
+pub(crate) fn busy_threads(cluster: &Cluster) -> usize {
     let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pid(0))).unwrap();
     let states =
         threads.filter_map(|one| std::fs::read_to_string(one.ok()?.path().join("stat")).ok());
@@ -293,4 +319,81 @@ fn each_value_comes_under_the_name_of_its_column() {
             read();
         }
     });
+}
+
+#[test]
+fn only_a_commit_deletes_a_database() {
+    let Some((cluster, mut other)) = start() else {
+        return;
+    };
+    other.exec("CREATE TABLE t (a)").unwrap();
+    for end in ["ROLLBACK", "ROLLBACK; BEGIN IMMEDIATE; COMMIT", ""] {
+        let sql = format!("BEGIN IMMEDIATE; PRAGMA delete_database; {end}");
+        connect(&cluster, "test").exec(&sql).unwrap();
+        wait_for(&sql, DEADLINE, || {
+            other.exec("INSERT INTO t VALUES (1)").ok()
+        });
+    }
+}
+
+#[test]
+fn a_part_of_a_large_write_can_be_rolled_back() {
+    let Some((cluster, mut client)) = start() else {
+        return;
+    };
+    let sql = "PRAGMA cache_spill = ON; CREATE TABLE t (a); SAVEPOINT s; INSERT INTO t VALUES (zeroblob(5e6)); \
+               ROLLBACK TO s; INSERT INTO t VALUES (1); RELEASE s";
+    client.exec(sql).unwrap();
+    let rows = connect(&cluster, "test").query("SELECT a FROM t");
+    assert_eq!(rows.unwrap(), [[Cell::Int(1)]]);
+}
+
+#[test]
+fn an_answer_has_no_bytes_of_an_earlier_one() {
+    let Some((_cluster, mut client)) = start() else {
+        return;
+    };
+    client.query("SELECT repeat('z', 99) AS a").unwrap();
+    let request = [vec![0; 8], text("SELECT x'01' AS a")].concat();
+    assert!(!client.ask(9, &request, 7).unwrap().contains(&b'z'));
+    let late = "SELECT json(column1) FROM (VALUES ('1'), ('{'))";
+    assert_eq!(refusal(client.query(late)), "malformed JSON");
+}
+
+#[test]
+fn a_database_of_an_earlier_release_keeps_its_name() {
+    let Some((mut cluster, _)) = start() else {
+        return;
+    };
+    cluster.kill(0);
+    let mut unpatched = Command::new(program_path());
+    unpatched
+        .args(["node", "--die-with-parent", "--address", cluster.address(0)])
+        .args(["--id", &cluster.id(0).to_string(), "--dir"])
+        .arg(cluster.data_directory(0))
+        .env("QUORATE_PATCHES", "off")
+        .stdout(Stdio::null());
+    let mut earlier = spawn(unpatched);
+    for name in ["file:x", "x", "file:%79?a=b", "a/b"] {
+        let mut client = wait_for(name, DEADLINE, || Raw::open(cluster.address(0), name).ok());
+        client.set_timeout(DEADLINE);
+        client
+            .exec("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)")
+            .unwrap();
+    }
+    earlier.kill().unwrap();
+    earlier.wait().unwrap();
+    cluster.restart(0);
+    for (name, rows) in [("x", 3), ("file:x", 4), ("file:%79?a=b", 2), ("a/b", 2)] {
+        let mut client = wait_for(name, DEADLINE, || Raw::open(cluster.address(0), name).ok());
+        client.set_timeout(DEADLINE);
+        client.exec("INSERT INTO t VALUES (1)").unwrap();
+        assert_eq!(
+            client.query("SELECT * FROM t").unwrap().len(),
+            rows,
+            "{name}"
+        );
+    }
+    let message = refusal(Raw::open(cluster.address(0), "y").map(drop));
+    assert!(message.contains("choose another name"), "{message}");
 }

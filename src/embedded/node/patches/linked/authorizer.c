@@ -20,7 +20,11 @@ static const struct rule {
 };
 static const struct rule *const end_of_rules = rules + sizeof rules / sizeof *rules;
 
+/* A message may quote a value of any size, and the loop copies it. */
+#define LONGEST_MESSAGE (1 << 20)
+
 WRAPPED(sqlite3_errmsg);
+WRAPPED(sqlite3_extended_errcode);
 
 void quorate_refuse(struct client *client, const char *format, ...)
 {
@@ -30,13 +34,35 @@ void quorate_refuse(struct client *client, const char *format, ...)
 	va_end(arguments);
 }
 
-/* SQLite has one fixed message for each of these codes. */
+/* SQLite does without some of the memory that it is denied, and may then fail for another reason. */
+static bool is_denied(const struct client *client, sqlite3 *db)
+{
+	return client != NULL && client->denial != 0 && (client->has_lost_row || sqlite3_errcode(db) == SQLITE_NOMEM);
+}
+
+int __wrap_sqlite3_extended_errcode(sqlite3 *db)
+{
+	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	return is_denied(client, db) ? client->denial : __real_sqlite3_extended_errcode(db);
+}
+
 const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 {
 	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	const char *message = __real_sqlite3_errmsg(db);
+	if (client == NULL) {
+		return message;
+	}
+	/* SQLite has one fixed message for each of these codes. */
 	int code = sqlite3_errcode(db) & 0xff;
-	bool is_ours = code == SQLITE_AUTH || code == SQLITE_READONLY || code == SQLITE_NOMEM;
-	return is_ours && client != NULL && client->refusal[0] != '\0' ? client->refusal : __real_sqlite3_errmsg(db);
+	if (is_denied(client, db) || ((code == SQLITE_AUTH || code == SQLITE_READONLY) && client->refusal[0] != '\0')) {
+		return client->refusal;
+	}
+	if (strnlen(message, LONGEST_MESSAGE) < LONGEST_MESSAGE) {
+		return message;
+	}
+	quorate_refuse(client, "%.200s...", message);
+	return client->refusal;
 }
 
 static bool lists(const char *names, const char *name)
@@ -51,6 +77,14 @@ static bool lists(const char *names, const char *name)
 
 static int judge_pragma(struct client *client, const char *name, const char *value, const char *schema)
 {
+	/* Other databases than the main one are in memory, and the connection's own. */
+	bool is_main = schema == NULL || sqlite3_stricmp(schema, "main") == 0;
+	/* writes.c passes it on. Outside of a write transaction, dqlite refuses it. */
+	if (is_main && value == NULL && sqlite3_stricmp(name, "delete_database") == 0 &&
+	    sqlite3_txn_state(client->gateway->leader->conn, "main") == SQLITE_TXN_WRITE) {
+		client->deletes_database = true;
+		return SQLITE_IGNORE;
+	}
 	const struct rule *rule = rules;
 	while (rule < end_of_rules && (rule->kind != PRAGMA || !lists(rule->names, name))) {
 		rule++;
@@ -59,8 +93,6 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 	if (rule == end_of_rules || rule->decision == ALLOWED || (value == NULL && rule->decision != NO_OP)) {
 		return SQLITE_OK;
 	}
-	/* Other databases than the main one are in memory, and the connection's own. */
-	bool is_main = schema == NULL || sqlite3_stricmp(schema, "main") == 0;
 	if (!is_main && sqlite3_stricmp(name, "synchronous") == 0) {
 		return SQLITE_OK;
 	}
@@ -97,7 +129,8 @@ static void refuse_call(sqlite3_context *context, int count, sqlite3_value **arg
 
 int quorate_restrict(struct client *client, sqlite3 *db)
 {
-	int code = sqlite3_set_authorizer(db, authorize, client);
+	int code = sqlite3_exec(db, "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY", NULL, NULL, NULL);
+	code = code != SQLITE_OK ? code : sqlite3_set_authorizer(db, authorize, client);
 	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */
 	for (const struct rule *rule = rules; rule < end_of_rules; rule++) {
 		for (int count = 1; rule->kind == FUNCTION && rule->decision == REFUSED && count <= 2 && code == SQLITE_OK; count++) {

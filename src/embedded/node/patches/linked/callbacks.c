@@ -207,12 +207,6 @@ static int on_compare(void *function, int first_size, const void *first, int sec
 	return is_answered ? (answer.integer > 0) - (answer.integer < 0) : 0;
 }
 
-static int on_commit(void *argument)
-{
-	(void)argument;
-	return quorate_running != NULL && quorate_running->callbacks.refuses_commit;
-}
-
 /* SQLite also calls this while it closes the connection, after it has freed the client. */
 static void on_rollback(void *argument)
 {
@@ -279,7 +273,6 @@ static int create(sqlite3 *db, struct definition one)
 void quorate_callbacks_define(struct client *client, sqlite3 *db)
 {
 	struct callbacks *callbacks = &client->callbacks;
-	sqlite3_commit_hook(db, on_commit, NULL);
 	sqlite3_rollback_hook(db, on_rollback, NULL);
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);

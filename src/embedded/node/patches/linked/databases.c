@@ -1,8 +1,10 @@
 /* Which databases a node has: the names that it accepts, and those that a snapshot deletes. */
 #include "patches.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "src/db.h"
 #include "src/protocol.h"
@@ -19,10 +21,76 @@ static const char *fault_of(const char *name)
 	if (name[0] == '\0' || strcmp(name, ":memory:") == 0) {
 		return "SQLite takes an empty name and :memory: for a database that is not stored: choose another name";
 	}
+	if (strnlen(name, LONGEST_NAME + 1) > LONGEST_NAME) {
+		return "the name of a database has at most 240 bytes: choose another name";
+	}
 	if (sqlite3_strglob("*-wal", name) == 0 || sqlite3_strglob("*-journal", name) == 0) {
 		return "a name that ends in -wal or -journal is that of a file of another database: choose another name";
 	}
-	return strlen(name) > LONGEST_NAME ? "the name of a database has at most 504 bytes: choose another name" : NULL;
+	return NULL;
+}
+
+static bool is_uri(const char *name)
+{
+	return strncmp(name, "file:", 5) == 0;
+}
+
+/* Fills and returns `file` with the path of a URI (https://sqlite.org/uri.html). */
+static const char *file_of(const char *uri, char file[LONGEST_NAME + 1])
+{
+	const char *rest = uri + strlen("file:");
+	rest = strncmp(rest, "//", 2) == 0 ? strchrnul(rest + 2, '/') : rest;
+	size_t length = 0;
+	while (length < LONGEST_NAME && strchr("?#", *rest) == NULL) {
+		bool is_escape = rest[0] == '%' && isxdigit((unsigned char)rest[1]) && isxdigit((unsigned char)rest[2]);
+		file[length++] = is_escape ? (char)strtol((char[]){ rest[1], rest[2], '\0' }, NULL, 16) : *rest;
+		rest += is_escape ? 3 : 1;
+	}
+	file[length] = '\0';
+	return file;
+}
+
+/* Returns the first database whose name is a URI of this file, or NULL. */
+static struct db *find_uri(struct registry *registry, const char *file)
+{
+	queue *item;
+	QUEUE_FOREACH(item, &registry->dbs)
+	{
+		struct db *db = QUEUE_DATA(item, struct db, queue);
+		char own[LONGEST_NAME + 1];
+		if (is_uri(db->filename) && strcmp(file_of(db->filename, own), file) == 0) {
+			return db;
+		}
+	}
+	return NULL;
+}
+
+/* The log has the writes of `x` and of `file:x` as those of one file, so they stay one database. Its writers need one queue. */
+struct db *quorate_database_of_file(struct registry *registry, struct db *db)
+{
+	char file[LONGEST_NAME + 1];
+	if (!is_uri(db->filename)) {
+		return db;
+	}
+	struct db *plain = is_uri(file_of(db->filename, file)) ? NULL : registry__get(registry, file);
+	return plain != NULL ? plain : find_uri(registry, file);
+}
+
+/* Returns why no database of this name can be added, or NULL. */
+static const char *fault_of_new(struct registry *registry, const char *name)
+{
+	if (is_uri(name)) {
+		return "SQLite takes a name that begins with file: for a URI: choose another name";
+	}
+	if (find_uri(registry, name) != NULL) {
+		return "a database whose name begins with file: is stored under this name: open that one, or choose another name";
+	}
+	/* Each database keeps a descriptor, and raft cannot write its log without some. */
+	struct rlimit files;
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0 && registry->size >= files.rlim_cur / 4 * 3) {
+		return "the node has as many databases as its limit of open files allows: delete some, or raise that limit";
+	}
+	return quorate_fault_of_name(name);
 }
 
 /* A leader that has just been elected may not have applied the entry that has made a database. */
@@ -40,13 +108,11 @@ bool quorate_databases_refuse(const struct request_call *call)
 		return false;
 	}
 	const char *fault = fault_of(open.filename);
-	/* Earlier releases have made databases of such names, which stay. */
-	if (fault == NULL && strncmp(open.filename, "file:", 5) == 0 && registry__get(gateway->registry, open.filename) == NULL) {
-		if (!knows_all_databases(gateway->raft)) {
-			quorate_answer_failure(call, SQLITE_IOERR_NOT_LEADER, "not leader");
-			return true;
-		}
-		fault = "SQLite takes a name that begins with file: for a URI: choose another name";
+	/* Earlier releases have made databases that a new one could not be, which stay. */
+	if (fault == NULL && registry__get(gateway->registry, open.filename) == NULL &&
+	    (fault = fault_of_new(gateway->registry, open.filename)) != NULL && !knows_all_databases(gateway->raft)) {
+		quorate_answer_failure(call, SQLITE_IOERR_NOT_LEADER, "not leader");
+		return true;
 	}
 	if (fault != NULL) {
 		quorate_answer_failure(call, SQLITE_CANTOPEN, fault);

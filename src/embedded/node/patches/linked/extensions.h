@@ -1,6 +1,6 @@
 /* Our extensions of dqlite's protocols. Released programs and nodes rely on each number.
  *
- * src/dqlite/wire/extensions.rs reads this file at compile time, so each value is one decimal or hexadecimal literal. */
+ * src/dqlite/wire/extensions.rs reads this file at compile time, so each number is one decimal or hexadecimal literal. */
 #ifndef QUORATE_EXTENSIONS_H
 #define QUORATE_EXTENSIONS_H
 
@@ -25,6 +25,11 @@
 #define COPY_DIGESTS 3
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
+
+/* If a query begins with this comment, the name of each column is followed by the separator and its declared type (rows.c). Other
+ * servers ignore it. The client is quorate/django/_values.py. */
+#define WANTS_TYPES "/* with declared types */"
+#define TYPE_SEPARATOR 0x1f
 
 /* Between nodes. */
 

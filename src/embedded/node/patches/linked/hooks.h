@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+struct buffer;
+struct conn;
 struct exec;
 struct registry;
 struct sqlite3;
@@ -11,8 +13,13 @@ struct sqlite3;
 /* prepare.c. Prepares the first statement of a request, and sets `is_prepared` and the status. Returns true if that happens later,
  * and calls `resume` on the loop then. */
 bool quorate_prepare(struct exec *request, void (*resume)(struct exec *));
-/* Reports whether SQL, which may be NULL, has only blanks, comments and semicolons. */
-bool quorate_is_blank(const char *sql);
+/* Reports whether what follows the statement that was prepared last, which may be NULL, has only blanks, comments and semicolons. */
+bool quorate_is_blank(struct sqlite3 *connection, const char *tail);
+
+/* requests.c. The first returns false unless it takes over the request whose header has arrived. The second frees most of a large
+ * buffer, whose content is no longer needed. */
+bool quorate_skip_large_request(struct conn *connection);
+void quorate_shrink(struct buffer *buffer);
 
 /* writes.c. Whether the statement on this thread may begin a write transaction. */
 bool quorate_may_write(void);

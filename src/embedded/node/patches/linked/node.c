@@ -114,6 +114,7 @@ static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **
 static void free_client(void *client)
 {
 	quorate_callbacks_end(client);
+	quorate_memory_end(client);
 	free(client);
 }
 
@@ -127,15 +128,16 @@ static int wait_for_recovery(void *argument, int attempts)
 /* Opens the database of a client. */
 int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 {
-	int code = __real_leader__init(leader, db, raft);
 	struct patches *patches = quorate_patches_of(raft->io);
+	db = patches == NULL ? db : quorate_database_of_file(&patches->node->registry, db);
+	int code = __real_leader__init(leader, db, raft);
 	if (code != 0 || patches == NULL) {
 		return code;
 	}
 	struct client *client = calloc(1, sizeof *client);
 	/* SQLite frees the client also if this fails. */
 	if (client == NULL || sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) != SQLITE_OK ||
-	    quorate_restrict(client, leader->conn) != SQLITE_OK) {
+	    !quorate_memory_begin(client) || quorate_restrict(client, leader->conn) != SQLITE_OK) {
 		db->leaders--;
 		sqlite3_close(leader->conn);
 		return DQLITE_NOMEM;
@@ -145,6 +147,7 @@ int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
 				dqlite_version, NULL, NULL);
+	sqlite3_commit_hook(leader->conn, quorate_on_commit, leader->conn);
 	sqlite3_busy_handler(leader->conn, wait_for_recovery, NULL);
 	return 0;
 }

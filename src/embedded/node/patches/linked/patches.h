@@ -29,6 +29,13 @@
 /* The name under which a connection of SQLite has its client. */
 #define CLIENT_DATA "quorate"
 
+/* The stack of a statement's thread, as for libuv's threads. SQLite's limits on nesting count on it. */
+#define STACK_SIZE (8 << 20)
+/* The bytes of a request, or of a row. SQLite's largest value has 1,000,000,000. */
+#define LARGEST_MESSAGE (1 << 30)
+/* The code of a statement that is past a limit. Released drivers take SQLITE_NOMEM with a message of ours for raft's "not leader". */
+#define OVER_LIMIT SQLITE_FULL
+
 struct client;
 
 /* The filter of messages.c, and the functions of raft that were replaced for it. */
@@ -129,6 +136,15 @@ struct callbacks {
 	} next;
 };
 
+/* What memory.c needs for the limits of a connection. */
+struct memory {
+	struct account *account;
+	/* Bytes, when the statement began. */
+	int64_t before_statement, database_size;
+	/* Where the statement's part of the stack begins. */
+	uintptr_t stack;
+};
+
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
 struct client {
 	struct patches *patches;
@@ -141,6 +157,16 @@ struct client {
 	void (*resume)(struct exec *);
 	/* Why the last request was refused, if it was. */
 	char refusal[256];
+	/* If that was for memory: the code to answer with, and whether it was for a row, of which SQLite knows nothing. */
+	int denial;
+	bool has_lost_row;
+	struct memory memory;
+	bool has_blank_tail;
+	/* Whether the open transaction has had PRAGMA delete_database. */
+	bool deletes_database;
+	/* For WANTS_TYPES. */
+	bool wants_types;
+	char *typed_name;
 	uint64_t slow_from;
 	bool is_slow;
 	uv_work_t *work;
@@ -162,6 +188,8 @@ extern _Thread_local struct client *quorate_running;
 void quorate_run_statement(struct client *client);
 /* For the thread of a statement. */
 bool quorate_must_stop(struct client *client);
+/* For engine/changes/interrupts.change. Interrupts the statement of this thread if it has to stop, and reports whether it has. */
+bool quorate_interrupt(void);
 /* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
 int quorate_handle_request(const struct request_call *call, uint64_t waited);
 
@@ -190,15 +218,33 @@ void quorate_callbacks_end(struct client *client);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);
-/* Reports whether SQL begins with a statement that only begins or ends a transaction. */
-bool quorate_is_brief(const char *sql);
+/* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
+bool quorate_is_brief(const struct client *client, const char *sql);
 void quorate_threads_end(struct patches *patches);
 
 /* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
 int quorate_restrict(struct client *client, sqlite3 *db);
 __attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
 
-/* databases.c. Returns false unless it has answered the request. */
+/* databases.c and requests.c. Both return false unless they have answered the request. */
 bool quorate_databases_refuse(const struct request_call *call);
+bool quorate_requests_refuse(const struct request_call *call);
+/* databases.c. Returns the database that stands for all whose names have the same file. */
+struct db *quorate_database_of_file(struct registry *registry, struct db *db);
+
+/* names.c. Returns why no new database can have this name, or NULL. */
+const char *quorate_fault_of_name(const char *name);
+
+/* memory.c. The first returns false if there is no memory. */
+bool quorate_memory_begin(struct client *client);
+int64_t quorate_memory_held(const struct client *client);
+void quorate_memory_end(struct client *client);
+
+/* writes.c. The first rolls back a write that has returned a row. The second is SQLite's commit hook. */
+void quorate_undo_write(sqlite3_stmt *statement);
+int quorate_on_commit(void *connection);
+
+/* engine/changes/loop.change adds this to SQLite. */
+bool quorate_has_written_virtual_table(sqlite3 *db);
 
 #endif

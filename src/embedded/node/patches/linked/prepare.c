@@ -1,69 +1,46 @@
-/* Prepares statements on the threads that run them, where that can be stopped.
+/* Prepares statements on the threads that run them, where memory.c can stop that.
  *
- * SQLite needs seconds for a statement with thousands of parameters, and a short one can take all memory. Its parser looks for an
- * interrupt in few places, but gives up wherever an allocation fails. */
+ * SQLite needs seconds for a statement with thousands of parameters, and a short one can take all memory. */
 #include "patches.h"
 
-#include <malloc.h>
-#include <stdlib.h>
 #include <string.h>
 
-/* The most bytes that SQLite may hold for the preparation of one statement. 250,000 parameters take a tenth of this. */
-#define MOST_MEMORY (INT64_C(1) << 30)
-
-WRAPPED(malloc);
-WRAPPED(realloc);
-WRAPPED(free);
-
-/* The client for which this thread prepares, and the bytes that this has taken. */
-static _Thread_local struct client *preparing;
-static _Thread_local int64_t taken;
-
-/* `old` is what the new bytes replace, or NULL. */
-static bool may_take(size_t size, void *old)
+static bool is_blank(const char *sql)
 {
-	if (quorate_must_stop(preparing)) {
-		return false;
+	while (sql != NULL && *(sql += strspn(sql, " \t\n\f\r;")) != '\0') {
+		if (strncmp(sql, "--", 2) == 0) {
+			sql = strchr(sql, '\n');
+		} else if (strncmp(sql, "/*", 2) == 0) {
+			sql = strstr(sql + 2, "*/");
+			sql = sql == NULL ? NULL : sql + 2;
+		} else if (strncmp(sql, "\xef\xbb\xbf", 3) == 0) {
+			/* SQLite takes a byte order mark for a blank. */
+			sql += 3;
+		} else {
+			return false;
+		}
 	}
-	int64_t more = (int64_t)size - (int64_t)malloc_usable_size(old);
-	if (taken + more > MOST_MEMORY) {
-		quorate_refuse(preparing, "out of memory: a statement may take 1 GiB to prepare; split or simplify this one");
-		return false;
-	}
-	taken += more;
 	return true;
 }
 
-void *__wrap_malloc(size_t size)
+bool quorate_is_blank(sqlite3 *connection, const char *tail)
 {
-	return preparing == NULL || may_take(size, NULL) ? __real_malloc(size) : NULL;
+	struct client *client = tail == NULL || tail[0] == '\0' ? NULL : sqlite3_get_clientdata(connection, CLIENT_DATA);
+	return client == NULL ? is_blank(tail) : client->has_blank_tail;
 }
 
-void *__wrap_realloc(void *old, size_t size)
+static int prepare(struct exec *request, struct client *client)
 {
-	return preparing == NULL || may_take(size, old) ? __real_realloc(old, size) : NULL;
-}
-
-void __wrap_free(void *old)
-{
-	if (preparing != NULL) {
-		taken -= (int64_t)malloc_usable_size(old);
+	int code = sqlite3_prepare_v2(request->leader->conn, request->sql, -1, &request->stmt, &request->tail);
+	if (code == SQLITE_OK && client != NULL) {
+		client->has_blank_tail = is_blank(request->tail);
 	}
-	__real_free(old);
-}
-
-static int prepare(struct exec *request)
-{
-	return sqlite3_prepare_v2(request->leader->conn, request->sql, -1, &request->stmt, &request->tail);
+	return code;
 }
 
 static int prepare_on_thread(struct raft_io_async_work *work)
 {
-	preparing = quorate_running;
-	taken = 0;
-	int code = prepare(work->data);
-	preparing = NULL;
-	return code;
+	return prepare(work->data, quorate_running);
 }
 
 static void on_prepared(struct raft_io_async_work *work, int code)
@@ -88,30 +65,14 @@ bool quorate_prepare(struct exec *request, void (*resume)(struct exec *))
 {
 	struct gateway *gateway = request->data;
 	struct client *client = quorate_client_of(gateway);
-	if (client == NULL || quorate_is_brief(request->sql) || request->sql[0] == '\0') {
-		request->status = prepare(request);
+	/* A statement that the client keeps has to be charged to it. */
+	bool is_kept = request->work_cb == NULL;
+	if (client == NULL || (!is_kept && quorate_is_brief(client, request->sql)) || request->sql[0] == '\0') {
+		request->status = prepare(request, client);
 		return false;
 	}
 	client->resume = resume;
 	gateway->work = (struct raft_io_async_work){ .data = request, .work = prepare_on_thread };
 	request->status = gateway->raft->io->async_work(gateway->raft->io, &gateway->work, on_prepared);
 	return request->status == 0;
-}
-
-bool quorate_is_blank(const char *sql)
-{
-	while (sql != NULL && *(sql += strspn(sql, " \t\n\f\r;")) != '\0') {
-		if (strncmp(sql, "--", 2) == 0) {
-			sql = strchr(sql, '\n');
-		} else if (strncmp(sql, "/*", 2) == 0) {
-			sql = strstr(sql + 2, "*/");
-			sql = sql == NULL ? NULL : sql + 2;
-		} else if (strncmp(sql, "\xef\xbb\xbf", 3) == 0) {
-			/* SQLite takes a byte order mark for a blank. */
-			sql += 3;
-		} else {
-			return false;
-		}
-	}
-	return true;
 }

@@ -1,7 +1,15 @@
-/* Lets a node send every row that SQLite returns. */
+/* Lets a node send every row that SQLite returns, or say why it cannot. */
 #include "patches.h"
 
+#include <string.h>
+
+#include "src/protocol.h"
+#include "src/query.h"
+
+WRAPPED(query__batch);
 WRAPPED(sqlite3_column_decltype);
+WRAPPED(sqlite3_column_name);
+WRAPPED(tuple_encoder__next);
 
 /* Returns no declared type for a value that does not match it. ../system/columns.rs does the same, and has the reasons. */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
@@ -28,4 +36,60 @@ const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 		return declared;
 	}
 	return would_change && quorate_running->patches->has_exact_values ? NULL : declared;
+}
+
+/* The result is valid until the next call on this thread. */
+const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
+{
+	const char *name = __real_sqlite3_column_name(statement, column);
+	struct client *client = quorate_running;
+	if (client == NULL || !client->wants_types || name == NULL) {
+		return name;
+	}
+	sqlite3_free(client->typed_name);
+	client->typed_name = sqlite3_mprintf("%s%c%s", name, TYPE_SEPARATOR, __real_sqlite3_column_decltype(statement, column));
+	client->has_lost_row |= client->typed_name == NULL;
+	return client->typed_name;
+}
+
+/* dqlite expects that SQLite has the memory to expand or convert each value, and that each row fits a message. */
+int __wrap_tuple_encoder__next(struct tuple_encoder *encoder, struct value *value)
+{
+	struct client *client = quorate_running;
+	if (client == NULL || !IN(value->type, SQLITE_TEXT, SQLITE_BLOB, DQLITE_ISO8601)) {
+		return __real_tuple_encoder__next(encoder, value);
+	}
+	bool is_blob = value->type == SQLITE_BLOB;
+	bool is_empty = is_blob ? value->blob.base == NULL : value->text == NULL || value->text[0] == '\0';
+	if (is_empty) {
+		client->has_lost_row |= sqlite3_errcode(client->gateway->leader->conn) == SQLITE_NOMEM;
+	} else if (encoder->buffer->offset + (is_blob ? value->blob.len : strlen(value->text)) > LARGEST_MESSAGE) {
+		client->has_lost_row = true;
+		client->denial = OVER_LIMIT;
+		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
+	}
+	client->has_lost_row = client->has_lost_row || __real_tuple_encoder__next(encoder, value) != 0;
+	return client->has_lost_row ? SQLITE_NOMEM : 0;
+}
+
+int __wrap_query__batch(sqlite3_stmt *statement, struct buffer *buffer)
+{
+	struct client *client = quorate_running;
+	if (client == NULL) {
+		return __real_query__batch(statement, buffer);
+	}
+	const char *sql = sqlite3_sql(statement);
+	client->wants_types = sql != NULL && strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) == 0;
+	int code = __real_query__batch(statement, buffer);
+	sqlite3_free(client->typed_name);
+	client->typed_name = NULL;
+	if (!client->has_lost_row) {
+		return code;
+	}
+	if (client->denial == 0) {
+		client->denial = SQLITE_NOMEM;
+		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_NOMEM));
+	}
+	quorate_undo_write(statement);
+	return SQLITE_NOMEM;
 }

@@ -65,6 +65,15 @@ bool quorate_engine_must_stop(void)
 	return quorate_running != NULL && quorate_must_stop(quorate_running);
 }
 
+bool quorate_interrupt(void)
+{
+	bool stops = quorate_engine_must_stop();
+	if (stops) {
+		sqlite3_interrupt(quorate_running->gateway->leader->conn);
+	}
+	return stops;
+}
+
 static int on_progress(void *argument)
 {
 	struct client *client = argument;
@@ -77,6 +86,8 @@ void quorate_run_statement(struct client *client)
 	sqlite3 *db = client->gateway->leader->conn;
 	/* A statement may have waited for a thread, for the lock, or for others of its text. */
 	__real_sqlite3_progress_handler(db, quorate_must_stop(client) ? 1 : INSTRUCTIONS, on_progress, client);
+	client->deletes_database = client->deletes_database && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
+	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
 	quorate_running = client;
 	client->run(client->work);
 	if (client->callbacks.next.name != NULL) {
@@ -100,13 +111,15 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
 	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && quorate_patches_of(gateway->raft->io) != NULL;
-	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call))) {
+	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call))) {
 		return 0;
 	}
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
 		client->refusal[0] = '\0';
+		client->denial = 0;
+		client->has_lost_row = false;
 		client->next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
 	}
 	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
@@ -160,12 +173,7 @@ static void end_unsent_query(struct transport *transport, int status)
 	if (status == 0 || gateway->req == NULL) {
 		return;
 	}
-	sqlite3_stmt *statement = gateway->leader->exec->stmt;
-	if (sqlite3_stmt_busy(statement) && !sqlite3_stmt_readonly(statement)) {
-		/* A mere reset would commit a write with RETURNING. */
-		sqlite3_interrupt(gateway->leader->conn);
-		sqlite3_step(statement);
-	}
+	quorate_undo_write(gateway->leader->exec->stmt);
 	bool is_finished;
 	gateway__resume(gateway, &is_finished);
 }

@@ -43,14 +43,14 @@ RULE(FUNCTION, REFUSED, "load_extension", NULL,
      "would run code from a file of the node")
 
 /* These read the database or the build, or set something of the own connection. */
-RULE(PRAGMA, ALLOWED, "analysis_limit automatic_index cache_size cache_spill case_sensitive_like cell_size_check", NULL, NULL)
+RULE(PRAGMA, ALLOWED, "analysis_limit automatic_index cache_size case_sensitive_like cell_size_check", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "checkpoint_fullfsync collation_list compile_options count_changes data_version database_list", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "defer_foreign_keys empty_result_callbacks foreign_key_check foreign_key_list foreign_keys", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "freelist_count full_column_names fullfsync function_list ignore_check_constraints index_info", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "index_list index_xinfo integrity_check journal_size_limit legacy_alter_table max_page_count", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "mmap_size module_list page_count pragma_list query_only quick_check read_uncommitted", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "recursive_triggers reverse_unordered_selects secure_delete short_column_names shrink_memory", NULL, NULL)
-RULE(PRAGMA, ALLOWED, "table_info table_list table_xinfo temp_store threads trusted_schema writable_schema", NULL, NULL)
+RULE(PRAGMA, ALLOWED, "table_info table_list table_xinfo threads trusted_schema writable_schema", NULL, NULL)
 /* These write pages of the own database, which are replicated. */
 RULE(PRAGMA, ALLOWED, "application_id auto_vacuum default_cache_size encoding incremental_vacuum optimize", NULL, NULL)
 RULE(PRAGMA, ALLOWED, "schema_version user_version", NULL, NULL)
@@ -58,6 +58,9 @@ RULE(PRAGMA, ALLOWED, "schema_version user_version", NULL, NULL)
 RULE(PRAGMA, NO_OP, "wal_checkpoint", NULL, NULL)
 /* Raft syncs each commit, the node has its own queue for the lock, and a soft limit is advice to the whole process. */
 RULE(PRAGMA, NO_SETTER, "busy_timeout soft_heap_limit synchronous", NULL, NULL)
+/* They stay OFF and MEMORY. dqlite cannot roll back a part of the pages that were spilled, and temporary files would be outside of the
+ * node's directory and of the limits of memory.c. */
+RULE(PRAGMA, NO_SETTER, "cache_spill temp_store", NULL, NULL)
 RULE(PRAGMA, FIXED, "journal_mode", "wal",
      "is always WAL, whose frames dqlite replicates")
 RULE(PRAGMA, FIXED, "page_size", "4096",
@@ -69,7 +72,7 @@ RULE(PRAGMA, FIXED, "wal_autocheckpoint", NULL,
 RULE(PRAGMA, FIXED, "hard_heap_limit", "0",
      "would limit the memory of all clients, and of the databases themselves")
 RULE(PRAGMA, FIXED, "temp_store_directory", NULL,
-     "would move the files of all clients; start the node with SQLITE_TMPDIR")
+     "would be set for all clients, whose temporary tables are in memory")
 
 /* These read and write the own database, or read their arguments or the own connection. */
 RULE(MODULE, ALLOWED, "dbstat fts3 fts3tokenize fts4 fts4aux fts5 fts5vocab json_each json_tree jsonb_each", NULL, NULL)

@@ -8,8 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As for libuv's threads. SQLite's limits on nesting count on it. */
-#define STACK_SIZE (8 << 20)
+#include "src/vfs.h"
+
+/* The most bytes of a statement that runs on the loop, and of its connection's memory. */
+#define BRIEF_TEXT 256
+#define BRIEF_MEMORY (8 << 20)
 /* The milliseconds after which a statement leaves its place among the threads to others. */
 #define SLOW 10
 
@@ -132,14 +135,14 @@ static void on_wake(uv_async_t *wake)
 	}
 }
 
-/* Such a statement takes less time than the way to a thread and back, or, for a large commit, about as long as the loop needs
- * afterwards to copy its pages. */
-bool quorate_is_brief(const char *text)
+/* Such a statement takes less time than the way to a thread and back. */
+bool quorate_is_brief(const struct client *client, const char *text)
 {
 	static const char *const verbs[] = { "BEGIN", "COMMIT", "SAVEPOINT ", "RELEASE " };
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
-			return true;
+			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
+			       !quorate_has_written_virtual_table(client->gateway->leader->conn);
 		}
 	}
 	return false;
@@ -165,7 +168,7 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 	client->work = work;
 	client->run = run;
 	client->after = after;
-	bool runs_here = quorate_is_brief(sqlite3_sql(client->statement));
+	bool runs_here = quorate_is_brief(client, sqlite3_sql(client->statement));
 	client->is_slow = false;
 	if (runs_here) {
 		quorate_run_statement(client);
@@ -206,9 +209,13 @@ static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_a
 	/* Raft's own work is a snapshot. All other work is that of a gateway. */
 	if (work->data != &patches->node->raft) {
 		struct exec *exec = work->data;
-		patches->submitting = quorate_client_of(exec->data);
-		if (patches->submitting != NULL) {
-			patches->submitting->statement = exec->stmt;
+		struct client *client = patches->submitting = quorate_client_of(exec->data);
+		if (client != NULL) {
+			client->statement = exec->stmt;
+		}
+		if (client != NULL && !sqlite3_stmt_busy(exec->stmt)) {
+			client->memory.before_statement = quorate_memory_held(client);
+			client->memory.database_size = (int64_t)VfsDatabaseSize(exec->leader->conn, 0);
 		}
 	}
 	int code = patches->async_work(io, work, done);

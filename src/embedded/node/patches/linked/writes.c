@@ -27,3 +27,34 @@ void quorate_discard_commit(sqlite3 *connection)
 	sqlite3_free(commit.page_numbers);
 	VfsAbort(connection);
 }
+
+/* A mere reset would keep a write with RETURNING. */
+void quorate_undo_write(sqlite3_stmt *statement)
+{
+	if (sqlite3_stmt_busy(statement) && !sqlite3_stmt_readonly(statement)) {
+		sqlite3_interrupt(sqlite3_db_handle(statement));
+		sqlite3_step(statement);
+	}
+}
+
+/* dqlite learns of PRAGMA delete_database only now. It would delete the database however the transaction ends, and abort if the
+ * connection ends first. */
+int quorate_on_commit(void *connection)
+{
+	struct client *client = quorate_running;
+	if (client == NULL) {
+		return 0;
+	}
+	/* A function that was interrupted may have given a wrong result. */
+	if (client->callbacks.refuses_commit || sqlite3_is_interrupted(connection)) {
+		return 1;
+	}
+	if (!client->deletes_database) {
+		return 0;
+	}
+	client->deletes_database = false;
+	char *pragma[4] = { NULL, "delete_database" };
+	int code = sqlite3_file_control(connection, "main", SQLITE_FCNTL_PRAGMA, pragma);
+	sqlite3_free(pragma[0]);
+	return code;
+}

@@ -1,0 +1,158 @@
+/* SQLite's allocator. It charges each block to the connection whose statement has asked for it, and enforces the limits of
+ * docs/dqlite.md.
+ *
+ * SQLite gives up wherever an allocation fails. So this also ends work that looks for no interrupt, such as parsing, and recursion
+ * that has no limit of its own. What the node allocates for itself, the databases among it, is never refused. */
+#include "patches.h"
+
+#include <malloc.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MIB (INT64_C(1) << 20)
+#define GIB (INT64_C(1) << 30)
+
+/* 250,000 parameters take a tenth of this. */
+#define FOR_PREPARATION (1 * GIB)
+/* An INSERT has three copies of SQLite's largest value: the record, its pages, and their frames. */
+#define FOR_STATEMENT (3 * GIB)
+#define FOR_CONNECTION (4 * GIB)
+/* Both grow by this many times the size of the database, of which VACUUM has three copies. */
+#define DATABASE_COPIES 4
+/* A full connection has this much more for small statements, such as those that free memory. */
+#define RESERVE (64 * MIB)
+#define SMALL_STATEMENT (4 * MIB)
+
+/* The bytes of a connection's blocks, and one more while it is open. Some blocks outlive it. Each block ends with a pointer to its
+ * account, or with NULL. */
+struct account {
+	_Atomic int64_t bytes;
+};
+
+static void charge(struct account *account, int64_t bytes)
+{
+	if (account != NULL && atomic_fetch_add(&account->bytes, bytes) + bytes == 0) {
+		free(account);
+	}
+}
+
+static bool deny(struct client *client, const char *reason)
+{
+	client->denial = OVER_LIMIT;
+	quorate_refuse(client, "out of memory: %s", reason);
+	return false;
+}
+
+static bool may_take(struct client *client, int64_t more)
+{
+	if (client == NULL || more <= 0) {
+		return true;
+	}
+	if (quorate_must_stop(client)) {
+		client->denial = SQLITE_INTERRUPT;
+		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
+		return false;
+	}
+	const struct memory *memory = &client->memory;
+	int64_t held = quorate_memory_held(client) + more, taken = held - memory->before_statement;
+	int64_t for_data = DATABASE_COPIES * memory->database_size;
+	if (memory->stack - (uintptr_t)__builtin_frame_address(0) > STACK_SIZE / 4) {
+		return deny(client, "the subqueries, views or triggers of this statement are nested too deeply");
+	}
+	if (client->statement == NULL && taken > FOR_PREPARATION) {
+		return deny(client, "a statement may take 1 GiB to prepare; split or simplify this one");
+	}
+	if (taken > FOR_STATEMENT + for_data) {
+		return deny(client, "a statement may take 3 GiB plus four times the size of its database; split or simplify this one");
+	}
+	if (held > FOR_CONNECTION + for_data + (taken <= SMALL_STATEMENT ? RESERVE : 0)) {
+		return deny(client, "a connection may hold 4 GiB plus four times the size of its database; commit more often, "
+				    "or free its temporary tables, attached databases and prepared statements");
+	}
+	return true;
+}
+
+static int size_of(void *block)
+{
+	return (int)(malloc_usable_size(block) - sizeof(struct account *));
+}
+
+static struct account *account_of(void *block, int size)
+{
+	struct account *account;
+	memcpy(&account, (char *)block + size, sizeof account);
+	return account;
+}
+
+static void *assign(void *block, struct client *client)
+{
+	if (block != NULL) {
+		struct account *account = client == NULL ? NULL : client->memory.account;
+		int size = size_of(block);
+		memcpy((char *)block + size, &account, sizeof account);
+		charge(account, size);
+	}
+	return block;
+}
+
+/* The C library rounds a size up to whole pages, and SQLite takes the result for an int. */
+static bool fits(int size)
+{
+	return size < INT32_MAX - 4 * MIB;
+}
+
+static void *allocate(int size)
+{
+	struct client *client = quorate_running;
+	return fits(size) && may_take(client, size) ? assign(malloc((size_t)size + sizeof(struct account *)), client) : NULL;
+}
+
+static void *resize(void *old, int size)
+{
+	struct client *client = quorate_running;
+	int old_size = size_of(old);
+	struct account *account = account_of(old, old_size);
+	if (!fits(size) || !may_take(client, size - old_size)) {
+		return NULL;
+	}
+	void *block = assign(realloc(old, (size_t)size + sizeof account), client);
+	charge(block == NULL ? NULL : account, -old_size);
+	return block;
+}
+
+static void release(void *block)
+{
+	int size = size_of(block);
+	charge(account_of(block, size), -size);
+	free(block);
+}
+
+/* The engine's SQLite is private, and nothing has used it yet. Its statistics would put one mutex around all allocations. */
+__attribute__((constructor)) static void install(void)
+{
+	sqlite3_mem_methods methods;
+	sqlite3_config(SQLITE_CONFIG_GETMALLOC, &methods);
+	methods.xMalloc = allocate;
+	methods.xRealloc = resize;
+	methods.xFree = release;
+	methods.xSize = size_of;
+	sqlite3_config(SQLITE_CONFIG_MALLOC, &methods);
+	sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+}
+
+int64_t quorate_memory_held(const struct client *client)
+{
+	return atomic_load_explicit(&client->memory.account->bytes, memory_order_relaxed);
+}
+
+bool quorate_memory_begin(struct client *client)
+{
+	client->memory.account = calloc(1, sizeof(struct account));
+	charge(client->memory.account, 1);
+	return client->memory.account != NULL;
+}
+
+void quorate_memory_end(struct client *client)
+{
+	charge(client->memory.account, -1);
+}

@@ -1,0 +1,78 @@
+/* Refuses the requests that are too large, or whose values dqlite only asserts. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "src/protocol.h"
+#include "src/request.h"
+
+/* The bytes that a buffer keeps between requests. */
+#define KEPT_BUFFER (16 << 20)
+/* The words of a refused request that are read at once. */
+#define SKIPPED_WORDS 8192
+/* More than a host name with a port, or a path. */
+#define LONGEST_ADDRESS 4096
+
+/* Reads the rest of the request and drops it, so that the connection stays usable. The handle has the function that answers. */
+static void skip(struct transport *transport, int status)
+{
+	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
+	uint32_t words = connection->request.words < SKIPPED_WORDS ? connection->request.words : SKIPPED_WORDS;
+	if (status == 0 && words == 0) {
+		struct request_call call = { .request = &connection->handle, .buffer = &connection->write, .answer = connection->handle.cb };
+		connection->write.offset = message__sizeof(&connection->response);
+		return quorate_answer_failure(&call, OVER_LIMIT, "a request may have 1 GiB, with its SQL and its parameters; split this one");
+	}
+	connection->request.words -= words;
+	buffer__reset(&connection->read);
+	uv_buf_t part = uv_buf_init(buffer__advance(&connection->read, words * 8), words * 8);
+	if (status != 0 || part.base == NULL || transport__read(transport, &part, skip) != 0) {
+		conn__stop(connection);
+	}
+}
+
+bool quorate_skip_large_request(struct conn *connection)
+{
+	if (connection->request.words <= LARGEST_MESSAGE / 8) {
+		return false;
+	}
+	skip(&connection->transport, 0);
+	return true;
+}
+
+void quorate_shrink(struct buffer *buffer)
+{
+	void *data = buffer->n_pages * buffer->page_size > KEPT_BUFFER ? realloc(buffer->data, buffer->page_size) : NULL;
+	if (data != NULL) {
+		buffer->data = data;
+		buffer->n_pages = 1;
+	}
+}
+
+static const char *fault_of(const struct request_call *call)
+{
+	struct cursor cursor = call->request->cursor;
+	const struct raft_configuration *members = &call->gateway->raft->configuration;
+	uint64_t id;
+	if (!IN(call->type, DQLITE_REQUEST_ADD, DQLITE_REQUEST_PROMOTE_OR_ASSIGN, DQLITE_REQUEST_REMOVE) ||
+	    call->gateway->raft->state != RAFT_LEADER || uint64__decode(&cursor, &id) != 0) {
+		return NULL;
+	}
+	if (id == 0) {
+		return "no node has the id 0";
+	}
+	if (call->type == DQLITE_REQUEST_REMOVE && members->n == 1 && members->servers[0].id == id) {
+		return "the only node of a cluster cannot be removed";
+	}
+	return cursor.cap > LONGEST_ADDRESS ? "the address of the node is too long" : NULL;
+}
+
+bool quorate_requests_refuse(const struct request_call *call)
+{
+	const char *fault = fault_of(call);
+	if (fault != NULL) {
+		quorate_answer_failure(call, SQLITE_ERROR, fault);
+	}
+	return fault != NULL;
+}
