@@ -8,7 +8,7 @@ import os
 import socket
 import subprocess
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import programs
 import pytest
@@ -254,6 +254,19 @@ def test_raw_sql_gives_the_values_that_it_gives_on_sqlite3():
 
 
 @pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+def test_declared_types_come_with_the_rows_whoever_changes_them(url, line):
+    database, day = backend(url, dial=line.dial), datetime.date(2024, 3, 1)
+    database.ensure_connection()
+    line.last = b"declared_types("
+    with closing(quorate.connect(url)) as other:
+        for kind, expected in (("text", str(day)), ("date", day), ("varchar(10)", str(day))):
+            other.executescript(f"DROP TABLE IF EXISTS days; CREATE TABLE days (a {kind}); INSERT INTO days VALUES ('{day}')")
+            with database.cursor() as cursor:
+                assert cursor.execute("SELECT a, 1 + 1 FROM days").fetchall() == [(expected, 2)]
+                assert [column[0] for column in cursor.description] == ["a", "1 + 1"]
+    assert line.last is not None
+
+
 def test_a_forked_child_gets_a_connection_of_its_own(url):
     database = backend(url)
     run(database, "INSERT INTO t (n) VALUES (1)")

@@ -11,7 +11,7 @@ import quorate
 from quorate._statements import Statement, read
 from quorate.django._database import Database
 from quorate.django._journal import Journal, Request, Result, RowId, is_refusal
-from quorate.django._values import DeclaredTypes, Row, declared_types
+from quorate.django._values import WANTS_TYPES, DeclaredTypes, Row, declared_types, split_types
 
 T = TypeVar("T")
 
@@ -93,11 +93,14 @@ class Session:
         cursor, (sql, parameters) = self.native.cursor(), request
         if isinstance(parameters, list):
             return Result((), (), [], cursor.executemany(sql, parameters).rowcount, RowId(None))
-        description = cursor.execute(sql, parameters).description
+        is_query = read(sql, True).command == "SELECT"
+        description = cursor.execute(WANTS_TYPES + sql if is_query else sql, parameters).description
         if description is None:
             return Result((), (), [], cursor.rowcount, RowId(cursor.lastrowid))
-        names, rows = tuple([column.name for column in description]), cursor.fetchall()
-        types = self._types.of(self.native, sql, names) if rows and read(sql, True).command == "SELECT" else ()
+        columns, rows = tuple([column.name for column in description]), cursor.fetchall()
+        names, types = split_types(columns) if is_query else (columns, ())
+        if types is None:
+            types = self._types.of(self.native, sql, names) if rows else ()
         return Result(names, types, rows, cursor.rowcount, RowId(cursor.lastrowid))
 
     def stream(self, request: Request) -> tuple[Sequence[str], Sequence[str], Iterator[Row]] | None:
@@ -107,8 +110,10 @@ class Session:
             return None
 
         def start() -> tuple[Sequence[str], Sequence[str], Iterator[Row]]:
-            types, cursor = declared_types(self.native, sql), self.native.execute(sql, parameters)
-            return [column.name for column in cursor.description or ()], types, cursor
+            # Nothing can be asked amid the rows.
+            asked, cursor = declared_types(self.native, sql), self.native.execute(WANTS_TYPES + sql, parameters)
+            names, types = split_types(tuple(column.name for column in cursor.description or ()))
+            return names, types or asked, cursor
 
         began = monotonic()
         try:

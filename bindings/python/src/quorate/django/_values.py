@@ -6,6 +6,7 @@ import json
 import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from time import monotonic
 from typing import Any, Union
 
@@ -16,7 +17,9 @@ Parameters = Union[Row, dict[str, Any]]
 
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 _TYPE_IN_NAME = re.compile(r"(.*?) ?\[([^\[\]]*)\]", re.DOTALL)
-# The seconds for which the declared types of a query are kept. Another process may change the type of a column.
+# After this comment, the engine sends the declared type of each column behind its name (`extensions.h`).
+WANTS_TYPES, _TYPE_SEPARATOR = "/* with declared types */", "\x1f"
+# The seconds for which the types are kept that another server was asked for. Another process may change the type of a column.
 _KEPT_FOR = 1.0
 _MOST_KEPT = 512
 
@@ -56,14 +59,27 @@ def bare_name(name: str) -> str:
     return found[1] if found else name
 
 
+def _first_word(kind: str) -> str:
+    return re.split("[ (]", kind)[0].upper()
+
+
+@lru_cache(_MOST_KEPT)
+def split_types(columns: tuple[str, ...]) -> tuple[Sequence[str], Sequence[str] | None]:
+    """Return the names of the columns of a query with `WANTS_TYPES`, and their types if the server has sent them."""
+    parts = [column.rpartition(_TYPE_SEPARATOR) for column in columns]
+    if not all(separator for _, separator, _ in parts):
+        return columns, None
+    return tuple(name for name, _, _ in parts), tuple(_first_word(kind) for _, _, kind in parts)
+
+
 def declared_types(connection: quorate.Connection, query: str) -> list[str]:
     """Ask the node for the first word of each column's declared type, in upper case."""
     (answer,) = connection.execute("SELECT declared_types(?)", (query,)).fetchone()
-    return [re.split("[ (]", kind or "")[0].upper() for kind in json.loads(answer)]
+    return [_first_word(kind or "") for kind in json.loads(answer)]
 
 
 class DeclaredTypes:
-    """The declared types of recent queries."""
+    """The declared types of recent queries, for a server that does not send them."""
 
     def __init__(self) -> None:
         self._kept: dict[tuple[str, Sequence[str]], tuple[float, list[str]]] = {}
