@@ -5,9 +5,10 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use quorate::{ErrorKind, Outcome, Pool};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::common::cluster::{Cluster, DEADLINE};
-use crate::common::raw::{Cell, RawError, frame, text};
+use crate::common::raw::{Cell, Raw, RawError, frame, text};
 use crate::common::wait_for;
 use crate::surface::{busy_threads, connect, refusal, start};
 
@@ -225,4 +226,19 @@ fn opening_a_database_does_not_parse_its_schema() {
     (0..10).for_each(|_| drop(connect(&cluster, "test")));
     let (opens, creation) = (ticks(&cluster) - created, created - before);
     assert!(opens < creation, "{opens} ticks, against {creation}");
+}
+
+#[test]
+fn databases_leave_descriptors_for_the_log() {
+    let Some((cluster, mut client)) = start() else {
+        return;
+    };
+    let node = Pid::from_raw(cluster.pid(0).try_into().unwrap());
+    let (current, maximum) = (Some(240), Some(240));
+    prlimit(node, Resource::Nofile, Rlimit { current, maximum }).unwrap();
+    let open = |number| Raw::open(cluster.address(0), &format!("db{number}")).map(drop);
+    let message = refusal((0..240).try_for_each(open));
+    assert!(message.contains("limit of open files"), "{message}");
+    open(0).unwrap();
+    client.exec("CREATE TABLE t (a)").unwrap();
 }
