@@ -352,6 +352,18 @@ fn a_node_that_is_ready_has_the_data() {
 }
 
 #[test]
+fn integrity_check_sees_what_another_connection_has_written_to_fts5() {
+    let Some(cluster) = start(1, &[]) else { return };
+    let [mut one, mut other] = [(); 2].map(|()| on_leader(&cluster, "test"));
+    one.exec("CREATE VIRTUAL TABLE f USING fts5 (a); INSERT INTO f VALUES ('one')")
+        .unwrap();
+    assert_eq!(one.query("SELECT a FROM f('one')").unwrap().len(), 1);
+    other.exec("INSERT INTO f VALUES ('other')").unwrap();
+    let is_whole = one.query("SELECT integrity_check = 'ok' FROM pragma_integrity_check");
+    assert_eq!(is_whole.unwrap(), [[Cell::Int(1)]]);
+}
+
+#[test]
 fn the_last_voter_keeps_its_vote() {
     let Some(cluster) = start(1, &[]) else { return };
     let client = ClusterClient::open(&format!("dqlite://{}/any", cluster.address(0))).unwrap();
