@@ -83,6 +83,7 @@ TEST = [
         for database in ("postgres", "dqlite", "cluster", "picodata")
     ),
     *rust_stages(FIRST_RUST),
+    test("surface", "python3 tests/surface/run.py"),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
     *rust_alone(reversed(FIRST_RUST)),
 ]

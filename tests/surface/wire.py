@@ -1,0 +1,76 @@
+"""A client of dqlite that sends whatever it is given."""
+
+from __future__ import annotations
+
+import socket
+import struct
+import time
+
+OPEN, PREPARE, EXEC, QUERY, FINALIZE, EXEC_SQL, QUERY_SQL = range(3, 10)
+CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 11, 12, 13, 14, 17, 100
+FAILURE, ROWS = 0, 7
+MORE_ROWS = b"\xee" * 8
+
+
+def word(number: int) -> bytes:
+    return struct.pack("<Q", number % 2**64)
+
+
+def text(string: str) -> bytes:
+    data = string.encode()
+    return data + bytes(8 - len(data) % 8)
+
+
+def header(words: int, kind: int, schema: int = 0) -> bytes:
+    return struct.pack("<IBBH", words, kind, schema, 0)
+
+
+class Failure(Exception):
+    """The node has answered with FAILURE."""
+
+
+class Client:
+    """A connection. A request raises OSError after `patience` seconds."""
+
+    def __init__(self, address: str, patience: float) -> None:
+        host, port = address.split(":")
+        self.socket = socket.create_connection((host, int(port)), timeout=patience)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.socket.sendall(word(1))
+        self.patience = patience
+
+    def close(self) -> None:
+        self.socket.close()
+
+    def _read(self, size: int, deadline: float) -> bytearray:
+        data = bytearray()
+        while len(data) < size:
+            if time.monotonic() > deadline:
+                raise TimeoutError("timed out")
+            if not (part := self.socket.recv(min(size - len(data), 1 << 16))):
+                raise ConnectionError("the node has closed the connection")
+            data += part
+        return data
+
+    def ask(self, kind: int, body: bytes, schema: int = 0) -> bytes:
+        """Return the last message of the answer."""
+        deadline = time.monotonic() + self.patience
+        self.socket.settimeout(self.patience)
+        self.socket.sendall(header(len(body) // 8, kind, schema) + body)
+        while True:
+            words, kind, _, _ = struct.unpack("<IBBH", self._read(8, deadline))
+            answer = self._read(words * 8, deadline)
+            if kind == FAILURE:
+                raise Failure(answer[8:].split(b"\0")[0].decode(errors="replace"))
+            if kind != ROWS or not answer.endswith(MORE_ROWS):
+                return bytes(answer)
+
+    def open(self, name: str) -> Client:
+        self.ask(OPEN, text(name) + word(0) + text(""))
+        return self
+
+    def exec(self, sql: str) -> None:
+        self.ask(EXEC_SQL, word(0) + text(sql))
+
+    def query(self, sql: str) -> bytes:
+        return self.ask(QUERY_SQL, word(0) + text(sql))
