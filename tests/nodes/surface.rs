@@ -174,6 +174,7 @@ fn a_name_is_only_a_name() {
         "два 🙂",
         &"n".repeat(240),
         &"?".repeat(80),
+        &"🙂".repeat(60),
     ];
     for name in accepted {
         connect(&cluster, name)

@@ -35,7 +35,16 @@ pub(crate) struct Manifest {
 /// Returns the name of the file for a database. Other clients may give a database any name, also one with a `/`.
 pub(crate) fn file_name(database: &str) -> String {
     // Letters of other scripts stay, so that the name can be read and does not grow.
-    let encode = |c: char| match c.is_alphanumeric() {
+    let name = encoded(database, char::is_alphanumeric);
+    match name.len() <= 255 {
+        true => name,
+        // The engine accepts a name if this form fits (`names.c`).
+        false => encoded(database, |c| !c.is_ascii()),
+    }
+}
+
+fn encoded(database: &str, stays: fn(char) -> bool) -> String {
+    let encode = |c: char| match stays(c) {
         true => c.to_string(),
         false => utf8_percent_encode(&c.to_string(), IN_FILE_NAME).to_string(),
     };
