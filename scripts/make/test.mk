@@ -26,7 +26,8 @@ test-online:
 	@$(RUN_STAGES) online
 
 # The long runs. Each is a target of its own, and a failure does not stop the others.
-NIGHTLY := test-installs test-long simulation faults faults-operator equivalence test-old-engine test-portable test-damage \
+NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness \
+	equivalence test-old-engine test-portable test-damage \
 	test-logins libraries suites check-released test-released
 test-nightly:
 	$(MAKE) --keep-going $(NIGHTLY)

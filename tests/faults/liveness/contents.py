@@ -43,8 +43,9 @@ class Contents:
 
     def grow(self, megabytes: int) -> None:
         """Add rows that LZ4 compresses to a quarter."""
-        rows = "WITH n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 980) INSERT INTO t SELECT randomblob(250), zeroblob(750)"
-        self.run("bulk", "CREATE TABLE IF NOT EXISTS t (a, b);" + f"{rows} FROM n;" * megabytes)
+        rows = "WITH n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 980)"
+        insert = f"{rows} INSERT INTO t SELECT randomblob(250), zeroblob(750) FROM n;"
+        self.run("bulk", "CREATE TABLE IF NOT EXISTS t (a, b);" + insert * megabytes)
 
     def age(self, commits: int) -> None:
         self.run("age", "CREATE TABLE IF NOT EXISTS t (a);" + "INSERT INTO t VALUES (1);" * commits)

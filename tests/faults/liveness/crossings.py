@@ -66,7 +66,7 @@ def worsen(nodes: Nodes, condition: str) -> None:
         nodes.catch_up_limit += 30
     for index in nodes.all:
         if condition == "slow-links":
-            run("tc", "qdisc", "add", "dev", f"server{index}", "root", "tbf", "rate", "20mbit", "burst", "64k", "latency", "50ms")
+            run(*f"tc qdisc add dev server{index} root tbf rate 20mbit burst 64k latency 50ms".split())
         elif condition == "lossy-links":
             rule = "type filter hook input priority 1; numgen random mod 100 < 2 drop;"
             run(*nodes.network.prefix(index), "nft", f"table ip loss {{ chain loss {{ {rule} }}; }}")

@@ -1,8 +1,8 @@
 /* The code that is linked with the libdqlite that this project builds. ../README.md lists what it corrects.
  *
  * It is compiled with dqlite's own headers, so the compiler checks each field. Where it defines __wrap_NAME, the linker
- * sends the calls of NAME from other files there, and __real_NAME is the original. All of it leaves a node alone that has not
- * been given to quorate_engine_attach. */
+ * sends the calls of NAME from other files there, and __real_NAME is the original. What concerns clients leaves a node alone that
+ * has not been given to quorate_engine_attach. */
 #ifndef QUORATE_PATCHES_H
 #define QUORATE_PATCHES_H
 
