@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::row::Row;
-use crate::value::{Value, ValueRef, time};
+use crate::value::{Value, ValueRef, decimal, json, time};
 
 /// A type that a column can be read as.
 ///
@@ -51,6 +51,13 @@ fn out_of_range<T>(value: i64, wanted: &str) -> Result<T> {
     Err(conversion_error(format!("{value} does not fit {wanted}")))
 }
 
+#[cold]
+fn inexact(wanted: &str) -> Error {
+    conversion_error(format!(
+        "the decimal number does not fit {wanted} without loss; read it as a decimal or a text, or cast it in the statement"
+    ))
+}
+
 macro_rules! from_int {
     ($($type:ident),*) => {
         $(impl<'a> FromValue<'a> for $type {
@@ -61,6 +68,9 @@ macro_rules! from_int {
                         $type::try_from(int).or_else(|_| out_of_range(int, stringify!($type)))
                     }
                     ValueRef::Bool(bool) => Ok($type::from(bool)),
+                    ValueRef::Decimal(text) => {
+                        decimal::exact_integer(text).ok_or_else(|| inexact(stringify!($type)))
+                    }
                     other => mismatch(other, stringify!($type)),
                 }
             }
@@ -93,6 +103,7 @@ impl<'a> FromValue<'a> for f64 {
             ValueRef::Float(value) => Ok(value),
             ValueRef::Int(value) if value.unsigned_abs() <= EXACT_IN_F64 => Ok(value as f64),
             ValueRef::Int(value) => out_of_range(value, "f64 without loss"),
+            ValueRef::Decimal(text) => decimal::exact_float(text).ok_or_else(|| inexact("f64")),
             other => mismatch(other, "f64"),
         }
     }
@@ -178,13 +189,14 @@ impl<'a, const N: usize> FromValue<'a> for [u8; N] {
 
 impl<'a> FromValue<'a> for serde_json::Value {
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
-        let text = match value {
-            ValueRef::Json(text) | ValueRef::Text(text) => text,
-            other => return mismatch(other, "json"),
-        };
-        serde_json::from_str(text).map_err(|error| {
-            conversion_error(format!("the text is not JSON: {error}")).with_source(error)
-        })
+        match value {
+            ValueRef::Json(text) => json::parse(text, false),
+            ValueRef::Text(text) => json::parse(text, true),
+            // In a column declared JSON, SQLite stores a document that is a number as that number.
+            ValueRef::Int(number) => Ok(number.into()),
+            ValueRef::Float(number) if number.is_finite() => Ok(number.into()),
+            other => mismatch(other, "json"),
+        }
     }
 }
 

@@ -81,6 +81,43 @@ impl<'a> Decimal<'a> {
         let bytes = self.whole.iter().chain(self.fraction);
         bytes.map(|byte| byte.wrapping_sub(b'0'))
     }
+
+    /// Returns the digits without the zeros at both ends, and the power of ten of the last one. Zero has no digits.
+    pub(crate) fn significant(self) -> (Vec<u8>, i64) {
+        let mut digits: Vec<_> = self.digits().skip_while(|digit| *digit == 0).collect();
+        let Some(last) = digits.iter().rposition(|digit| *digit != 0) else {
+            return (digits, 0);
+        };
+        let zeros = digits.len() - last - 1;
+        digits.truncate(last + 1);
+        (
+            digits,
+            i64::from(self.exponent) + zeros as i64 - self.fraction.len() as i64,
+        )
+    }
+}
+
+/// Reports whether two texts are the same number.
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
+    let parts = |text| Decimal::parse(text).map(|one| (one.is_negative, one.significant()));
+    one == other || parts(one).is_some_and(|one| Some(one) == parts(other))
+}
+
+/// Returns the integer that a text such as `7.00` or `1E+3` is, if it fits the type.
+pub(crate) fn exact_integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
+    let number = Decimal::parse(text)?;
+    let (digits, power) = number.significant();
+    let add = |sum: i128, digit: u8| sum.checked_mul(10)?.checked_add(digit.into());
+    let scale = 10_i128.checked_pow(power.try_into().ok()?)?;
+    let whole = digits.into_iter().try_fold(0, add)?.checked_mul(scale)?;
+    T::try_from(if number.is_negative { -whole } else { whole }).ok()
+}
+
+/// Returns the float whose shortest text is this number, so that it is the same when it is written back.
+pub(crate) fn exact_float(text: &str) -> Option<f64> {
+    let float: f64 = text.parse().ok()?;
+    let is_word = !text.contains(|c: char| c.is_ascii_digit());
+    (is_word || is_same(&format!("{float:e}"), text)).then_some(float)
 }
 
 #[cfg(test)]

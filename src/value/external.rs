@@ -9,12 +9,20 @@ mod decimal {
     use crate::value::params::{BoundValue, ToValue};
     use crate::value::{Value, ValueRef};
 
-    /// Reads a decimal number, a text or an integer. A number with more digits than a `Decimal` has is an error.
+    /// Reads a decimal number, a text, an integer, or a float of up to 15 digits, which is what SQLite keeps of a decimal number.
+    /// A number with more digits than a `Decimal` has is an error.
     impl<'a> FromValue<'a> for Decimal {
         fn from_value(value: ValueRef<'a>) -> Result<Self> {
             let text = match value {
                 ValueRef::Decimal(text) | ValueRef::Text(text) => text,
                 ValueRef::Int(value) => return Ok(Decimal::from(value)),
+                ValueRef::Float(value) if format!("{value:.14e}").parse() == Ok(value) => {
+                    &value.to_string()
+                }
+                ValueRef::Float(_) => {
+                    let text = "the float has more than 15 digits, so it may be rounded; read it as f64, or round it in the statement";
+                    return Err(Error::new(ErrorKind::Conversion, text));
+                }
                 other => return mismatch(other, "decimal"),
             };
             Decimal::from_str_exact(text).map_err(|error| {
@@ -57,7 +65,7 @@ mod decimal {
             for value in [
                 ValueRef::Decimal(long),
                 ValueRef::Decimal("NaN"),
-                ValueRef::Float(0.1),
+                ValueRef::Float(0.1 + 0.2),
             ] {
                 let error = Decimal::from_value(value).unwrap_err();
                 assert_eq!(error.kind(), ErrorKind::Conversion, "{error}");
@@ -102,7 +110,9 @@ mod time {
     /// Reads the time in UTC.
     impl<'a> FromValue<'a> for PrimitiveDateTime {
         fn from_value(value: ValueRef<'a>) -> Result<Self> {
-            let time = OffsetDateTime::from_value(value)?.to_offset(UtcOffset::UTC);
+            let time = OffsetDateTime::from_value(value)?;
+            let time = (time.checked_to_offset(UtcOffset::UTC))
+                .ok_or_else(|| out_of_range(time, ErrorKind::Conversion))?;
             Ok(PrimitiveDateTime::new(time.date(), time.time()))
         }
     }

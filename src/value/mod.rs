@@ -3,6 +3,7 @@
 pub(crate) mod convert;
 pub(crate) mod decimal;
 pub(crate) mod external;
+mod json;
 pub(crate) mod params;
 pub(crate) mod row;
 pub(crate) mod terminated;

@@ -5,7 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc};
+use chrono::{
+    DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
+};
 use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -114,7 +116,6 @@ to_value! {
     DateTime<FixedOffset> => |value| ValueRef::Timestamp(*value),
     DateTime<Utc> => |value| ValueRef::Timestamp(value.fixed_offset()),
     NaiveDateTime => |value| ValueRef::Timestamp(Utc.from_utc_datetime(value).fixed_offset()),
-    SystemTime => |value| ValueRef::Timestamp(DateTime::<Utc>::from(*value).fixed_offset()),
     NaiveDate => |value| ValueRef::Date(*value),
     Uuid => |value| ValueRef::Uuid(*value),
     Value => |value| value.as_ref(),
@@ -142,6 +143,19 @@ impl<const N: usize> ToValue for [u8; N] {
     #[inline]
     fn to_value(&self) -> Result<BoundValue<'_>> {
         Ok(BoundValue::Borrowed(ValueRef::Blob(self)))
+    }
+}
+
+impl ToValue for SystemTime {
+    fn to_value(&self) -> Result<BoundValue<'_>> {
+        let since = match self.duration_since(SystemTime::UNIX_EPOCH) {
+            Ok(after) => TimeDelta::from_std(after),
+            Err(before) => TimeDelta::from_std(before.duration()).map(|before| -before),
+        };
+        (since.ok())
+            .and_then(|since| DateTime::UNIX_EPOCH.checked_add_signed(since))
+            .map(|time| ValueRef::Timestamp(time.fixed_offset()).into())
+            .ok_or_else(|| misuse("the year of the time is out of range".to_owned()))
     }
 }
 
