@@ -14,6 +14,7 @@
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
 //! | `operand` | is a parameter compared, listed or cast? |
+//! | `flow` | where does the value of a parameter end up? `terms` has the expressions on its way |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
@@ -44,6 +45,7 @@ mod copy;
 mod dialect;
 mod doubles;
 mod facts;
+mod flow;
 mod functions;
 mod marks;
 mod operand;
@@ -59,6 +61,7 @@ mod sqlite;
 pub(crate) mod statement_cache;
 mod table_query;
 mod tables;
+mod terms;
 mod texts;
 mod token;
 mod transaction;
@@ -85,6 +88,7 @@ pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::doubles::with_cast_doubles;
 pub(crate) use crate::sql::facts::{Facts, Writes};
+pub(crate) use crate::sql::flow::{Fate, Flow, Function, Path, Slot, flows, relations};
 pub(crate) use crate::sql::marks::with_numbered_marks;
 pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
@@ -105,6 +109,7 @@ pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{
     is_call, may_name_several_tables, may_name_table, written_table,
 };
+pub(crate) use crate::sql::terms::Comparison;
 pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 #[cfg(test)]
 pub(crate) use crate::sql::token::SCANNED;

@@ -11,6 +11,7 @@ use crate::lock::{Mutex, MutexGuard};
 use crate::process;
 use crate::sql::dialect::Dialect;
 use crate::sql::facts::Facts;
+use crate::sql::flow::{Flow, flows};
 use crate::sql::operand::{Operand, operands};
 use crate::sql::parameter::{ParameterList, parameters};
 use crate::sql::placeholder::{Placeholders, rewrite};
@@ -107,6 +108,7 @@ pub(crate) struct Scanned {
     facts: Facts,
     parameters: OnceLock<Arc<ParameterList>>,
     operands: OnceLock<Vec<Operand>>,
+    flows: OnceLock<Vec<Flow>>,
     without_pyformat: OnceLock<Box<str>>,
     names: OnceLock<Names>,
 }
@@ -119,6 +121,7 @@ impl Scanned {
             facts: Facts::of(sql, dialect),
             parameters: OnceLock::new(),
             operands: OnceLock::new(),
+            flows: OnceLock::new(),
             without_pyformat: OnceLock::new(),
             names: OnceLock::new(),
         }
@@ -134,6 +137,11 @@ impl Scanned {
     /// See [`operands`].
     pub(crate) fn operands(&self) -> &[Operand] {
         (self.operands).get_or_init(|| operands(&self.sql, self.dialect))
+    }
+
+    /// See [`flows`].
+    pub(crate) fn flows(&self) -> &[Flow] {
+        self.flows.get_or_init(|| flows(&self.sql, self.dialect))
     }
 
     /// Returns the text with the server's own placeholders in place of `%s` and `%(name)s`.

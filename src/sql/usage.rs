@@ -30,6 +30,8 @@ enum Clause {
     Columns,
     /// The assignments after SET.
     Set,
+    /// The columns of another SELECT or VALUES, which are texts unless they have a type.
+    Query,
 }
 
 /// The words that end a list of columns, or of assignments.
@@ -59,6 +61,13 @@ pub(crate) fn usages(sql: &str, dialect: Dialect) -> Vec<Usage> {
                 outer.push(clause);
                 clause = match is_row {
                     true => Clause::Columns,
+                    false
+                        if clause == Clause::Query
+                            && (kind(before) == Some(TokenKind::Comma)
+                                || is_word(before, &["values"])) =>
+                    {
+                        Clause::Query
+                    }
                     false => Clause::Other,
                 };
             }
@@ -71,6 +80,7 @@ pub(crate) fn usages(sql: &str, dialect: Dialect) -> Vec<Usage> {
                     _ if is_word(at, &["set"]) => Clause::Set,
                     Clause::Insert if is_word(at, &["values"]) => Clause::Rows,
                     Clause::Insert if is_word(at, &["select"]) => Clause::Columns,
+                    Clause::Other if is_word(at, &["select", "values"]) => Clause::Query,
                     _ if is_word(at, ENDS) && !is_word(before, &["distinct"]) => Clause::Other,
                     same => same,
                 };
@@ -95,6 +105,7 @@ pub(crate) fn usages(sql: &str, dialect: Dialect) -> Vec<Usage> {
                     || is_word(at + 1, &["as", "when"]);
                 let usage = match roles.get(&token.start) {
                     Some(Role::Cast) => Usage::Converted,
+                    Some(Role::InnerMember) if clause == Clause::Query => Usage::Computed,
                     None if begins && ends => Usage::Converted,
                     Some(_) if !faces_untyped(&tokens, at) => Usage::Compared,
                     _ => Usage::Computed,

@@ -40,7 +40,7 @@ pub(crate) fn inserts_one_row(sql: &str, dialect: Dialect) -> bool {
 }
 
 /// A column that receives a parameter unchanged.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Target {
     Named(String),
     /// The column at this position in the table, counted from 0.

@@ -1,0 +1,313 @@
+//! Cuts a statement into terms: the expressions between its commas, keywords and comparisons. [`flow`](super::flow) follows a
+//! value through them.
+
+use crate::sql::dialect::Dialect;
+use crate::sql::token::{Token, TokenKind, Tokens};
+
+/// The keywords that end a term, in order.
+#[rustfmt::skip]
+const KEYWORDS: &[&str] = &[
+    "and", "as", "asc", "between", "by", "cross", "desc", "distinct", "do", "else", "escape", "except", "fetch", "for", "from",
+    "full", "glob", "group", "having", "ilike", "in", "inner", "insert", "intersect", "into", "is", "isnull", "join", "lateral",
+    "left", "like", "limit", "materialized", "natural", "not", "notnull", "nulls", "offset", "on", "or", "order", "recursive",
+    "regexp", "returning", "right", "select", "set", "then", "union", "update", "using", "values", "when", "where", "window",
+    "with",
+];
+
+/// How a term is compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    Equal,
+    /// `x >= term` or `x < term`: equal values count as greater ones.
+    Start,
+    /// `x <= term` or `x > term`: equal values count as smaller ones.
+    End,
+    /// In both directions, as by ORDER BY.
+    Sorted,
+}
+
+/// What joins a term with another one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Link {
+    Compared(Comparison),
+    /// It is the list or the query after IN.
+    List,
+    /// It is the value of an assignment.
+    Assigned,
+    /// It is the column of an assignment.
+    Target,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Clause {
+    /// Before any keyword: arguments, a row, or one expression.
+    #[default]
+    List,
+    Select,
+    Values,
+    /// FROM, USING or WITH.
+    Tables,
+    Set,
+    By,
+    Other,
+}
+
+/// The operators in an expression, except those in parentheses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Operators {
+    pub(crate) adds: bool,
+    pub(crate) subtracts: bool,
+    pub(crate) multiplies: bool,
+    pub(crate) divides: bool,
+}
+
+impl Operators {
+    pub(crate) fn is_empty(self) -> bool {
+        self == Operators::default()
+    }
+}
+
+/// An expression. Tokens, terms and groups are referred to by their indexes.
+#[derive(Default)]
+pub(super) struct Term {
+    pub(super) first: usize,
+    pub(super) last: usize,
+    pub(super) group: usize,
+    pub(super) clause: Clause,
+    /// The number of commas before it in its clause.
+    pub(super) column: usize,
+    /// Whether its clause has the rows of an INSERT.
+    pub(super) is_inserted: bool,
+    pub(super) arithmetic: Operators,
+    pub(super) has_other_operator: bool,
+    pub(super) link: Option<(Link, usize)>,
+    /// The last group in it.
+    pub(super) inner: Option<usize>,
+}
+
+/// What stands in parentheses, in brackets, or between CASE and END. The first group is the statement.
+#[derive(Default)]
+pub(super) struct Group {
+    pub(super) open: usize,
+    pub(super) close: usize,
+    pub(super) is_case: bool,
+    /// Whether a THEN or ELSE has a string.
+    pub(super) yields_text: bool,
+    /// The number of its elements or, for a SELECT, of its columns.
+    pub(super) width: usize,
+    pub(super) terms: Vec<usize>,
+}
+
+pub(super) struct Terms<'a> {
+    pub(super) sql: &'a str,
+    /// An operator of several bytes is one token.
+    pub(super) tokens: Vec<Token>,
+    pub(super) terms: Vec<Term>,
+    pub(super) groups: Vec<Group>,
+    /// The term of each token. The ends of a group belong to the term around it.
+    owners: Vec<Option<usize>>,
+}
+
+/// The state of the scan within one group.
+#[derive(Default)]
+struct Level {
+    group: usize,
+    clause: Clause,
+    column: usize,
+    inserts: bool,
+    /// Whether the next `=` assigns.
+    assigns: bool,
+    open: Option<usize>,
+    last: Option<usize>,
+    /// The link of the next term, that of the earlier term in return, and that term.
+    pending: Option<(Link, Link, usize)>,
+    /// The term before a BETWEEN whose AND has not come yet.
+    between: Option<usize>,
+    /// The term between CASE and its first WHEN.
+    subject: Option<usize>,
+}
+
+impl Level {
+    /// Ends the open term at a keyword, a comma or a comparison.
+    fn delimit(&mut self, word: &str, follows_distinct: bool, is_case: bool) {
+        use Comparison::{End, Equal, Sorted, Start};
+        self.open = None;
+        if matches!(word, "not" | "distinct" | "all") || word == "from" && follows_distinct {
+            return;
+        }
+        let last = self.last.take();
+        let compare = |next, earlier, term: Option<usize>| {
+            term.map(|term| (Link::Compared(next), Link::Compared(earlier), term))
+        };
+        self.pending = match word {
+            "=" if self.assigns => last.map(|term| (Link::Assigned, Link::Target, term)),
+            "=" | "==" | "<>" | "!=" | "is" => compare(Equal, Equal, last),
+            ">=" | "<" => compare(Start, End, last),
+            "<=" | ">" => compare(End, Start, last),
+            "in" => last.map(|term| (Link::List, Link::Compared(Equal), term)),
+            "between" => {
+                self.between = last;
+                compare(Start, Sorted, last)
+            }
+            "and" => compare(End, Sorted, self.between.take()),
+            "when" => compare(Equal, Equal, self.subject),
+            _ => None,
+        };
+        self.assigns = word == "set" || word == "," && self.clause == Clause::Set;
+        self.column += usize::from(word == ",");
+        self.inserts = matches!(word, "insert" | "into") || self.inserts && word != "returning";
+        self.clause = match word {
+            "select" | "returning" => Clause::Select,
+            "values" => Clause::Values,
+            "from" | "join" | "using" | "with" => Clause::Tables,
+            "set" => Clause::Set,
+            "by" => Clause::By,
+            "on" if follows_distinct => return,
+            "where" | "on" | "having" | "limit" | "offset" | "insert" | "into" | "update" => {
+                Clause::Other
+            }
+            "when" if !is_case => Clause::Other,
+            _ => return,
+        };
+        self.column = 0;
+    }
+}
+
+impl<'a> Terms<'a> {
+    /// Returns `None` for several statements, and if a group is not closed.
+    pub(super) fn of(sql: &'a str, dialect: Dialect) -> Option<Self> {
+        let mut all = Terms {
+            sql,
+            tokens: tokens(sql, dialect)?,
+            terms: Vec::new(),
+            groups: vec![Group::default()],
+            owners: Vec::new(),
+        };
+        let (mut level, mut outer) = (Level::default(), Vec::new());
+        for at in 0..all.tokens.len() {
+            let (kind, before) = (all.kind(at)?, at.wrapping_sub(1));
+            let is_qualified = [before, at + 1].iter().any(|at| all.text(*at) == ".");
+            let word = match kind {
+                TokenKind::Word if !is_qualified => all.text(at).to_ascii_lowercase(),
+                TokenKind::Operator | TokenKind::Comma => all.text(at).to_owned(),
+                _ => String::new(),
+            };
+            let is_case = all.groups.get(level.group)?.is_case;
+            if KEYWORDS.binary_search(&&*word).is_ok()
+                || [",", "=", "==", "<>", "!=", "<", "<=", ">", ">="].contains(&&*word)
+                || word == "all" && all.is_word(before, &["select", "union"])
+            {
+                level.delimit(&word, all.is_word(before, &["distinct"]), is_case);
+                all.owners.push(None);
+                continue;
+            }
+            if kind == TokenKind::Text && all.is_word(before, &["then", "else"]) {
+                all.groups.get_mut(level.group)?.yields_text = true;
+            }
+            if matches!(kind, TokenKind::Close | TokenKind::CloseBracket)
+                || is_case && word == "end" && level.open.is_some()
+            {
+                all.groups.get_mut(level.group)?.close = at;
+                level = outer.pop()?;
+            }
+            let index = level.open.or_else(|| all.begin_term(at, &mut level))?;
+            all.owners.push(Some(index));
+            let term = all.terms.get_mut(index)?;
+            term.last = at;
+            match &*word {
+                "+" => term.arithmetic.adds = true,
+                "-" => term.arithmetic.subtracts = true,
+                "*" | "%" => term.arithmetic.multiplies = true,
+                "/" => term.arithmetic.divides = true,
+                "::" => {}
+                _ => term.has_other_operator |= kind == TokenKind::Operator,
+            }
+            if matches!(kind, TokenKind::Open | TokenKind::OpenBracket) || word == "case" {
+                outer.push(std::mem::take(&mut level));
+                level.group = all.groups.len();
+                term.inner = Some(level.group);
+                all.groups.push(Group {
+                    open: at,
+                    is_case: word == "case",
+                    ..Group::default()
+                });
+            }
+        }
+        outer.is_empty().then_some(all)
+    }
+
+    fn begin_term(&mut self, at: usize, level: &mut Level) -> Option<usize> {
+        let (index, pending) = (self.terms.len(), level.pending.take());
+        if let Some((_, link, earlier)) = pending {
+            let earlier = &mut self.terms.get_mut(earlier)?.link;
+            // In `SET a = b < c`, it is not `b` that is assigned.
+            if matches!(earlier, None | Some((Link::Assigned, _))) {
+                *earlier = Some((link, index));
+            }
+        }
+        self.terms.push(Term {
+            first: at,
+            group: level.group,
+            clause: level.clause,
+            column: level.column,
+            is_inserted: level.inserts,
+            link: pending.map(|(link, _, earlier)| (link, earlier)),
+            ..Term::default()
+        });
+        let group = self.groups.get_mut(level.group)?;
+        group.terms.push(index);
+        if matches!(level.clause, Clause::List | Clause::Select) {
+            group.width = level.column + 1;
+        }
+        if group.is_case && at == group.open + 1 {
+            level.subject = Some(index);
+        }
+        (level.open, level.last) = (Some(index), Some(index));
+        Some(index)
+    }
+
+    pub(super) fn kind(&self, at: usize) -> Option<TokenKind> {
+        self.tokens.get(at).map(|token| token.kind)
+    }
+
+    pub(super) fn text(&self, at: usize) -> &'a str {
+        self.tokens.get(at).map_or("", |token| token.text(self.sql))
+    }
+
+    pub(super) fn is_word(&self, at: usize, words: &[&str]) -> bool {
+        let token = self.tokens.get(at);
+        token.is_some_and(|token| words.iter().any(|word| token.is_word(self.sql, word)))
+    }
+
+    pub(super) fn term_at(&self, at: usize) -> Option<&Term> {
+        self.terms.get((*self.owners.get(at)?)?)
+    }
+
+    /// Returns the name at a token, in lower case and without quotes.
+    pub(super) fn name(&self, at: usize) -> Option<String> {
+        let text = self.term_at(at).map(|_| self.text(at))?;
+        let name = match self.kind(at)? {
+            TokenKind::Word if !self.is_word(at, &["end", "null"]) => text,
+            TokenKind::QuotedName => text.get(1..text.len() - 1)?,
+            _ => return None,
+        };
+        Some(name.to_ascii_lowercase())
+    }
+}
+
+/// Returns the tokens of a single statement, with whole operators.
+fn tokens(sql: &str, dialect: Dialect) -> Option<Vec<Token>> {
+    let (mut all, mut has_ended) = (Vec::<Token>::new(), false);
+    for token in Tokens::new(sql, dialect) {
+        let goes_on = token.kind == TokenKind::Operator && !matches!(token.text(sql), "+" | "-");
+        match all.last_mut() {
+            last if token.kind == TokenKind::Semicolon => has_ended = last.is_some(),
+            _ if has_ended => return None,
+            Some(last) if goes_on && last.kind == token.kind && last.end == token.start => {
+                last.end = token.end;
+            }
+            _ => all.push(token),
+        }
+    }
+    Some(all)
+}
