@@ -32,6 +32,7 @@ mod savepoint_state;
 mod settings;
 mod setup;
 mod statements;
+mod stored_forms;
 mod together;
 mod transaction;
 mod writer;

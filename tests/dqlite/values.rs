@@ -593,7 +593,9 @@ fn a_time_that_was_read_finds_its_row() {
         ("2024-03-01", true),
         ("2024-03-01 10:00", true),
         ("2024-03-01 10:00:00", true),
+        ("2024-03-01 10:00:00.0", true),
         ("2024-03-01 10:00:00.000", true),
+        ("2024-03-01 10:00:00.123456780+00:00", true),
         ("2024-03-01 10:00:00.250000", true),
         ("2024-03-01 10:00:00.25+00:00", true),
         ("2024-03-01 10:00:00.123456789+00:00", true),
@@ -654,4 +656,23 @@ fn a_value_that_would_become_another_is_refused() {
     }
     let sql = "SELECT count(*) FROM v WHERE x = ?1 AND id IN (SELECT value FROM json_each(?1))";
     assert_eq!(db.query_row::<i64>(sql, (list,)).unwrap(), 1);
+}
+
+#[test]
+fn a_system_time_out_of_range_is_an_error() {
+    let far = Duration::from_secs(1 << 60);
+    for time in [SystemTime::UNIX_EPOCH + far, SystemTime::UNIX_EPOCH - far] {
+        assert_eq!(time.to_value().unwrap_err().kind(), ErrorKind::Misuse);
+    }
+}
+
+#[cfg(feature = "rust_decimal")]
+#[test]
+fn a_value_that_is_stored_as_a_number_is_read_as_its_own_type() {
+    let db = table("NUMERIC");
+    let price = rust_decimal::Decimal::new(1999, 2);
+    assert_eq!(store(&db, price), Value::Float(19.99));
+    let read: (rust_decimal::Decimal, serde_json::Value) =
+        db.query_row("SELECT x, x FROM v", ()).unwrap();
+    assert_eq!(read, (price, serde_json::json!(19.99)));
 }

@@ -94,12 +94,16 @@ impl DqliteSession {
             self.catch_up(call)?;
             self.prepare_batch(&kinds, call)?;
         }
+        self.guards.forms.begin_call();
+        let writes = kinds
+            .iter()
+            .any(|(_, kind)| kind.has_counts() || kind.facts.defines);
         for (index, (item, kind)) in kinds.iter().enumerate() {
             self.check_support(*kind, item.params.len(), call)
                 .and_then(|()| {
                     item.params.with_values(|params| {
                         let statement = self.statement_of(item, *kind, false, params)?;
-                        self.check_values(&statement, params, call)
+                        self.check_item(&statement, params, writes, call)
                     })
                 })
                 .map_err(|error| error.with_item(index))?;
@@ -120,7 +124,7 @@ impl DqliteSession {
     ///
     /// BEGIN IMMEDIATE takes the lock, and only then finds that a transaction is open, which keeps it (`sqlite3BeginTransaction`).
     #[cold]
-    fn take_lock(&mut self, call: &Call<'_>) -> Result<()> {
+    pub(super) fn take_lock(&mut self, call: &Call<'_>) -> Result<()> {
         self.converse(&own::request("BEGIN IMMEDIATE", &[]), call)
             .map_err(as_not_sent)?;
         if !self.channel.is_failure() {

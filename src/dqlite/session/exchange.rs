@@ -158,6 +158,7 @@ impl DqliteSession {
             || self.setup.has_attached()
             || self.may_need_settings(kind)
             || kind.has_counts() && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
+            || !self.guards.forms.is_settled(&statement, params)
             // Before the end of a transaction, the connection is checked.
             || kind.facts.effect == Effect::End;
         // The call itself must find that a connection is closed, because it knows of the transaction that is lost.

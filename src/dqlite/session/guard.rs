@@ -11,15 +11,19 @@ use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::stored_forms::StoredForms;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::driver::NextRow;
 use crate::sql::{self, Target, Writes};
 use crate::value::ValueRef;
+use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
-const TYPES: &str = "SELECT name, upper(type) FROM pragma_table_info(?)";
+const TYPES: &str = "SELECT name, upper(type), cid IN (SELECT min(part.cid) FROM pragma_index_list(?1) AS list, \
+                     pragma_index_info(list.name) AS part WHERE list.`unique` AND NOT list.partial GROUP BY list.name \
+                     HAVING count(*) = 1) FROM pragma_table_info(?1)";
 
 /// The values that dqlite expects in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,9 +35,11 @@ enum Holds {
 
 /// A column of a table.
 #[derive(Clone)]
-struct Column {
-    name: String,
+pub(super) struct Column {
+    pub(super) name: String,
     declared: String,
+    /// Whether it is unique by itself.
+    pub(super) is_key: bool,
 }
 
 /// A parameter that is written to a column which does not accept every value.
@@ -48,6 +54,7 @@ pub(super) struct Guards {
     tables: HashMap<String, Vec<Column>>,
     /// The guarded parameters, by the id of the statement. The list of a statement that needs no guard is empty.
     statements: HashMap<u32, Vec<Guarded>>,
+    pub(super) forms: StoredForms,
 }
 
 impl Guards {
@@ -65,11 +72,12 @@ impl Guards {
     pub(super) fn clear(&mut self) {
         self.tables.clear();
         self.statements.clear();
+        self.forms = StoredForms::default();
     }
 }
 
 impl DqliteSession {
-    /// Fails if a parameter would crash the server when it is read back, or a write would go to an attached database.
+    /// Fails if a parameter would crash the server when it is read back or miss its row, or a write would go to an attached database.
     ///
     /// # Errors
     ///
@@ -81,7 +89,25 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
+        self.guards.forms.begin_call();
+        self.check_item(statement, params, statement.kind.has_counts(), call)
+    }
+
+    /// Like [`check_values`](Self::check_values), for a statement of a call that `writes` or not.
+    #[inline]
+    pub(super) fn check_item(
+        &mut self,
+        statement: &Statement<'_>,
+        params: ParamsRef<'_>,
+        writes: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
         let kind = statement.kind;
+        if !kind.facts.is_own && !self.guards.forms.is_settled(statement, params) {
+            statement.bind(params, |values| {
+                self.check_forms(statement, values, writes, call)
+            })?;
+        }
         if self.setup.has_attached()
             && kind.facts.writes != Writes::Nothing
             && !kind.pragma
@@ -169,11 +195,48 @@ impl DqliteSession {
 
     /// Returns the columns of a table, or none if the server does not tell them.
     fn columns_of(&mut self, table: &str, call: &Call<'_>) -> Result<Vec<Column>> {
-        let params = [ValueRef::Text(table)];
-        let mut statement = Statement::plain(TYPES, Kind::QUERY);
+        let rows = self.ask_about(table, TYPES, &[ValueRef::Text(table)], call)?;
+        let column = |(name, declared, is_key)| Column {
+            name,
+            declared,
+            is_key,
+        };
+        Ok(rows.into_iter().map(column).collect())
+    }
+
+    /// Returns a column of a table. Asks the server if it is not known.
+    pub(super) fn find_column(
+        &mut self,
+        table: &str,
+        target: &Target,
+        call: &Call<'_>,
+    ) -> Result<Option<Column>> {
+        if let Some(known) = self
+            .guards
+            .tables
+            .get(table)
+            .and_then(|all| column(all, target))
+        {
+            return Ok(Some(known.clone()));
+        }
+        let all = self.columns_of(table, call)?;
+        let found = column(&all, target).cloned();
+        self.guards.tables.insert(table.to_owned(), all);
+        Ok(found)
+    }
+
+    /// Returns the rows of a query about a table, or none if the server refuses it.
+    pub(super) fn ask_about<T: for<'r> FromRow<'r>>(
+        &mut self,
+        table: &str,
+        sql: &str,
+        params: &[ValueRef<'_>],
+        call: &Call<'_>,
+    ) -> Result<Vec<T>> {
+        let mut statement = Statement::plain(sql, Kind::QUERY);
         statement.parameters = params.len();
-        let asked = self.query_statement(&statement, ParamsRef::Positional(&params), call);
-        let mut columns = Vec::new();
+        let asked = self.query_statement(&statement, ParamsRef::Positional(params), call);
+        let mut rows = Vec::new();
         let read = asked.and_then(|()| {
             loop {
                 match self.step_row()? {
@@ -182,15 +245,13 @@ impl DqliteSession {
                     NextRow::Row => {
                         let (columns_read, cells) = (self.reading.columns(), self.reading.cells());
                         let row = Row::new(columns_read, cells, self.channel.body());
-                        if let (Ok(name), Ok(declared)) = (row.get(0), row.get(1)) {
-                            columns.push(Column { name, declared });
-                        }
+                        rows.extend(T::from_row(&row));
                     }
                 }
             }
         });
         match read {
-            Ok(()) => Ok(columns),
+            Ok(()) => Ok(rows),
             // The statement itself has not been sent.
             Err(error) if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader => {
                 Err(as_not_sent(error))

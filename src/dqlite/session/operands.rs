@@ -1,4 +1,7 @@
-//! Parameters that SQLite would take for something else: lists, decimal numbers out of range, and times that are compared.
+//! Parameters that SQLite would take for something else: lists, and decimal numbers and times that are compared.
+//!
+//! A decimal number is sent as a text, so that a TEXT column keeps its digits. SQLite sorts every text after every number, so the
+//! statement casts it where it is compared.
 //!
 //! SQLite compares times as texts, and one time has many: its own functions write `2024-03-01 10:00:00`, this driver and
 //! go-dqlite `2024-03-01 10:00:00+00:00`. Both are read as the same value, so that value must find both. It is always
@@ -7,13 +10,14 @@
 
 use std::borrow::Cow;
 use std::fmt::Write;
+use std::ops::Range;
 
 use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
 
-use crate::error::Result;
-use crate::sql::{Role, Scanned, Texts};
+use crate::error::{Error, ErrorKind, Result};
+use crate::sql::{Comparison, Fate, Flow, Function, Path, Role, Scanned, Texts};
 use crate::value::ValueRef;
-use crate::value::decimal::check_range;
+use crate::value::decimal::{Decimal, check_range, exact_float};
 use crate::value::params::{
     BatchItem, Params, ParamsRef, at, by_position, is_list, list_as_member,
 };
@@ -22,7 +26,7 @@ use crate::value::params::{
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) for a list in `IN (…)`, and for a decimal number out of range.
+/// [`ErrorKind::Misuse`] for a list in `IN (…)`, and for a decimal number out of range.
 #[inline]
 pub(super) fn adapted<'a>(
     sql: Cow<'a, str>,
@@ -67,6 +71,9 @@ pub(super) fn adapted_items<'a>(
     Ok(all)
 }
 
+/// Bytes of a text, and what replaces them.
+type Edit = (Range<usize>, String);
+
 #[inline(never)]
 fn adapt(sql: &str, scanned: &Scanned, values: &[ValueRef<'_>]) -> Result<Option<String>> {
     for (index, value) in values.iter().enumerate() {
@@ -75,43 +82,188 @@ fn adapt(sql: &str, scanned: &Scanned, values: &[ValueRef<'_>]) -> Result<Option
         }
     }
     let part = |place| sql.get(place).unwrap_or_default();
-    let (mut out, mut copied) = (String::new(), 0);
+    let name = |place: &Range<usize>, index: usize| match part(place.clone()) {
+        // It is needed several times, and keeps its number.
+        "?" => format!("?{}", index + 1),
+        name => name.to_owned(),
+    };
+    let (mut edits, mut done) = (Vec::<Edit>::new(), Vec::new());
     for operand in scanned.operands().iter().cloned() {
-        let time = match (values.get(operand.index), &operand.role) {
+        let name = || name(&operand.place, operand.index);
+        let text = match (values.get(operand.index), &operand.role) {
             (Some(value), Role::Member | Role::InnerMember) if is_list(value) => {
                 let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
                 return Err(list_as_member(operand.index, cure));
             }
-            (Some(ValueRef::Timestamp(time)), _) => time,
+            (Some(ValueRef::Timestamp(time)), Role::Equal { .. } | Role::Member) => {
+                Spellings::of(time, name()).all()
+            }
+            (Some(ValueRef::Timestamp(time)), Role::Start) => Spellings::of(time, name()).least(),
+            (Some(ValueRef::Timestamp(time)), Role::End) => Spellings::of(time, name()).greatest(),
+            // A list has no affinity, so the index of a TEXT column stays in use.
+            (Some(ValueRef::Decimal(text)), Role::Equal { .. }) if is_number(text) => {
+                format!("{0},CAST({0} AS NUMERIC)", name())
+            }
             _ => continue,
         };
-        let texts = match part(operand.place.clone()) {
-            // It is needed several times, and keeps its number.
-            "?" => Spellings::of(time, format!("?{}", operand.index + 1)),
-            name => Spellings::of(time, name.to_owned()),
-        };
-        let (place, text) = match operand.role {
+        done.push(operand.place.start);
+        edits.push(match operand.role {
             Role::Equal {
                 whole,
                 column,
                 is_negated,
             } => {
                 let not = if is_negated { "NOT " } else { "" };
-                (whole, format!("{} {not}IN ({})", part(column), texts.all()))
+                (whole, format!("{} {not}IN ({text})", part(column)))
             }
-            Role::Member => (operand.place, texts.all()),
-            Role::Start => (operand.place, texts.least()),
-            Role::End => (operand.place, texts.greatest()),
-            Role::InnerMember | Role::Cast => continue,
-        };
-        out.extend([part(copied..place.start), " ", &text, " "]);
-        copied = place.end;
+            _ => (operand.place, text),
+        });
     }
-    if out.is_empty() {
+    let mut wrappers = Vec::new();
+    for flow in
+        (scanned.flows().iter()).filter(|flow| done.binary_search(&flow.place.start).is_err())
+    {
+        let (path, name) = (&flow.path, || name(&flow.place, flow.index));
+        match values.get(flow.index) {
+            Some(ValueRef::Decimal(text)) => {
+                as_number(text, flow, name, &mut wrappers)
+                    .map_err(|error| at(flow.index, error))?;
+            }
+            Some(ValueRef::Timestamp(time)) if path.row.is_none() && path.function.is_none() => {
+                let text = match path.fate {
+                    Fate::Compared(Comparison::Start) => Spellings::of(time, name()).least(),
+                    Fate::Compared(Comparison::End) => Spellings::of(time, name()).greatest(),
+                    _ => continue,
+                };
+                edits.push((flow.place.clone(), text));
+            }
+            _ => {}
+        }
+    }
+    // Of those that end together, the inner one closes first; of those that begin together, the outer one opens first.
+    wrappers.sort_by_key(|(bytes, ..)| (bytes.len(), bytes.start));
+    wrappers.dedup();
+    edits.extend(
+        wrappers
+            .iter()
+            .map(|(bytes, _, close)| (bytes.end..bytes.end, close.clone())),
+    );
+    edits.extend(
+        wrappers
+            .iter()
+            .rev()
+            .map(|(bytes, open, _)| (bytes.start..bytes.start, (*open).to_owned())),
+    );
+    if edits.is_empty() {
         return Ok(None);
+    }
+    edits.sort_by_key(|(bytes, _)| (bytes.start, bytes.end));
+    let (mut out, mut copied) = (String::new(), 0);
+    for (bytes, text) in edits {
+        out.extend([part(copied..bytes.start), " ", &text, " "]);
+        copied = copied.max(bytes.end);
     }
     out.push_str(part(copied..sql.len()));
     Ok(Some(out))
+}
+
+/// Reports whether SQLite has an integer or a float that is equal to a decimal number.
+fn is_number(text: &str) -> bool {
+    text.parse::<i64>().is_ok() || exact_float(text).is_some_and(f64::is_finite)
+}
+
+/// Adds what makes a number of a decimal parameter where it is compared: bytes of the text, with what comes before and after them.
+fn as_number(
+    text: &str,
+    flow: &Flow,
+    name: impl Fn() -> String,
+    wrappers: &mut Vec<(Range<usize>, &'static str, String)>,
+) -> Result<()> {
+    let refuse = |text| Err(Error::new(ErrorKind::Misuse, text));
+    // Arithmetic converts a text by itself.
+    let is_ordered = |path: &Path| {
+        matches!(path.function, Some(Function::Numeric(_)))
+            || path.arithmetic.is_empty()
+                && matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal)
+    };
+    // What is equal to no number can only be equal to a text.
+    let is_equal = |path: &Path| {
+        path.arithmetic.is_empty()
+            && matches!(path.fate, Fate::Compared(Comparison::Equal) | Fate::Listed)
+            && is_number(text)
+    };
+    if Decimal::parse(text).is_none() {
+        // As texts, NaN and Infinity are greater than all numbers, as in PostgreSQL.
+        let is_wrong =
+            |path: &Path| !path.arithmetic.is_empty() || is_ordered(path) && text.starts_with('-');
+        return match flow.paths().any(is_wrong) {
+            true => refuse(
+                "SQLite cannot compute with a decimal number that is not finite; pass a float",
+            ),
+            false => Ok(()),
+        };
+    }
+    let path = &flow.path;
+    match &path.function {
+        Some(Function::Numeric(arguments)) => {
+            wrappers.extend(
+                arguments
+                    .iter()
+                    .map(|one| (one.clone(), "", "+0".to_owned())),
+            );
+        }
+        Some(Function::Unless(call, column)) if is_number(text) => {
+            let arguments = column.iter().chain([&flow.place]);
+            wrappers.extend(arguments.map(|one| (one.clone(), "", "+0".to_owned())));
+            wrappers.push((
+                call.clone(),
+                "CASE WHEN",
+                format!("IS NOT NULL THEN {} END", name()),
+            ));
+        }
+        Some(Function::NullIf(call)) if is_number(text) => {
+            wrappers.push((call.clone(), "nullif(", format!(",{}+0)", name())))
+        }
+        _ => {}
+    }
+    let is_stored = flow.later.iter().any(|one| one.fate == Fate::Stored);
+    let is_needed_later = path.arithmetic.is_empty()
+        && flow
+            .later
+            .iter()
+            .any(|one| is_ordered(one) || is_equal(one) && one.columns.is_empty());
+    let operand = path.operand.clone();
+    if is_needed_later && is_stored && !is_number(text) {
+        return refuse(
+            "the decimal number is compared as a float, and would be stored as that; pass it as a text, and cast it where it is compared",
+        );
+    } else if is_needed_later {
+        // The cast gives the column its affinity, and a fraction keeps a division from being one of integers.
+        let kind = if text.parse::<i64>().is_ok() {
+            "NUMERIC"
+        } else {
+            "REAL"
+        };
+        wrappers.push((operand, "CAST(", format!("AS {kind})")));
+    } else if path.fate == Fate::Listed && is_equal(path) {
+        wrappers.push(match operand == flow.place {
+            true => (operand, "", format!(",CAST({} AS NUMERIC)", name())),
+            false => (operand, "CAST(", "AS NUMERIC)".to_owned()),
+        });
+    } else if matches!(path.fate, Fate::Compared(_))
+        && path.arithmetic.is_empty()
+        && (is_ordered(path) || is_equal(path))
+    {
+        // The affinity of a cast converts a text on the other side too, but rules out the index of an expression.
+        let open = if path.faces_number { "+CAST(" } else { "CAST(" };
+        wrappers.push((operand, open, "AS NUMERIC)".to_owned()));
+    }
+    Ok(())
+}
+
+/// Returns the list of the forms of a time, which is the value of the placeholder `parameter`.
+pub(super) fn all_spellings(time: &DateTime<FixedOffset>, parameter: &str) -> String {
+    Spellings::of(time, parameter.to_owned()).all()
 }
 
 // The lengths of the beginnings of `2024-03-01 10:00:00`.
@@ -196,13 +348,15 @@ impl Spellings {
     }
 
     /// Returns the list of what other programs store for the time: with a blank or a T, with or without zeros up to
-    /// milliseconds or microseconds, with its offset, Z or neither, and as seconds since 1970.
+    /// 1, 3, 6 or 9 digits, with its offset, Z or neither, and as seconds since 1970.
     fn all(&self) -> String {
         let mut all = self.parameter.clone();
         // Writing to a string never fails.
         let mut push = |text: &str, end: &str| _ = write!(all, ",{text}{end}");
         let offset = format!("||{}", self.offset());
-        let padded = [3, 6].into_iter().filter(|digits| *digits > self.digits);
+        let padded = [1, 3, 6, NANOS]
+            .into_iter()
+            .filter(|digits| *digits > self.digits);
         for separator in [' ', 'T'] {
             for digits in padded.clone().chain([self.digits]) {
                 let local = self.local(digits, separator);
