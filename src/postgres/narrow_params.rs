@@ -54,9 +54,11 @@ impl NarrowParams {
     }
 
     /// Leaves out the parameters whose type is that of their value.
-    pub(crate) fn without(mut self, declared: &[Declared]) -> Self {
+    pub(crate) fn without(mut self, declared: &[Declared], fitted: &[Declared]) -> Self {
         let mut params = self.params.into_vec();
-        params.retain(|(index, _)| declared.binary_search_by_key(index, |one| one.0).is_err());
+        let has =
+            |all: &[Declared], index: usize| all.binary_search_by_key(&index, |one| one.0).is_ok();
+        params.retain(|(index, _)| !has(declared, *index) || has(fitted, *index));
         self.params = params.into();
         self
     }

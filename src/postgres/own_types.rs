@@ -4,12 +4,18 @@
 //! Elsewhere it is a guess: `cents / $1` makes 100.0 an integer, and `$1 <= $2` makes texts of two numbers. There the value's
 //! own type is declared. Texts, bytes and JSON never have one, unless `parameter_types=value` declares all but texts, as psycopg
 //! does.
+//!
+//! A whole float or decimal number that takes part in no division is an integer where it is compared. Its own type would convert
+//! the integers beside it, which costs them their index and, beyond 2^53, their digits.
+
+use std::borrow::Cow;
 
 use postgres_types::Type;
 
 use crate::postgres::value::encode::base;
-use crate::sql::{self, Dialect, Usage};
+use crate::sql::{self, Dialect, Fate, Usage};
 use crate::value::ValueRef;
+use crate::value::decimal::exact_integer;
 
 /// The index of a parameter, and the number of the type that is declared for it.
 pub(crate) type Declared = (usize, u32);
@@ -24,9 +30,82 @@ enum When {
     Always,
 }
 
+/// What becomes of a parameter, in all of its places.
+#[derive(Debug, Clone, Copy, Default)]
+struct Reach {
+    is_compared: bool,
+    is_stored: bool,
+    is_returned: bool,
+    is_computed: bool,
+    is_multiplied: bool,
+    /// Whether it takes part in a division, or goes where it cannot be followed.
+    needs_type: bool,
+}
+
+impl Reach {
+    /// Returns that of each parameter.
+    fn all(text: &str, dialect: Dialect, usages: &[Usage]) -> Vec<Reach> {
+        let mut all = vec![Reach::default(); usages.len()];
+        if usages.iter().all(|usage| *usage == Usage::Converted) {
+            return all;
+        }
+        for flow in sql::flows(text, dialect) {
+            let Some(reach) = all.get_mut(flow.index) else {
+                continue;
+            };
+            for path in flow.paths() {
+                reach.is_compared |= matches!(path.fate, Fate::Compared(_) | Fate::Listed);
+                reach.is_stored |= path.fate == Fate::Stored;
+                reach.is_returned |= path.fate == Fate::Returned;
+                reach.is_computed |= !path.arithmetic.is_empty() || path.function.is_some();
+                reach.is_multiplied |= path.arithmetic.multiplies;
+                reach.needs_type |= path.arithmetic.divides || path.fate == Fate::Other;
+            }
+            let is_lost = |path: &sql::Path| path.fate == Fate::Selected;
+            reach.needs_type |=
+                flow.later.iter().any(is_lost) || flow.later.is_empty() && is_lost(&flow.path);
+        }
+        all
+    }
+
+    fn is_only_compared(self) -> bool {
+        self.is_compared
+            && !(self.is_stored || self.is_returned || self.is_computed || self.needs_type)
+    }
+
+    /// Returns the type of a whole float or decimal number, if that is not its own.
+    fn type_of_whole(self, value: ValueRef<'_>, derived: Option<&Type>) -> Option<Type> {
+        let (whole, is_float) = match value {
+            _ if self.needs_type => return None,
+            // Sums of larger ones could overflow.
+            ValueRef::Float(number) if number.fract() == 0.0 && number.abs() < 4e18 => {
+                (number as i64, true)
+            }
+            ValueRef::Decimal(text) => (exact_integer(text)?, false),
+            _ => return None,
+        };
+        let is_long = derived == Some(&Type::INT8);
+        let is_integer = is_long || matches!(derived, Some(&Type::INT2 | &Type::INT4));
+        let is_open = matches!(derived, None | Some(&Type::TEXT));
+        // A decimal number loses no digits, and a result keeps its type where it cannot lose any.
+        let is_wanted = match (self.is_returned, self.is_stored) {
+            (true, _) => is_float && is_long && !self.is_multiplied,
+            (false, true) => is_float && (is_integer || is_open && self.is_computed),
+            (false, false) => self.is_compared && (is_integer || is_open),
+        };
+        let may_overflow = self.is_multiplied
+            && (is_long || !is_integer || i32::try_from(whole).is_err())
+            || self.is_computed && whole.unsigned_abs() > 1 << 62;
+        match may_overflow {
+            true => (is_wanted && is_integer).then_some(Type::NUMERIC),
+            false => is_wanted.then_some(Type::INT8),
+        }
+    }
+}
+
 /// The rule for the parameters of one text, by their indexes. Most need none.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct OwnTypes(Box<[(usize, When)]>);
+pub(crate) struct OwnTypes(Box<[(usize, When, Reach)]>);
 
 impl OwnTypes {
     /// Returns the rule for a text as it is sent, whose parameters have these derived types.
@@ -34,21 +113,27 @@ impl OwnTypes {
         if derived.is_empty() {
             return OwnTypes::default();
         }
-        let all = sql::usages(text, dialect).into_iter().zip(derived);
-        let open = (all.enumerate()).filter(|(_, (usage, _))| *usage != Usage::Converted);
-        let when = |(index, (usage, kind))| (index, When::Unlike(base(kind).clone(), usage));
+        let all = parameters(text, dialect).zip(derived);
+        let open = all.filter(|((_, (usage, _)), _)| *usage != Usage::Converted);
+        let when = |((index, (usage, reach)), kind): ((usize, (Usage, Reach)), &Type)| {
+            // In a row or in COALESCE, a column has given it its type as well.
+            let usage = match reach.is_only_compared() && *base(kind) != Type::TEXT {
+                true => Usage::Compared,
+                false => usage,
+            };
+            (index, When::Unlike(base(kind).clone(), usage), reach)
+        };
         OwnTypes(open.map(when).collect())
     }
 
     /// Returns the rule for a text whose derived types are not known, or with `is_always` do not count.
     pub(crate) fn alone(text: &str, dialect: Dialect, is_always: bool) -> Self {
-        let when = |(index, usage)| match usage {
-            _ if is_always => Some((index, When::Always)),
-            Usage::Computed => Some((index, When::Underived)),
+        let when = |(index, (usage, reach))| match usage {
+            _ if is_always => Some((index, When::Always, reach)),
+            Usage::Computed => Some((index, When::Underived, reach)),
             Usage::Converted | Usage::Compared => None,
         };
-        let all = sql::usages(text, dialect).into_iter().enumerate();
-        OwnTypes(all.filter_map(when).collect())
+        OwnTypes(parameters(text, dialect).filter_map(when).collect())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -57,22 +142,36 @@ impl OwnTypes {
 
     /// Reports whether the text has derived types, which serve where the server refuses a declared one.
     pub(crate) fn has_derived(&self) -> bool {
-        matches!(self.0.first(), Some((_, When::Unlike(..))))
+        matches!(self.0.first(), Some((_, When::Unlike(..), _)))
     }
 
     /// Returns the types to declare for these values, in the order of the parameters.
     #[inline]
     pub(crate) fn of<'a>(&'a self, values: &'a [ValueRef<'_>]) -> impl Iterator<Item = Declared> {
-        self.0.iter().filter_map(|(index, when)| {
+        self.0.iter().filter_map(|(index, when, reach)| {
             let value = *values.get(*index)?;
             let own = match when {
                 When::Unlike(derived, usage) if keeps_meaning(value, derived, *usage) => None,
-                When::Unlike(..) | When::Underived => own_type(value, false),
+                When::Unlike(derived, _) => match reach.type_of_whole(value, Some(derived)) {
+                    Some(kind) => (kind != *derived).then(|| kind.oid()),
+                    None => own_type(value, false),
+                },
+                When::Underived => match reach.type_of_whole(value, None) {
+                    Some(kind) => Some(kind.oid()),
+                    None => own_type(value, false),
+                },
                 When::Always => own_type(value, true),
             };
             own.map(|own| (*index, own))
         })
     }
+}
+
+/// Returns the index of each parameter, and what is done with it.
+fn parameters(text: &str, dialect: Dialect) -> impl Iterator<Item = (usize, (Usage, Reach))> {
+    let usages = sql::usages(text, dialect);
+    let reaches = Reach::all(text, dialect, &usages);
+    usages.into_iter().zip(reaches).enumerate()
 }
 
 /// Returns the number of a value's type. `is_exact` chooses as psycopg does.
@@ -132,9 +231,34 @@ fn keeps_meaning(value: ValueRef<'_>, derived: &Type, usage: Usage) -> bool {
     }
 }
 
-/// Returns the type numbers of a Parse message, in which 0 leaves a type to the server.
+/// Returns values for the types `numbers`, to be sent as texts: the server does not read `7.0` as an integer.
+pub(crate) fn with_integers<'p>(
+    mut values: Cow<'p, [ValueRef<'p>]>,
+    numbers: &[u32],
+) -> Cow<'p, [ValueRef<'p>]> {
+    if numbers.contains(&Type::INT8.oid()) {
+        for (value, number) in values.to_mut().iter_mut().zip(numbers) {
+            *value = match *value {
+                other if *number != Type::INT8.oid() => other,
+                ValueRef::Float(whole) => ValueRef::Int(whole as i64),
+                ValueRef::Decimal(text) => exact_integer(text).map_or(*value, ValueRef::Int),
+                other => other,
+            };
+        }
+    }
+    values
+}
+
+/// Returns the type numbers of a Parse message, in which 0 leaves a type to the server. Of two for a parameter, the last counts.
 pub(crate) fn numbers(declared: &[Declared]) -> Vec<u32> {
-    let mut numbers = vec![0; declared.last().map_or(0, |(index, _)| index + 1)];
+    let mut numbers = vec![
+        0;
+        declared
+            .iter()
+            .map(|(index, _)| index + 1)
+            .max()
+            .unwrap_or(0)
+    ];
     for (index, number) in declared {
         if let Some(place) = numbers.get_mut(*index) {
             *place = *number;

@@ -28,6 +28,7 @@ mod shared_sync;
 mod state;
 pub(super) mod steps;
 mod stop;
+mod times;
 mod typed_params;
 mod types;
 mod unread_rows;

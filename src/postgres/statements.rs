@@ -160,6 +160,8 @@ pub(crate) struct ToDescribe<'a> {
 #[derive(Clone, Default)]
 pub(crate) struct Typing {
     pub(crate) declared: Vec<Declared>,
+    /// The types that are sent in place of some of those: the types of the columns that times end up at.
+    pub(crate) fitted: Vec<Declared>,
     /// The rule for later values, unless that depends on the derived types.
     pub(crate) rule: Option<OwnTypes>,
     /// The key in the cache, if that is not the text.
@@ -205,7 +207,8 @@ impl Prepared {
                 let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
                 start.into()
             }),
-            narrow: NarrowParams::of(&asked.text, &params, server).without(&asked.typing.declared),
+            narrow: NarrowParams::of(&asked.text, &params, server)
+                .without(&asked.typing.declared, &asked.typing.fitted),
             own_types: asked.typing.rule.unwrap_or_default(),
             declared: asked.typing.declared.into(),
             params,

@@ -89,3 +89,40 @@ fn a_text_that_no_types_mend_fails_its_transaction() {
         }
     });
 }
+
+#[test]
+fn numbers_are_read_exactly_or_not_at_all() {
+    use serde_json::Value;
+    let cluster = PostgresCluster::start(&PostgresOptions::new());
+    let pool = Pool::open(&format!(
+        "postgres://postgres@{}/postgres",
+        cluster.address()
+    ))
+    .unwrap();
+    let floats = "ARRAY(SELECT 100 * sin(n) FROM generate_series(1, 1000) n) || '{5e-324,1.7976931348623157e308}'";
+    let document =
+        "(SELECT jsonb_build_object('a', jsonb_agg(100 * sin(n))) FROM generate_series(1, 1000) n)";
+    for sql in [floats, document, "ARRAY[19.90, 1e20]"] {
+        let read: Value = pool.query_row(format!("SELECT {sql}"), ()).unwrap();
+        let is_same: bool = pool
+            .query_row(format!("SELECT {sql} = $1"), [&read])
+            .unwrap();
+        assert!(is_same, "{sql}");
+    }
+    let sql = "SELECT sum(n), avg(n), avg(2 * n) FROM generate_series(1::bigint, 4) n";
+    assert_eq!(
+        pool.query_row::<(i64, f64, u8)>(sql, ()).unwrap(),
+        (10, 2.5, 5)
+    );
+    for error in [
+        pool.query_row::<Value>("SELECT ARRAY[12345678901234567.89]", ())
+            .unwrap_err(),
+        pool.query_row::<Value>("SELECT '[123456789012345678901]'::json", ())
+            .unwrap_err(),
+        pool.query_row::<f64>("SELECT 1 / 3.0", ()).unwrap_err(),
+        pool.query_row::<i64>("SELECT 2.5", ()).unwrap_err(),
+        pool.query_row::<u8>("SELECT 256.0", ()).unwrap_err(),
+    ] {
+        assert_eq!(error.kind(), quorate::ErrorKind::Conversion, "{error}");
+    }
+}

@@ -199,6 +199,8 @@ def cause(name: str, place: Place) -> str | None:
         return "a time zone that the value or the column lacks"
     if name in ("bytes", "JSON") or name.startswith("list"):
         return None if place.column else "bytes, lists and JSON without a column are texts"
+    if name == "whole float" and place.column == "bigint" and " - " in place.sql:
+        return "a whole float leaves a bigint its digits"
     if is_number and place.column in ("real", "numeric"):
         return "a number takes the type of a real or numeric column"
     return None

@@ -562,7 +562,7 @@ fn request(
             let rule = OwnTypes::alone(&text, dialect, options.has_own_types);
             declared = own_types::numbers(&rule.of(&values).collect::<Vec<_>>());
         }
-        let values = untyped(values);
+        let values = own_types::with_integers(untyped(values), &declared);
         check_doubles(server, repeat(&Type::UNKNOWN), &values)?;
         if let Some(uuids) = kind.uuids {
             uuids.check(repeat(&Type::UNKNOWN), &values)?;

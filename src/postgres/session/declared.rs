@@ -16,6 +16,7 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::UNDO;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, in_order, rewritten};
 use crate::sql::Text;
+use crate::value::ValueRef;
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
 /// The most round trips in which the types that the server accepts are looked for. The others stay derived.
@@ -25,12 +26,16 @@ const MOST_PROBES: usize = 32;
 fn is_about_types(error: &Error) -> bool {
     matches!(
         error.sqlstate(),
-        Some("42725" | "42804" | "42846" | "42883" | "42P08" | "42P18")
+        // The first two are for a string that is no value of the declared type, as in `COALESCE($1, '')`.
+        Some("22007" | "22P02" | "42725" | "42804" | "42846" | "42883" | "42P08" | "42P18")
     )
 }
 
 /// The statements that take the place of a first one in a batch, by their indexes. `None` runs as SQL text.
 pub(super) type Replacements = HashMap<usize, Option<Arc<Prepared>>>;
+
+/// The statements that a batch has had described, by their texts and declared types.
+type Made<'a> = HashMap<(&'a str, Vec<Declared>), Option<Arc<Prepared>>>;
 
 impl PostgresSession {
     /// Gives a text that is not described yet the types of its values: all with `is_always`, else those that are computed with.
@@ -77,13 +82,13 @@ impl PostgresSession {
                 if in_savepoint {
                     self.run_internal(UNDO, call)?;
                 }
-                self.describe_one(again, is_named, false, call)
+                self.describe_declared(again, false, is_named, false, call)
             }
             described => Ok(described),
         }
     }
 
-    fn describe_one(
+    pub(super) fn describe_one(
         &mut self,
         asked: ToDescribe<'_>,
         is_named: bool,
@@ -111,8 +116,13 @@ impl PostgresSession {
     ) -> Result<Result<Arc<Prepared>>> {
         let wanted = first.types_for(params);
         let key = first.name.as_deref().map(|name| key_of(name, &wanted));
-        if let Some(known) = key.as_deref().and_then(|key| self.statements.get(key)) {
-            return Ok(Ok(Arc::clone(known)));
+        if let Some(key) = &key
+            && let Some(known) = self.statements.get(key).cloned()
+        {
+            if !self.must_check_types(&known, params) {
+                return Ok(Ok(known));
+            }
+            self.statements.remove(key);
         }
         self.drain(call)?;
         let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
@@ -128,12 +138,12 @@ impl PostgresSession {
                 rule: Some(OwnTypes::default()),
                 declared: declared.to_vec(),
                 key: key.clone(),
-                releases: false,
+                ..Typing::default()
             },
         };
         let may_derive = first.own_types.has_derived();
         let in_savepoint = self.in_transaction() && (may_derive || in_batch);
-        match self.describe_one(with(&wanted), is_named, in_savepoint, call)? {
+        match self.describe_declared(with(&wanted), may_derive, is_named, in_savepoint, call)? {
             Err(error) if may_derive && is_about_types(&error) => {}
             described => return Ok(described),
         }
@@ -148,7 +158,7 @@ impl PostgresSession {
                 refused => return Ok(refused),
             }
         }
-        self.describe_one(with(&accepted), is_named, in_savepoint, call)
+        self.describe_declared(with(&accepted), may_derive, is_named, in_savepoint, call)
     }
 
     /// Prepares the statements of a batch whose values the first statement of their text does not serve. `once` has the first
@@ -168,9 +178,18 @@ impl PostgresSession {
             let (start, sql) = (end, &*run[0].0.sql);
             end += run.len();
             let first = self.statements.get(sql).or_else(|| once.get(sql));
-            let Some(first) = first.filter(|first| !first.own_types.is_empty()).cloned() else {
+            let Some(first) = first.cloned() else {
+                for (index, (item, kind)) in (start..).zip(run) {
+                    let other = item.params.with_values(|params| {
+                        self.describe_times(sql, *kind, params, &mut made, call)
+                    })?;
+                    replacements.extend(other.map(|other| (index, Some(other))));
+                }
                 continue;
             };
+            if first.own_types.is_empty() {
+                continue;
+            }
             for (index, (item, _)) in (start..).zip(run) {
                 item.params.with_values(|params| {
                     if first.serves(params) {
@@ -192,6 +211,56 @@ impl PostgresSession {
             }
         }
         Ok(replacements)
+    }
+
+    /// Returns the statement for a text of a batch that has no derived types, if its times need those of their columns.
+    fn describe_times<'a>(
+        &mut self,
+        sql: &'a str,
+        kind: Kind,
+        params: ParamsRef<'_>,
+        made: &mut Made<'a>,
+        call: &Call<'_>,
+    ) -> Result<Option<Arc<Prepared>>> {
+        let is_time = |value: &ValueRef<'_>| matches!(value.untyped(), ValueRef::Timestamp(_));
+        let has_time = match params {
+            ParamsRef::Positional(values) => values.iter().any(is_time),
+            ParamsRef::Named(named) => named.iter().any(|(_, value)| is_time(value)),
+        };
+        if !has_time
+            || !kind.preparable
+            || !self.may_declare(&kind)
+            || self.channel.transaction_status() == Some(b'E')
+        {
+            return Ok(None);
+        }
+        let whole = Text::new(sql);
+        let (text, names) = rewritten(&whole, params, self.options.placeholders, self.dialect)?;
+        let mut asked = ToDescribe {
+            sql,
+            text,
+            names,
+            kind,
+            name: None,
+            typing: Typing::default(),
+        };
+        self.declare(&mut asked, params, false);
+        let key = (sql, asked.typing.declared.clone());
+        if let Some(known) = made.get(&key) {
+            return Ok(known.clone());
+        }
+        let other = match self
+            .places_of_times(&asked, false)
+            .iter()
+            .all(Vec::is_empty)
+        {
+            true => None,
+            false => self
+                .describe_declared(asked, false, false, self.in_transaction(), call)?
+                .ok(),
+        };
+        made.insert(key, other.clone());
+        Ok(other)
     }
 }
 

@@ -256,7 +256,9 @@ impl PostgresSession {
                     message::query(SAVEPOINT, requests.messages)?;
                     responses.push(Response::new(TO_QUERY, requests.end()));
                 }
-                let declared = own_types::numbers(&asked.typing.declared);
+                let declared = own_types::numbers(
+                    &[&asked.typing.declared[..], &asked.typing.fitted].concat(),
+                );
                 message::prepare(name, &asked.text, &declared, requests.messages)?;
                 responses.push(Response::new(TO_PARSE, requests.end()));
                 if in_savepoints {

@@ -28,7 +28,7 @@ use crate::postgres::value::numeric;
 use crate::postgres::value::numeric::NumericError;
 use crate::postgres::value::text;
 use crate::value::ValueRef;
-use crate::value::decimal::{Decimal, check_range};
+use crate::value::decimal::{Decimal, check_range, exact_integer};
 use crate::value::time;
 
 /// Appends the value of parameter `number`, counted from 1, in the form that its type `kind` takes. Returns false for
@@ -230,6 +230,14 @@ pub(crate) fn write_value(
     if value.is_null() {
         return Ok(false);
     }
+    let value = match (value, kind) {
+        (ValueRef::Decimal(text), &Type::INT2 | &Type::INT4 | &Type::INT8)
+            if server == Server::Postgres =>
+        {
+            exact_integer(text).map_or(value, ValueRef::Int)
+        }
+        _ => value,
+    };
     match *kind {
         Type::BOOL => out.push(u8::from(to_bool(value, kind)?)),
         Type::INT2 => out.extend_from_slice(&to_int::<i16>(value, kind)?.to_be_bytes()),
