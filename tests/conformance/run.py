@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import completeness
+import matrix
 import servers
 from case_files import DATABASES, Case, read_cases
 from not_run import report
@@ -42,7 +43,7 @@ class Suite:
         self.refusing, self.silent = socket.socket(), socket.create_server((servers.HOST, 0), backlog=1024)
         self.refusing.bind((servers.HOST, 0))
 
-    def run(self, database: str, cases: list[Case]) -> None:
+    def run(self, database: str, cases: list[Case], has_matrix: bool, all_options: bool) -> None:
         server = servers.start(database, self.directory / database)
         try:
             proxies = {
@@ -51,6 +52,11 @@ class Suite:
             }
             for case in cases:
                 self.run_case(case, database, server, proxies)
+            if has_matrix:
+                url = server.url.format(hosts=server.addresses[0], t="matrix")
+                failed = matrix.run(database, url, {language: both[0] for language, both in self.runners.items()}, all_options)
+                for language, counts in self.counts.items():
+                    counts["failed" if language in failed else "passed"] += 1
         finally:
             server.end()
 
@@ -112,6 +118,7 @@ def main() -> int:
     parser.add_argument("--database", action="append", choices=DATABASES)
     parser.add_argument("--verbose", action="store_true", help="print every case, and the reasons for skips")
     parser.add_argument("--timed", choices=["only", "no"], help="run only the cases with a short time limit, or the others")
+    parser.add_argument("--all-options", action="store_true", help="run each cell of the matrix of values with every option")
     arguments = parser.parse_args()
     cases, began = read_cases(), time.monotonic()
     for gap in (gaps := completeness.gaps(cases)):
@@ -123,9 +130,11 @@ def main() -> int:
         try:
             named = [case for case in cases if any(text in case.name for text in arguments.text)]
             named = [case for case in named if not arguments.timed or is_timed(case) == (arguments.timed == "only")]
+            wants_matrix = arguments.timed != "only" and any(text in "matrix" for text in arguments.text)
             for database in arguments.database or DATABASES:
-                if chosen := [case for case in named if database in case.databases]:
-                    suite.run(database, chosen)
+                has_matrix = wants_matrix and database in matrix.SUBJECTS
+                if (chosen := [case for case in named if database in case.databases]) or has_matrix:
+                    suite.run(database, chosen, has_matrix, arguments.all_options)
         finally:
             suite.end()
     print(f"conformance, {time.monotonic() - began:.0f} s; a case counts once for each of its databases")
