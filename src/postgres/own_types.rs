@@ -57,7 +57,7 @@ impl Reach {
                 reach.is_compared |= matches!(path.fate, Fate::Compared(_) | Fate::Listed);
                 reach.is_stored |= path.fate == Fate::Stored;
                 reach.is_returned |= path.fate == Fate::Returned;
-                reach.is_computed |= !path.arithmetic.is_empty() || path.function.is_some();
+                reach.is_computed |= !path.arithmetic.is_empty() || !path.functions.is_empty();
                 reach.is_multiplied |= path.arithmetic.multiplies;
                 reach.needs_type |= path.arithmetic.divides || path.fate == Fate::Other;
             }

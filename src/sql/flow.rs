@@ -54,7 +54,7 @@ pub(crate) enum Fate {
 /// A function on the way whose result depends on whether the value is a number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Function {
-    /// `min`, `max` or `abs`: the bytes of the arguments.
+    /// `min`, `max`, `abs`, or another `nullif`: the bytes of the arguments.
     Numeric(Vec<Range<usize>>),
     /// `nullif(x, ?)`: the bytes of the call.
     NullIf(Range<usize>),
@@ -86,8 +86,8 @@ pub(crate) struct Path {
     pub(crate) arithmetic: Operators,
     /// Whether that arithmetic may take the difference of two times.
     pub(crate) may_be_span: bool,
-    /// The first one, if it comes before any arithmetic.
-    pub(crate) function: Option<Function>,
+    /// Those that come before any arithmetic.
+    pub(crate) functions: Vec<Function>,
     /// Its position in a row, and the width of that.
     pub(crate) row: Option<(usize, usize)>,
     /// The columns that it is compared with or written to.
@@ -194,13 +194,21 @@ impl Terms<'_> {
         let (mut is_operand, mut is_minuend) = (true, false);
         for _ in 0..MOST {
             let term = self.term_at(first)?;
+            // A plus before a text leaves it one.
+            let is_signed = term.last == last
+                && (term.first..first)
+                    .take(MOST)
+                    .all(|at| self.text(at) == "+");
+            if is_signed {
+                first = term.first;
+            }
             if is_operand {
                 path.operand = self.bytes(first, last)?;
             }
             if term.has_other_operator || self.text(last + 1) == "::" {
                 return None;
             }
-            if !term.arithmetic.is_empty() && !self.is_word(last + 1, &["at"]) {
+            if !is_signed && !term.arithmetic.is_empty() && !self.is_word(last + 1, &["at"]) {
                 is_minuend |= self.text(last + 1) == "-" && !self.is_word(last + 2, &["interval"]);
                 let is_added = self.text(first.wrapping_sub(1)) == "+";
                 path.may_be_span |= first != term.first && !is_added;
@@ -290,24 +298,12 @@ impl Terms<'_> {
                 Some("iif" | "if") if term.column > 0 => {}
                 Some("date_trunc") if term.column == 1 && group.width == 2 => {}
                 Some(name @ ("min" | "max" | "abs" | "nullif")) => {
-                    let is_second = name == "nullif" && term.column == 1;
-                    if path.function.is_none() && path.arithmetic.is_empty() {
-                        let bytes = |one: &Term| self.bytes(one.first, one.last);
-                        let mut all = self
-                            .members(group)
-                            .filter(|one| one.link.is_none() && !one.has_other_operator);
+                    if path.arithmetic.is_empty() {
                         let call = self.bytes(first, last)?;
-                        path.function = match name {
-                            "nullif" if term.first != term.last => None,
-                            "nullif" if is_second => Some(Function::NullIf(call)),
-                            "nullif" => Some(Function::Unless(
-                                call,
-                                all.find(|one| self.column(one).is_some()).and_then(bytes),
-                            )),
-                            _ => Some(Function::Numeric(all.filter_map(bytes).collect())),
-                        };
+                        path.functions
+                            .push(self.function(name == "nullif", call, group, term));
                     }
-                    if is_second {
+                    if name == "nullif" && term.column == 1 {
                         return None;
                     }
                 }
@@ -315,6 +311,32 @@ impl Terms<'_> {
             }
         }
         None
+    }
+
+    /// Returns the function whose call has the bytes `call`, for its argument `term`.
+    fn function(
+        &self,
+        is_nullif: bool,
+        call: Range<usize>,
+        group: &Group,
+        term: &Term,
+    ) -> Function {
+        let bytes = |one: &Term| self.bytes(one.first, one.last);
+        let is = |one: &Term, kind| one.first == one.last && self.kind(one.first) == Some(kind);
+        let mut all =
+            (self.members(group)).filter(|one| one.link.is_none() && !one.has_other_operator);
+        let is_bare = is_nullif && is(term, TokenKind::Parameter);
+        if is_bare && term.column == 0 {
+            Function::Unless(
+                call,
+                all.find(|one| self.column(one).is_some()).and_then(bytes),
+            )
+        } else if is_bare && self.kind(group.open + 1) != Some(TokenKind::Parameter) {
+            Function::NullIf(call)
+        } else {
+            let numbers = all.filter(|one| !(is_nullif && is(one, TokenKind::Text)));
+            Function::Numeric(numbers.filter_map(bytes).collect())
+        }
     }
 
     /// Ends a path at the link to the term `other`.

@@ -9,6 +9,7 @@
 //! column free to be looked up in an index.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt::Write;
 use std::ops::Range;
 
@@ -129,7 +130,7 @@ fn adapt(sql: &str, scanned: &Scanned, values: &[ValueRef<'_>]) -> Result<Option
                 as_number(text, flow, name, &mut wrappers)
                     .map_err(|error| at(flow.index, error))?;
             }
-            Some(ValueRef::Timestamp(time)) if path.row.is_none() && path.function.is_none() => {
+            Some(ValueRef::Timestamp(time)) if path.row.is_none() && path.functions.is_empty() => {
                 let text = match path.fate {
                     Fate::Compared(Comparison::Start) => Spellings::of(time, name()).least(),
                     Fate::Compared(Comparison::End) => Spellings::of(time, name()).greatest(),
@@ -140,9 +141,12 @@ fn adapt(sql: &str, scanned: &Scanned, values: &[ValueRef<'_>]) -> Result<Option
             _ => {}
         }
     }
-    // Of those that end together, the inner one closes first; of those that begin together, the outer one opens first.
-    wrappers.sort_by_key(|(bytes, ..)| (bytes.len(), bytes.start));
-    wrappers.dedup();
+    // Of those that end together, the inner one closes first; of those that begin together, the outer one opens first. What
+    // completes a `nullif` lies within all else.
+    let mut seen = HashSet::new();
+    wrappers.retain(|one| seen.insert(one.clone()));
+    wrappers
+        .sort_by_key(|(bytes, open, _)| (bytes.len(), !matches!(*open, "CASE WHEN" | "nullif(")));
     edits.extend(
         wrappers
             .iter()
@@ -182,7 +186,9 @@ fn as_number(
     let refuse = |text| Err(Error::new(ErrorKind::Misuse, text));
     // Arithmetic converts a text by itself.
     let is_ordered = |path: &Path| {
-        matches!(path.function, Some(Function::Numeric(_)))
+        path.functions
+            .iter()
+            .any(|one| matches!(one, Function::Numeric(_)))
             || path.arithmetic.is_empty()
                 && matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal)
     };
@@ -204,27 +210,29 @@ fn as_number(
         };
     }
     let path = &flow.path;
-    match &path.function {
-        Some(Function::Numeric(arguments)) => {
-            wrappers.extend(
-                arguments
-                    .iter()
-                    .map(|one| (one.clone(), "", "+0".to_owned())),
-            );
+    for function in &path.functions {
+        match function {
+            Function::Numeric(arguments) => {
+                wrappers.extend(
+                    arguments
+                        .iter()
+                        .map(|one| (one.clone(), "", "+0".to_owned())),
+                );
+            }
+            Function::Unless(call, column) if is_number(text) => {
+                let arguments = column.iter().chain([&flow.place]);
+                wrappers.extend(arguments.map(|one| (one.clone(), "", "+0".to_owned())));
+                wrappers.push((
+                    call.clone(),
+                    "CASE WHEN",
+                    format!("IS NOT NULL THEN {} END", name()),
+                ));
+            }
+            Function::NullIf(call) if is_number(text) => {
+                wrappers.push((call.clone(), "nullif(", format!(",{}+0)", name())))
+            }
+            _ => {}
         }
-        Some(Function::Unless(call, column)) if is_number(text) => {
-            let arguments = column.iter().chain([&flow.place]);
-            wrappers.extend(arguments.map(|one| (one.clone(), "", "+0".to_owned())));
-            wrappers.push((
-                call.clone(),
-                "CASE WHEN",
-                format!("IS NOT NULL THEN {} END", name()),
-            ));
-        }
-        Some(Function::NullIf(call)) if is_number(text) => {
-            wrappers.push((call.clone(), "nullif(", format!(",{}+0)", name())))
-        }
-        _ => {}
     }
     let is_stored = flow.later.iter().any(|one| one.fate == Fate::Stored);
     let is_needed_later = path.arithmetic.is_empty()
@@ -246,7 +254,7 @@ fn as_number(
         };
         wrappers.push((operand, "CAST(", format!("AS {kind})")));
     } else if path.fate == Fate::Listed && is_equal(path) {
-        wrappers.push(match operand == flow.place {
+        wrappers.push(match path.slot.bytes == flow.place {
             true => (operand, "", format!(",CAST({} AS NUMERIC)", name())),
             false => (operand, "CAST(", "AS NUMERIC)".to_owned()),
         });
