@@ -108,6 +108,35 @@ pub(crate) fn with_signals_blocked<T>(body: impl FnOnce() -> T) -> T {
     body()
 }
 
+/// Keeps pthread_cancel(3) from acting on the calling thread until it is dropped. To unwind Rust's frames in that way aborts the
+/// process. A request stays pending.
+pub(crate) struct Uncancellable(libc::c_int);
+
+unsafe extern "C" {
+    fn pthread_setcancelstate(state: libc::c_int, before: *mut libc::c_int) -> libc::c_int;
+}
+
+impl Uncancellable {
+    /// `PTHREAD_CANCEL_DISABLE` of `pthread.h`.
+    const DISABLE: libc::c_int = if cfg!(target_os = "macos") { 0 } else { 1 };
+
+    #[inline]
+    pub(crate) fn enter() -> Self {
+        let mut before = Self::DISABLE;
+        // SAFETY: it changes a flag of this thread, and writes to the variable.
+        unsafe { pthread_setcancelstate(Self::DISABLE, &raw mut before) };
+        Uncancellable(before)
+    }
+}
+
+impl Drop for Uncancellable {
+    #[inline]
+    fn drop(&mut self) {
+        // SAFETY: as in `enter`. The function is no cancellation point.
+        unsafe { pthread_setcancelstate(self.0, &raw mut self.0) };
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

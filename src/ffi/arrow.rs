@@ -17,6 +17,7 @@ use crate::ffi::rows::quorate_rows;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::value::quorate_type;
 use crate::ffi::view::slice;
+use crate::thread::Uncancellable;
 use crate::value::Value;
 use crate::value::row::{Columns, Row};
 
@@ -365,6 +366,7 @@ unsafe fn guarded(
     let Some(state) = (unsafe { ArrowArrayStream::state(stream) }) else {
         return libc::EINVAL;
     };
+    let _whole = Uncancellable::enter();
     let failure = match catch_unwind(AssertUnwindSafe(|| body(state))) {
         Ok(Ok(())) => return 0,
         Ok(Err(failure)) => failure,

@@ -18,6 +18,7 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::view::put;
 use crate::process::Own;
+use crate::thread::Uncancellable;
 use crate::value::terminated::Terminated;
 
 /// An output that must not be NULL, and its name.
@@ -29,6 +30,9 @@ pub(super) struct OptionalOut<T>(pub(super) *mut T);
 /// The outputs of a function: cleared before anything else happens, then set to the values that the body returns.
 pub(super) trait Outputs {
     type Values;
+
+    /// Whether the function may reach a cancellation point of pthread_cancel(3).
+    const CALLS_SYSTEM: bool = true;
 
     /// # Safety
     ///
@@ -92,6 +96,30 @@ impl<T: Default> Outputs for OptionalOut<T> {
     }
 }
 
+/// The outputs of a function that only reads memory, and is called for each value. It saves the two atomic operations of
+/// [`Uncancellable`].
+pub(super) struct FromMemory<O>(pub(super) O);
+
+impl<O: Outputs> Outputs for FromMemory<O> {
+    type Values = O::Values;
+
+    const CALLS_SYSTEM: bool = false;
+
+    unsafe fn clear(&self) {
+        // SAFETY: guaranteed by the caller.
+        unsafe { self.0.clear() };
+    }
+
+    fn missing(&self) -> Option<&'static str> {
+        self.0.missing()
+    }
+
+    unsafe fn set(self, values: O::Values) {
+        // SAFETY: guaranteed by the caller.
+        unsafe { self.0.set(values) };
+    }
+}
+
 macro_rules! tuple_outputs {
     ($($type:ident $index:tt),+) => {
         impl<$($type: Outputs),+> Outputs for ($($type,)+) {
@@ -139,6 +167,7 @@ pub(super) unsafe fn boundary<O: Outputs>(
         }
         outputs.clear();
     }
+    let _whole = O::CALLS_SYSTEM.then(Uncancellable::enter);
     let failure = match outputs.missing() {
         Some(name) => Failure::null(name),
         None => match catch_unwind(AssertUnwindSafe(body)) {
@@ -232,6 +261,7 @@ pub(super) unsafe fn free<T>(handle: *mut T) {
     let Some(handle) = (unsafe { take_back(handle) }) else {
         return;
     };
+    let _whole = Uncancellable::enter();
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(handle))) {
         forget(panic);
     }

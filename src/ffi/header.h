@@ -42,7 +42,8 @@
  * cluster, a node, an app and a cancel handle, and several threads may use one at once. A connection, with its
  * rows, results and transaction, is used by one thread at a time, not necessarily always the same one. A call
  * made while another thread is inside returns QUORATE_STATUS_MISUSE and changes nothing. No object may be used
- * while it is being freed, or afterwards.
+ * while it is being freed, or afterwards. No function is a cancellation point of pthread_cancel: a request acts
+ * after the call has returned. Use a cancel handle to end a call.
  *
  * TIMEOUTS. Every function that may block for longer takes `timeout_ms`: QUORATE_TIMEOUT_DEFAULT (-1) is the
  * pool's configured timeout; 0 and more are milliseconds, and 0 has already passed (it does not mean "no
@@ -63,7 +64,8 @@
  * takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
- * stays in memory; its threads end moments after the last handle is freed.
+ * stays in memory; its threads end moments after the last handle is freed. But if a node has run inside the
+ * process, four idle threads of libuv stay, so the program must end with exit, not with pthread_exit.
  *
  * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
  * function that 0.1.0 does not have names the version that added it.

@@ -30,7 +30,7 @@ use uuid::Uuid;
 
 use crate::api::pool::Pool;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
+use crate::ffi::boundary::{FromMemory, Out, answer, answer_text, borrow, boundary, free, give};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::connection::quorate_result;
 use crate::ffi::error::quorate_error;
@@ -323,7 +323,7 @@ pub unsafe extern "C" fn quorate_rows_get_type(
     out_type: *mut quorate_type,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_type, "out_type"), || {
+    boundary(out_error, FromMemory(Out(out_type, "out_type")), || {
         // A text that is not UTF-8 has a type, but no value.
         borrow(rows, "rows")?.with_row(|row| match row.value(column) {
             Ok(value) => Ok(quorate_type::of_value(&value)),
@@ -347,7 +347,7 @@ pub unsafe extern "C" fn quorate_rows_get_type_name(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         borrow(rows, "rows")?.with_row(|row| {
             let name = row.type_text(column)?;
             Ok((name.as_ptr().cast(), name.len() - 1))
@@ -363,7 +363,7 @@ pub unsafe extern "C" fn quorate_rows_get_value(
     out_value: *mut quorate_value,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || {
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
         borrow(rows, "rows")?.with_row(|row| Ok(quorate_value::of(row.value(column)?)))
     })
 }
@@ -376,7 +376,7 @@ pub unsafe extern "C" fn quorate_rows_is_null(
     out_null: *mut bool,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_null, "out_null"), || {
+    boundary(out_error, FromMemory(Out(out_null, "out_null")), || {
         borrow(rows, "rows")?.with_row(|row| Ok(row.type_name(column)? == "NULL"))
     })
 }
@@ -400,7 +400,9 @@ pub unsafe extern "C" fn quorate_rows_get_bool(
     out_value: *mut bool,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || get(rows, column))
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
+        get(rows, column)
+    })
 }
 
 /// Gets an integer, or a truth value as 0 or 1.
@@ -411,7 +413,9 @@ pub unsafe extern "C" fn quorate_rows_get_int64(
     out_value: *mut i64,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || get(rows, column))
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
+        get(rows, column)
+    })
 }
 
 /// Gets a floating-point number, or an integer that a double represents exactly.
@@ -422,7 +426,9 @@ pub unsafe extern "C" fn quorate_rows_get_double(
     out_value: *mut f64,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || get(rows, column))
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
+        get(rows, column)
+    })
 }
 
 /// Gets a text. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a text.
@@ -435,7 +441,7 @@ pub unsafe extern "C" fn quorate_rows_get_text(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         borrow(rows, "rows")?.with_row(|row| {
             let text: &str = row.get(column)?;
             Ok((text.as_ptr().cast(), text.len()))
@@ -453,7 +459,7 @@ pub unsafe extern "C" fn quorate_rows_get_blob(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = (Out(out_bytes, "out_bytes"), Out(out_len, "out_len"));
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         borrow(rows, "rows")?.with_row(|row| {
             let bytes: &[u8] = row.get(column)?;
             Ok((bytes.as_ptr().cast(), bytes.len()))
@@ -469,7 +475,7 @@ pub unsafe extern "C" fn quorate_rows_get_timestamp(
     out_value: *mut quorate_timestamp,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || {
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
         get::<DateTime<FixedOffset>>(rows, column).map(Into::into)
     })
 }
@@ -483,7 +489,7 @@ pub unsafe extern "C" fn quorate_rows_get_date(
     out_value: *mut i64,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_value, "out_value"), || {
+    boundary(out_error, FromMemory(Out(out_value, "out_value")), || {
         get(rows, column).map(days)
     })
 }
@@ -497,7 +503,7 @@ pub unsafe extern "C" fn quorate_rows_get_uuid(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = Out(out_bytes.cast::<[u8; 16]>(), "out_bytes");
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         get(rows, column).map(Uuid::into_bytes)
     })
 }
@@ -512,7 +518,7 @@ pub unsafe extern "C" fn quorate_rows_get_decimal(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         borrow(rows, "rows")?.with_row(|row| {
             let Decimal(text) = row.get(column)?;
             Ok((text.as_ptr().cast(), text.len()))
@@ -530,7 +536,7 @@ pub unsafe extern "C" fn quorate_rows_get_json(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     let outputs = (Out(out_text, "out_text"), Out(out_len, "out_len"));
-    boundary(out_error, outputs, || {
+    boundary(out_error, FromMemory(outputs), || {
         borrow(rows, "rows")?.with_row(|row| {
             let Json(text) = row.get(column)?;
             Ok((text.as_ptr().cast(), text.len()))

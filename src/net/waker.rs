@@ -9,6 +9,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::platform::Event;
 use crate::process::Own;
 use crate::system;
+use crate::thread::Uncancellable;
 
 /// How long a thread without a descriptor that can wake it sleeps at a time.
 pub(super) const FLAG_CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -32,6 +33,14 @@ enum WakeSignal {
     Event(Event),
     /// Used when no descriptor is left. The thread checks it every [`FLAG_CHECK_INTERVAL`].
     Flag(AtomicBool),
+}
+
+impl Drop for Waker {
+    fn drop(&mut self) {
+        // A thread that ends closes the descriptor outside of any call, perhaps with a pending cancellation.
+        let _whole = Uncancellable::enter();
+        self.signal = Own::new(WakeSignal::Flag(AtomicBool::new(false)));
+    }
 }
 
 impl Waker {
