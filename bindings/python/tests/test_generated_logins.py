@@ -20,6 +20,7 @@ import quorate
 
 import generated_chains
 from clusters import ROOT
+from x509_writer import element, extension, general_name, identifier, sequence
 
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
@@ -153,6 +154,28 @@ def test_no_chain_is_accepted_that_psql_refuses(server: Server) -> None:
     assert counts["both refuse"] > len(SEEDS) / 5 and counts["both accept"] > max(
         len(SEEDS) / 5, 8 * counts["only psql accepts"]
     )
+
+
+@pytest.mark.parametrize(
+    ("point", "is_valid"),
+    [
+        (element(0xA0, general_name("subject:mine")), True),
+        (element(0xA0, general_name("subject:other")), False),
+        (element(0xA1, sequence(identifier("2.5.4.3"), element(0x0C, b"other"))), False),
+    ],
+    ids=["its directory name", "another directory name", "a name relative to the issuer"],
+)
+def test_a_list_counts_only_at_its_distribution_point(
+    server: Server, monkeypatch: pytest.MonkeyPatch, point: bytes, is_valid: bool
+) -> None:
+    named = extension("2.5.29.31", sequence(sequence(element(0xA0, element(0xA0, general_name("subject:mine"))))))
+    monkeypatch.setitem(generated_chains.OTHER_EXTENSIONS, "point", named)
+    monkeypatch.setitem(generated_chains.LIST_EXTENSIONS, "point", extension("2.5.29.28", sequence(element(0xA0, point)), True))
+    root = generated_chains.Certificate("root", "root", 1, other="point", is_trusted=True)
+    own = generated_chains.Certificate(generated_chains.HOST, "server", 2, root, is_ca=False, other="point")
+    case = generated_chains.Case([own, root], lists=[generated_chains.RevocationList(root, 2, other="point")])
+    errors = judge_chain(server, case)
+    assert errors is not None and [not error for error in errors] == [is_valid] * 2, errors
 
 
 def generate_passfile(rng: random.Random, hosts: list[str]) -> str:

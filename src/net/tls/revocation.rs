@@ -7,10 +7,11 @@ use std::{fs, io};
 
 use rustls::CertificateError;
 use rustls::pki_types::UnixTime;
-use x509_parser::asn1_rs::FromDer;
+use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{
-    DistributionPointName, GeneralName, KeyUsage, ParsedExtension, X509Extension,
+    DistributionPointName, GeneralName, IssuingDistributionPoint, KeyUsage, ParsedExtension,
+    X509Extension,
 };
 use x509_parser::oid_registry::{
     OID_X509_EXT_DELTA_CRL_INDICATOR, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
@@ -139,7 +140,7 @@ pub(super) struct RevocationList {
     is_for_cas: bool,
     is_for_others: bool,
     /// If set, it is only for certificates that name one of these addresses.
-    addresses: Option<Vec<String>>,
+    addresses: Option<Vec<Vec<u8>>>,
 }
 
 impl RevocationList {
@@ -148,7 +149,8 @@ impl RevocationList {
         let scope = extension!(list, IssuingDistributionPoint);
         let is_understood = |one: &X509Extension<'_>| match one.parsed_extension() {
             ParsedExtension::IssuingDistributionPoint(scope) => {
-                !scope.indirect_crl
+                is_read_whole(scope, one.value)
+                    && !scope.indirect_crl
                     && !scope.only_contains_attribute_certs
                     && scope.only_some_reasons.is_none()
             }
@@ -203,12 +205,37 @@ impl RevocationList {
     }
 }
 
-fn addresses(point: &DistributionPointName<'_>) -> Vec<String> {
+/// Reports whether each limit in the extension `der` is in `scope`. x509-parser stops without an error at a field that it cannot read,
+/// such as a name relative to the issuer, and the list would then count for all certificates.
+fn is_read_whole(scope: &IssuingDistributionPoint<'_>, der: &[u8]) -> bool {
+    let Ok((_, Any { data: mut rest, .. })) = Any::from_der(der) else {
+        return false;
+    };
+    while let Ok((after, field)) = Any::from_der(rest) {
+        let is_false = field.data == [0];
+        let is_read = match field.tag().0 {
+            0 => scope.distribution_point.is_some(),
+            1 => is_false || scope.only_contains_user_certs,
+            2 => is_false || scope.only_contains_ca_certs,
+            4 | 5 => is_false,
+            _ => false,
+        };
+        if !is_read {
+            return false;
+        }
+        rest = after;
+    }
+    rest.is_empty()
+}
+
+/// Returns the URIs and the directory names of a distribution point.
+fn addresses(point: &DistributionPointName<'_>) -> Vec<Vec<u8>> {
     let DistributionPointName::FullName(names) = point else {
         return Vec::new();
     };
     let address = |name: &GeneralName<'_>| match name {
-        GeneralName::URI(address) => Some((*address).to_owned()),
+        GeneralName::URI(address) => Some(address.as_bytes().to_vec()),
+        GeneralName::DirectoryName(name) => Some(name.as_raw().to_vec()),
         _ => None,
     };
     names.iter().filter_map(address).collect()
