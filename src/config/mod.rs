@@ -32,7 +32,7 @@ use crate::logging::{Event, LogLevel, Logger, Notice};
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Shortcut};
 use crate::net::socket::Keepalive;
-use crate::net::tls::{TlsConfig, TlsMode};
+use crate::net::tls::TlsConfig;
 use crate::node_store::NodeStore;
 use crate::sql;
 use crate::sql::{Dialect, Placeholders, TransactionMode};
@@ -217,7 +217,7 @@ impl Config {
                 Database::Picodata => Duration::from_millis(500),
             },
             tls: match database {
-                Database::Dqlite => TlsConfig::new(TlsMode::Disable),
+                Database::Dqlite => TlsConfig::off_by_default(),
                 Database::Picodata => TlsConfig::without_mode(),
             },
             dial_timeout: Duration::from_secs(5),
@@ -484,8 +484,34 @@ impl Config {
             .then_some("session_reset=always, since statements that share a connection have no reset between them")
     }
 
+    /// Fails if the program has a verifier, and a connection could do without it.
+    fn check_verifier(&self) -> Result<()> {
+        if self.tls.check.is_none() {
+            return Ok(());
+        }
+        let (mode, has_socket) = match self.database {
+            Database::Dqlite => (self.tls.mode(), false),
+            Database::Picodata => (
+                self.postgres.tls(&self.tls).mode(),
+                self.hosts.iter().any(|host| host.starts_with(['/', '@'])),
+            ),
+        };
+        if !mode.is_always_encrypted() {
+            return Err(bad(format!(
+                "a verifier has no effect with sslmode `{mode}`, which allows plain text: use `require`"
+            )));
+        }
+        match has_socket {
+            true => Err(bad(
+                "a verifier has no effect on a unix socket, where the server has no tls: connect over tcp, or set none",
+            )),
+            false => Ok(()),
+        }
+    }
+
     /// Checks the options against each other.
     pub(crate) fn validate(&self) -> Result<()> {
+        self.check_verifier()?;
         if let (Multiplexing::On, Some(other)) =
             (self.pool.multiplexing, self.rules_out_multiplexing())
         {

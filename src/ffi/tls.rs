@@ -30,8 +30,8 @@ pub type quorate_verify_fn = Option<
 >;
 
 /// Sets a callback that has to accept the certificates of each server, besides what `sslmode` and `sslrootcert` ask for. The
-/// library verifies that the server has the key. A pool does not open with it and `sslmode` `allow` or `prefer`. `user_data`
-/// and `destroy` may be NULL.
+/// library verifies that the server has the key. A pool does not open with it where plain text is possible: with `sslmode`
+/// `disable`, `allow` or `prefer`, or on a Unix socket of PostgreSQL. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_tls_verifier(
     config: *const quorate_config,
@@ -60,7 +60,7 @@ pub unsafe extern "C" fn quorate_config_set_tls_verifier(
 }
 
 /// Sets the client's chain of certificates and its key, both in PEM, in place of the files `sslcert` and `sslkey`. They are
-/// checked when a pool is opened.
+/// checked when a pool is opened. A server that asks for the certificates of other CAs alone gets none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_tls_identity(
     config: *const quorate_config,
@@ -74,6 +74,7 @@ pub unsafe extern "C" fn quorate_config_set_tls_identity(
         let (chain, key) = (text(chain, chain_len, "chain")?, text(key, key_len, "key")?);
         let mut config = borrow(config, "config")?.config.lock();
         config.tls.client_cert_pem(chain).client_key_pem(key);
+        config.tls.heeds_named_cas = true;
         Ok(())
     })
 }

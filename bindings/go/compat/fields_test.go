@@ -160,6 +160,11 @@ func isWrittenThrough(t *testing.T, c *pgxpool.Config, written *atomic.Int64) {
 // behindTLS makes the configuration's dial function lead to a proxy that only speaks TLS. It returns the number of
 // connections on which the client has shown a certificate.
 func behindTLS(t *testing.T, c *pgxpool.Config, isDirect bool) *atomic.Int64 {
+	return behindTLSNaming(t, c, isDirect, nil)
+}
+
+// behindTLSNaming is like behindTLS, with a server that asks for a certificate of one of cas.
+func behindTLSNaming(t *testing.T, c *pgxpool.Config, isDirect bool, cas *x509.CertPool) *atomic.Int64 {
 	// This is only for its certificate, which is for example.com.
 	web := httptest.NewTLSServer(nil)
 	web.Close()
@@ -181,6 +186,7 @@ func behindTLS(t *testing.T, c *pgxpool.Config, isDirect bool) *atomic.Int64 {
 			relay.Carry(server, tls.Server(far, &tls.Config{
 				Certificates: web.TLS.Certificates,
 				ClientAuth:   tls.RequestClientCert,
+				ClientCAs:    cas,
 				VerifyConnection: func(state tls.ConnectionState) error {
 					shown.Add(int64(len(state.PeerCertificates)))
 					return nil

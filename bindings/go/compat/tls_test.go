@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"context"
 	"crypto"
 	"crypto/tls"
@@ -75,6 +76,21 @@ func TestTheLibraryEncryptsIfItHonoursTheWholeConfiguration(t *testing.T) {
 			is(t, shown.Load() > 0, shownByPgx.Load() > 0)
 			testcluster.Eventually(t, "the right number of relays", func() bool { return (relays() == 0) == c.isNative })
 		})
+	}
+}
+
+func TestACertificateIsWithheldFromAServerThatNamesOtherCAs(t *testing.T) {
+	for _, isNamed := range []bool{false, true} {
+		config, cas := configOf(t, server), x509.NewCertPool()
+		shown := behindTLSNaming(t, config, false, cas)
+		ca, err := x509.ParseCertificate(config.ConnConfig.TLSConfig.Certificates[0].Certificate[0])
+		must(t, err)
+		if !isNamed {
+			ca.RawSubject = bytes.ToLower(ca.RawSubject)
+		}
+		cas.AddCert(ca)
+		is(t, only[int](t, opened(t, config), "SELECT 1"), 1)
+		is(t, shown.Load() > 0, isNamed)
 	}
 }
 

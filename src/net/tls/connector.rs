@@ -7,16 +7,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-use rustls::client::Resumption;
+use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::ServerName;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, ClientConnection, SupportedProtocolVersion};
+use rustls::{ClientConfig, ClientConnection, SignatureScheme, SupportedProtocolVersion};
 use zeroize::Zeroizing;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::tls::algorithms::{provider, signing_key};
-use crate::net::tls::certificate::PublicKey;
+use crate::net::tls::certificate::{PublicKey, parse};
 use crate::net::tls::chain::Trust;
 use crate::net::tls::pem::Source;
 use crate::net::tls::session::TlsSession;
@@ -109,12 +109,6 @@ fn config_error(text: impl Into<String>) -> Error {
 }
 
 fn build(options: &TlsConfig) -> Result<Arc<ClientConfig>> {
-    if options.check.is_some() && options.mode().is_up_to_server() {
-        return Err(config_error(format!(
-            "a verifier has no effect with sslmode `{}`, which allows plain text: use `require`",
-            options.mode()
-        )));
-    }
     let verifier = ServerVerifier {
         trust: trust(options)?,
         check: options.check.clone(),
@@ -247,7 +241,28 @@ fn client_config(options: &TlsConfig, verifier: ServerVerifier) -> Result<Client
         }
         (Some(cert), Some(key)) => (cert, key),
     };
-    Ok(builder.with_client_cert_resolver(identity(cert, key, "client certificate")?))
+    let identity = identity(cert, key, "client certificate")?;
+    Ok(match options.heeds_named_cas {
+        true => builder.with_client_cert_resolver(Arc::new(IfCaIsNamed(identity))),
+        false => builder.with_client_cert_resolver(identity),
+    })
+}
+
+/// An identity that is withheld from a server which asks for those of other CAs (RFC 8446, section 4.4.2.3).
+#[derive(Debug)]
+struct IfCaIsNamed(Arc<SingleCertAndKey>);
+
+impl ResolvesClientCert for IfCaIsNamed {
+    fn resolve(&self, cas: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.resolve(cas, schemes).filter(|identity| {
+            let mut chain = identity.cert.iter().filter_map(|der| parse(der));
+            cas.is_empty() || chain.any(|one| cas.contains(&one.issuer().as_raw()))
+        })
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
 }
 
 /// Reads a chain of certificates and the key of its first one. `what` names the chain in errors.

@@ -154,6 +154,8 @@ enum Roots {
 pub struct TlsConfig {
     /// `None` follows the certificates; see [`mode`](TlsConfig::mode).
     mode: Option<TlsMode>,
+    /// Whether the mode is `disable` only because the program has named none.
+    is_off_by_default: bool,
     roots: Roots,
     cert: Option<Source>,
     key: Option<Source>,
@@ -167,6 +169,8 @@ pub struct TlsConfig {
     pub(crate) sends_name: bool,
     /// Whether the client's certificate is sent, if there is one.
     pub(crate) sends_cert: bool,
+    /// Whether it is withheld from a server that names only other CAs, as Go does and libpq does not.
+    pub(crate) heeds_named_cas: bool,
     /// Whether libpq's rules apply where they differ from go-dqlite's: a common name may stand in for the alternative names, and a
     /// chain must reach a root.
     pub(crate) follows_libpq: bool,
@@ -181,6 +185,7 @@ impl TlsConfig {
     pub fn new(mode: TlsMode) -> Self {
         TlsConfig {
             mode: Some(mode),
+            is_off_by_default: false,
             roots: Roots::Unset,
             cert: None,
             key: None,
@@ -190,6 +195,7 @@ impl TlsConfig {
             max_version: TlsVersion::V1_3,
             sends_name: true,
             sends_cert: true,
+            heeds_named_cas: false,
             follows_libpq: false,
             revocation: RevocationFiles::default(),
             protocol: None,
@@ -206,6 +212,26 @@ impl TlsConfig {
         if self.check.is_some() && is_empty(self.ca_path()) {
             self.roots = Roots::Unset;
         }
+    }
+
+    /// Returns the options of dqlite, which has no TLS until a mode is set.
+    pub(crate) fn off_by_default() -> Self {
+        TlsConfig {
+            is_off_by_default: true,
+            ..TlsConfig::new(TlsMode::Disable)
+        }
+    }
+
+    /// Returns an option that is set, and has no effect because the program has named no mode.
+    pub(crate) fn option_without_mode(&self) -> Option<&'static str> {
+        let options = [
+            (!matches!(self.roots, Roots::Unset)).then_some("sslrootcert"),
+            self.cert.as_ref().map(|_| "sslcert"),
+            self.key.as_ref().map(|_| "sslkey"),
+            self.server_name.as_ref().map(|_| "sslservername"),
+        ];
+        let first = options.into_iter().flatten().next();
+        first.filter(|_| self.is_off_by_default)
     }
 
     /// Returns options whose mode follows the certificates, until one is set.
@@ -232,7 +258,7 @@ impl TlsConfig {
 
     /// Sets the mode (`sslmode`).
     pub fn set_mode(&mut self, mode: TlsMode) -> &mut Self {
-        self.mode = Some(mode);
+        (self.mode, self.is_off_by_default) = (Some(mode), false);
         self
     }
 
