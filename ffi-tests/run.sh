@@ -157,6 +157,10 @@ for mode in $modes; do
             build "$program" "$work/$program"
             on_databases "$program" "" "$work/$program"
         done
+        if [ -z "${QUORATE_PROGRAMS:-}" ]; then
+            build life "$work/life"
+            run life "$work/life"
+        fi
         ;;
     asan)
         for program in $programs; do

@@ -11,8 +11,12 @@
 
 use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
+use std::os::fd::{BorrowedFd, RawFd};
 use std::ptr;
-use std::sync::atomic::{AtomicPtr, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, AtomicU64, Ordering};
+
+use rustix::fs::FileType;
+use rustix::net::SocketAddrAny;
 
 /// Where the id of this process is stored: memory that the kernel clears in a child, or [`NO_PAGE`].
 static ID_PAGE: AtomicPtr<AtomicU32> = AtomicPtr::new(ptr::null_mut());
@@ -183,6 +187,71 @@ impl<T: Default + Sync + 'static> PerProcess<T> {
                     &*first
                 }
             }
+        }
+    }
+}
+
+/// A socket of this process that is bound and has no peer. Other code owns it, and may close it at any time.
+#[derive(PartialEq)]
+pub(crate) struct Listener {
+    key: u64,
+    pub(crate) address: SocketAddrAny,
+}
+
+impl Listener {
+    pub(crate) fn at(descriptor: RawFd) -> Option<Listener> {
+        let key = key_of_socket(descriptor)?;
+        // SAFETY: as in `key_of_socket`.
+        let socket = unsafe { BorrowedFd::borrow_raw(descriptor) };
+        if rustix::net::getpeername(socket).is_ok() {
+            return None;
+        }
+        let address = rustix::net::getsockname(socket).ok()?;
+        Some(Listener { key, address })
+    }
+}
+
+/// Returns the inode of a socket, which has 32 bits, above the number of its descriptor.
+fn key_of_socket(descriptor: RawFd) -> Option<u64> {
+    let number = u64::try_from(descriptor).ok()?;
+    // SAFETY: the descriptor is only asked about. If it was closed, the call fails or describes another file.
+    let file = rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) }).ok()?;
+    (FileType::from_raw_mode(file.st_mode) == FileType::Socket)
+        .then_some((file.st_ino << 32) | number)
+}
+
+/// The keys of the sockets that children close. A place is free if its socket is no longer open.
+static CLOSED_IN_CHILDREN: [AtomicU64; 256] = [const { AtomicU64::new(0) }; 256];
+
+fn is_open(key: u64) -> bool {
+    key != 0 && key_of_socket(key as RawFd) == Some(key)
+}
+
+/// Has each child of fork(2) close a socket, whose owner must leave it alone there, as [`Own`] does.
+pub(crate) fn close_in_children(listener: &Listener) {
+    extern "C" fn close_all() {
+        for place in &CLOSED_IN_CHILDREN {
+            let key = place.swap(0, Ordering::Relaxed);
+            if is_open(key) {
+                // SAFETY: the child has one thread, so the number still stands for the socket, which nothing uses here.
+                unsafe { rustix::io::close(key as RawFd) };
+            }
+        }
+    }
+
+    static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
+    if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
+        // SAFETY: the handler only makes system calls, and the library is never unloaded.
+        unsafe { libc::pthread_atfork(None, None, Some(close_all)) };
+    }
+    for place in &CLOSED_IN_CHILDREN {
+        let (old, order) = (place.load(Ordering::Relaxed), Ordering::Relaxed);
+        if !is_open(old)
+            && place
+                .compare_exchange(old, listener.key, order, order)
+                .is_ok()
+        {
+            return;
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::{Directory, is_sqlite_file};
 use crate::embedded::port;
 use crate::embedded::private::{Anchor, is_private, stop};
-use crate::embedded::runner::{self, Runner};
+use crate::embedded::runner::{self, Runner, limits};
 use crate::embedded::thread::start_thread;
 use crate::embedded::throwaway::Throwaway;
 use crate::error::{Error, ErrorKind, Result};
@@ -88,25 +88,37 @@ struct DirectoryUser {
 
 /// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
-    let (user, config) = match (&config.dqlite.throwaway, &config.dqlite.directory) {
+    check_tls_is_on(config)?;
+    // Each step is a function with a small frame, since the thread of the program may have only 64 KiB of stack.
+    match (&config.dqlite.throwaway, &config.dqlite.directory) {
         (Some(name), _) => {
-            let (throwaway, mut config) = (Throwaway::named(name)?, config.clone());
-            // The node is that of an ordinary directory, which is not opened again.
-            config.dqlite.throwaway = None;
-            config.dqlite.directory = Some(throwaway.path().to_string_lossy().into_owned());
-            config.dqlite.linger = Duration::ZERO;
+            let throwaway = Throwaway::named(name)?;
+            let config = of_throwaway(config, &throwaway);
             let mut user = DirectoryUser::enter(&config, throwaway.path())?;
             *user.throwaway = Some(throwaway);
-            (user, config)
+            with_user(&*user.client(&config)?, cluster, user)
         }
-        (None, Some(directory)) => (
-            DirectoryUser::enter(config, Path::new(directory))?,
-            config.clone(),
-        ),
-        (None, None) => return DqliteBackend::new(config, cluster),
-    };
-    let backend = DqliteBackend::new(&user.client(&config)?, cluster)?;
-    Ok(backend.with_local_node(Box::new(user)))
+        (None, Some(directory)) => {
+            let user = DirectoryUser::enter(config, Path::new(directory))?;
+            with_user(&*user.client(config)?, cluster, user)
+        }
+        (None, None) => DqliteBackend::new(config, cluster),
+    }
+}
+
+/// Returns the configuration of an ordinary directory, which is not opened again.
+#[inline(never)]
+fn of_throwaway(config: &Config, throwaway: &Throwaway) -> Box<Config> {
+    let mut config = Box::new(config.clone());
+    config.dqlite.throwaway = None;
+    config.dqlite.directory = Some(throwaway.path().to_string_lossy().into_owned());
+    config.dqlite.linger = Duration::ZERO;
+    config
+}
+
+#[inline(never)]
+fn with_user(client: &Config, cluster: Arc<Cluster>, user: DirectoryUser) -> Result<DqliteBackend> {
+    DqliteBackend::new(client, cluster).map(|backend| backend.with_local_node(Box::new(user)))
 }
 
 impl DirectoryUser {
@@ -185,8 +197,9 @@ impl DirectoryUser {
     }
 
     /// Returns the configuration with which a client reaches the cluster of the node.
-    fn client(&self, config: &Config) -> Result<Config> {
-        let mut client = config.clone();
+    #[inline(never)]
+    fn client(&self, config: &Config) -> Result<Box<Config>> {
+        let mut client = Box::new(config.clone());
         let Some(home) = self.home.as_ref() else {
             return Err(closed());
         };
@@ -354,14 +367,16 @@ impl Home {
                     return Err(closed());
                 }
                 match &state.runner {
-                    Some(Runner::Here(app)) => return watched(app.dial()?, None),
+                    Some(Runner::Here(app)) => {
+                        return watched(app.dial().map_err(limits::explain)?, None);
+                    }
                     Some(Runner::Host(link)) => {
                         let link = Arc::clone(link);
                         drop(state);
                         match link.connect(&self.path, call) {
                             Ok(socket) => return watched(socket, Some(link)),
                             Err(_) if link.end(call).is_some() => self.take_over(config)?,
-                            Err(error) => return Err(error),
+                            Err(error) => return Err(limits::explain(error)),
                         }
                     }
                     Some(Runner::Other) | None => {
@@ -448,7 +463,7 @@ impl NodeWatch for Watch {
             return removed(&self.directory);
         }
         let Some((end, is_crash)) = self.host.as_ref().and_then(|host| host.end(call)) else {
-            return error;
+            return limits::explain(error);
         };
         let message = match statement {
             "" => format!("the node's process has {end}, and is started again"),
@@ -518,6 +533,28 @@ pub(crate) fn check_not_sqlite_file(config: &Config) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(ErrorKind::Config, message))
+}
+
+/// Fails if the program has given certificates, and the network would carry plain text because it has named no `sslmode`.
+fn check_tls_is_on(config: &Config) -> Result<()> {
+    let Some(option) = config.tls.option_without_mode() else {
+        return Ok(());
+    };
+    let has_port = config.dqlite.address.is_some();
+    let is_plain = match &config.dqlite.directory {
+        Some(directory) => has_port && tls_record::options(Path::new(directory))?.is_none(),
+        None => has_port || config.dqlite.throwaway.is_none(),
+    };
+    match is_plain {
+        true => Err(Error::new(
+            ErrorKind::Config,
+            format!(
+                "{option} has no effect, since dqlite uses plain text unless sslmode is set: set it to `verify-ca` or \
+                 `verify-full`, or to `disable` if plain text is meant"
+            ),
+        )),
+        false => Ok(()),
+    }
 }
 
 /// Fails if the node already runs, at an address other than the requested one.

@@ -96,6 +96,14 @@ mod calls {
         rustix::fs::memfd_create(name, MemfdFlags::CLOEXEC)
     }
 
+    /// Returns the error of an invalid call of io_setup(2), which tells whether the call is allowed.
+    pub(crate) fn try_aio() -> Option<Errno> {
+        let (events, mut context): (libc::c_ulong, libc::c_ulong) = (0, 0);
+        // SAFETY: the kernel reads the variable, and makes no context without events.
+        unsafe { libc::syscall(libc::SYS_io_setup, events, &raw mut context) };
+        Errno::from_io_error(&io::Error::last_os_error())
+    }
+
     /// Returns a descriptor that tells the end of this process. Linux has these from 5.3 on.
     pub(crate) fn own_process() -> Option<OwnedFd> {
         rustix::process::pidfd_open(rustix::process::getpid(), PidfdFlags::empty()).ok()
@@ -158,6 +166,10 @@ mod calls {
 
     pub(crate) fn file_in_memory(_: &str) -> Result<OwnedFd, Errno> {
         Err(Errno::NOSYS)
+    }
+
+    pub(crate) fn try_aio() -> Option<Errno> {
+        None
     }
 
     pub(crate) fn own_process() -> Option<OwnedFd> {

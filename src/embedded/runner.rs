@@ -1,5 +1,8 @@
 //! Finds the process that runs the node of a directory, and starts the node if there is none.
 
+pub(super) mod limits;
+mod listeners;
+
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -48,6 +51,13 @@ pub(super) struct Found {
 
 /// Blocks until the node of the directory accepts connections.
 pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
+    let (directory, config) = (directory.to_owned(), Box::new(config.clone()));
+    // On a thread of its own, because that of the program may have a small stack.
+    let search = move || search(&directory, &config);
+    start_within(&Call::until(Deadline::NONE), search).map_err(limits::explain)
+}
+
+fn search(directory: &Path, config: &Config) -> Result<Found> {
     let marks = Marks::open(directory).filter(|marks| marks.set(Mark::WantsNode));
     let start = Instant::now();
     let is_late = || start.elapsed() > HOST_TIMEOUT && start.elapsed() > host_timeout(directory);
@@ -91,6 +101,7 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
             let call = Call::until(Deadline::after(host_timeout(directory)));
             match host::launch(directory, config, &call)? {
                 Launched::Running(link, welcome) => {
+                    limits::warn(directory, &config.logger);
                     return Ok(hosted(link, welcome, directory, config));
                 }
                 Launched::Taken => {
@@ -147,11 +158,15 @@ fn run_here(path: &Path, config: &Config, reason: &str) -> Result<Option<Found>>
         return Ok(None);
     };
     owner::check(path)?;
+    limits::check_descriptors()?;
+    let others = listeners::all();
     let (app, call) = (
         describe(config, path),
         Call::until(Deadline::after(host_timeout(path))),
     );
     let app = start_within(&call, || app.start_in(directory.pinned()))?;
+    listeners::keep_from_children(app.address(), config, &others);
+    limits::warn(path, &config.logger);
     let path = path.display();
     (config.logger).info(format_args!(
         "the node of {path} runs in this process: {reason}"
