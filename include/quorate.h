@@ -42,7 +42,8 @@
  * cluster, a node, an app and a cancel handle, and several threads may use one at once. A connection, with its
  * rows, results and transaction, is used by one thread at a time, not necessarily always the same one. A call
  * made while another thread is inside returns QUORATE_STATUS_MISUSE and changes nothing. No object may be used
- * while it is being freed, or afterwards.
+ * while it is being freed, or afterwards. No function is a cancellation point of pthread_cancel: a request acts
+ * after the call has returned. Use a cancel handle to end a call.
  *
  * TIMEOUTS. Every function that may block for longer takes `timeout_ms`: QUORATE_TIMEOUT_DEFAULT (-1) is the
  * pool's configured timeout; 0 and more are milliseconds, and 0 has already passed (it does not mean "no
@@ -63,7 +64,8 @@
  * takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
- * stays in memory; its threads end moments after the last handle is freed.
+ * stays in memory; its threads end moments after the last handle is freed. But if a node has run inside the
+ * process, four idle threads of libuv stay, so the program must end with exit, not with pthread_exit.
  *
  * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
  * function that 0.1.0 does not have names the version that added it.
@@ -2374,8 +2376,8 @@ quorate_status quorate_config_set_credentials(const struct quorate_config *confi
 
 /**
  * Sets a callback that has to accept the certificates of each server, besides what `sslmode` and `sslrootcert` ask for. The
- * library verifies that the server has the key. A pool does not open with it and `sslmode` `allow` or `prefer`. `user_data`
- * and `destroy` may be NULL.
+ * library verifies that the server has the key. A pool does not open with it where plain text is possible: with `sslmode`
+ * `disable`, `allow` or `prefer`, or on a Unix socket of PostgreSQL. `user_data` and `destroy` may be NULL.
  *
  * Since 0.3.0.
  */
@@ -2387,7 +2389,7 @@ quorate_status quorate_config_set_tls_verifier(const struct quorate_config *conf
 
 /**
  * Sets the client's chain of certificates and its key, both in PEM, in place of the files `sslcert` and `sslkey`. They are
- * checked when a pool is opened.
+ * checked when a pool is opened. A server that asks for the certificates of other CAs alone gets none.
  *
  * Since 0.3.0.
  */
@@ -3212,6 +3214,18 @@ quorate_status quorate_sql_read(const char *sql,
                                 int32_t dialect,
                                 struct quorate_sql *out_sql,
                                 struct quorate_error **out_error);
+
+/**
+ * Tells whether a text leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
+ * `quorate_dialect`.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_sql_changes_session(const char *sql,
+                                           size_t sql_len,
+                                           int32_t dialect,
+                                           bool *out_changes,
+                                           struct quorate_error **out_error);
 
 /**
  * Finds the parameters of a text: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
@@ -4630,6 +4644,17 @@ quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
                                             quorate_destroy_fn destroy,
                                             struct quorate_cancel **out_cancel,
                                             struct quorate_error **out_error);
+
+/**
+ * Has the function of a handle of `quorate_cancel_new_interrupt` called once more: by the first call with the handle that waits
+ * when `delay_ms` have passed. Of several requests, the earliest counts. A binding thus runs its own code on a thread that
+ * waits. Never blocks. Returns `QUORATE_STATUS_MISUSE` for a handle without such a function.
+ *
+ * Since 0.3.0.
+ */
+quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
+                                  uint32_t delay_ms,
+                                  struct quorate_error **out_error);
 
 /**
  * Makes another handle to the same object: firing one fires both.

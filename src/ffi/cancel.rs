@@ -100,6 +100,27 @@ pub unsafe extern "C" fn quorate_cancel_new_interrupt(
     })
 }
 
+/// Has the function of a handle of `quorate_cancel_new_interrupt` called once more: by the first call with the handle that waits
+/// when `delay_ms` have passed. Of several requests, the earliest counts. A binding thus runs its own code on a thread that
+/// waits. Never blocks. Returns `QUORATE_STATUS_MISUSE` for a handle without such a function.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cancel_ask(
+    cancel: *const quorate_cancel,
+    delay_ms: u32,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let handle = &borrow(cancel, "cancel")?.handle;
+        if !handle.asks() {
+            return Err(Failure::misuse(
+                "the handle has no function to ask; make it with quorate_cancel_new_interrupt",
+            ));
+        }
+        handle.ask_at(Deadline::after(Duration::from_millis(delay_ms.into())));
+        Ok(())
+    })
+}
+
 /// Makes another handle to the same object: firing one fires both.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_clone(

@@ -83,6 +83,22 @@ pub unsafe extern "C" fn quorate_sql_read(
     })
 }
 
+/// Tells whether a text leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
+/// `quorate_dialect`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_sql_changes_session(
+    sql: *const c_char,
+    sql_len: usize,
+    dialect: i32,
+    out_changes: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_changes, "out_changes"), || {
+        let sql = text(sql, sql_len, "sql")?;
+        Ok(sql::Facts::of(sql, self::dialect(dialect)?).marks)
+    })
+}
+
 fn read(text: &str, dialect: Dialect) -> quorate_sql {
     let shape = sql::shape(text, dialect);
     let tag = sql::command(text, dialect);

@@ -98,6 +98,9 @@ impl<'a> Call<'a> {
     /// Same as [`check`](Call::check), for a call that may receive without ever waiting long. Also calls the interrupt
     /// function if `next` has passed, and then moves `next`.
     pub(crate) fn check_and_ask(&self, next: &mut Deadline) -> Result<()> {
+        if let Some(cancel) = self.cancel {
+            cancel.ask_if_due();
+        }
         if self.cancel.is_some_and(CancelHandle::asks) && next.has_passed() {
             *next = next_ask();
             self.ask()?;
@@ -147,6 +150,7 @@ impl<'a> Call<'a> {
         // A pool that closes wakes the waiting threads. A thread that is not waiting yet checks before it waits.
         let _closing = self.closing.and_then(CancelHandle::enter);
         loop {
+            let due = self.cancel.and_then(CancelHandle::ask_if_due);
             self.check_cancelled()?;
             let left = self.deadline.remaining();
             if left.is_some_and(|left| left.is_zero()) {
@@ -156,6 +160,7 @@ impl<'a> Call<'a> {
             let asks = self.cancel.is_some_and(CancelHandle::asks);
             let limits = [
                 left.map(next_wait),
+                due.and_then(Deadline::remaining),
                 asks.then_some(INTERRUPT_CHECK_INTERVAL),
                 (waker.is_some() && event.is_none()).then_some(FLAG_CHECK_INTERVAL),
             ];
@@ -179,7 +184,9 @@ impl<'a> Call<'a> {
             if !ready.is_empty() {
                 return Ok(ready);
             }
-            self.ask()?;
+            if !due.is_some_and(Deadline::has_passed) {
+                self.ask()?;
+            }
         }
     }
 }

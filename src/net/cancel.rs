@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::lock::Mutex;
+use crate::net::deadline::Deadline;
 use crate::net::waker::{Waker, remove};
 
 /// Cancels calls from any thread.
@@ -52,7 +53,11 @@ impl State {
 }
 
 /// A function that reports whether the call that is waiting on this thread should end.
-struct Ask(Box<dyn Fn() -> bool + Send + Sync>);
+struct Ask {
+    function: Box<dyn Fn() -> bool + Send + Sync>,
+    /// When the program wants an extra call of it.
+    due: Mutex<Option<Deadline>>,
+}
 
 impl fmt::Debug for Ask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -80,7 +85,11 @@ impl CancelHandle {
     /// It is for a host program whose signal handlers only set a flag, which is then
     /// read outside of the handler.
     pub fn with_interrupt(ask: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        CancelHandle::with(true, false, Some(Ask(Box::new(ask))))
+        let ask = Ask {
+            function: Box::new(ask),
+            due: Mutex::new(None),
+        };
+        CancelHandle::with(true, false, Some(ask))
     }
 
     /// Creates the handle with which a pool ends the calls that wait for one of its connections.
@@ -150,9 +159,34 @@ impl CancelHandle {
 
     /// Calls the interrupt function, between two waits, and cancels the handle if it returns true.
     pub(crate) fn ask(&self) {
-        if self.state.ask.as_ref().is_some_and(|ask| (ask.0)()) {
+        if self.state.ask.as_ref().is_some_and(|ask| (ask.function)()) {
             self.cancel();
         }
+    }
+
+    /// Has the interrupt function called by the first call that waits at `time` or later. Of several times, the earliest counts.
+    pub(crate) fn ask_at(&self, time: Deadline) {
+        if let Some(ask) = &self.state.ask {
+            let mut due = ask.due.lock();
+            *due = Some(due.map_or(time, |due| due.min(time)));
+        }
+        for waker in self.state.running.lock().iter() {
+            waker.wake();
+        }
+    }
+
+    /// Calls the interrupt function if that time has come. Returns the time of the next such call.
+    pub(crate) fn ask_if_due(&self) -> Option<Deadline> {
+        let due = &self.state.ask.as_ref()?.due;
+        let time = (*due.lock())?;
+        if !time.has_passed() {
+            return Some(time);
+        }
+        *due.lock() = None;
+        self.ask();
+        // The function may have made calls of its own, which consume the wake-ups of this thread.
+        Waker::current().wake();
+        *due.lock()
     }
 
     /// Reports whether other code could cancel the handle.
