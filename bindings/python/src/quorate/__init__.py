@@ -54,6 +54,7 @@ from quorate._errors import (
 )
 from quorate._keywords import ConnectKeywords
 from quorate._library import library as _shared
+from quorate._process import PerProcess
 from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._settings import IsolationLevel
 from quorate._values import Json
@@ -189,21 +190,12 @@ __version__: Final = f"{_number // 1_000_000}.{_number // 1_000 % 1_000}.{_numbe
 
 # The pools that `connect` uses. A pool stays here while one of its connections is open.
 _pools: WeakValueDictionary[tuple[object, ...], Pool] = WeakValueDictionary()
-_pools_lock = threading.Lock()
+_pools_lock = PerProcess(threading.Lock)
 # Pools whose user was refused, with the time until which they are kept, in seconds of the monotonic clock. While a
 # pool is kept, the server is not sent the same password again. Picodata blocks a user after a few wrong ones.
 _refused: dict[tuple[object, ...], tuple[float, Pool]] = {}
 _REFUSED_FOR = 60.0
 _UNSET: Any = object()
-
-
-def _after_fork() -> None:
-    global _pools_lock
-    # A thread that does not exist in the child may have held it.
-    _pools_lock = threading.Lock()
-
-
-os.register_at_fork(after_in_child=_after_fork)
 
 
 def _identity(value: object) -> object:
@@ -261,7 +253,7 @@ def connect(
     if "pool_max_conns" not in url:
         options.setdefault("pool_max_conns", 1000)
     key = (os.getpid(), url, *sorted((name, _identity(value)) for name, value in options.items()))
-    with _pools_lock:
+    with _pools_lock.get():
         now = time.monotonic()
         for old in [old for old, (until, _) in _refused.items() if until < now]:
             del _refused[old]
@@ -270,7 +262,7 @@ def connect(
         # Opening the node of a directory takes time. If two threads open a pool, the second one uses the pool of the
         # first.
         made = (DirectoryPool if runs_here(url) else Pool)(url, **options)
-        with _pools_lock:
+        with _pools_lock.get():
             pool = _pools.setdefault(key, made)
     try:
         connection = Connection(
@@ -282,7 +274,7 @@ def connect(
         )
     except OperationalError as error:
         if error.kind == "authentication":
-            with _pools_lock:
+            with _pools_lock.get():
                 _refused.setdefault(key, (time.monotonic() + _REFUSED_FOR, pool))
         raise
     if detect_types:

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import atexit
 import itertools
-import os
 import threading
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
 
 from quorate._declarations import DestroyFn
 from quorate._library import library
+from quorate._process import PerProcess
 
 # How long the end of the interpreter waits for functions of the program that the library is calling, in milliseconds.
 _RETURN_TIMEOUT = 2000
@@ -38,11 +38,11 @@ class End:
         self.destroy = DestroyFn(self._release)
         """The function with which the library releases each of them."""
         self._numbers = itertools.count()
-        self._open: WeakValueDictionary[int, Closable] = WeakValueDictionary()
+        self._open: PerProcess[WeakValueDictionary[int, Closable]] = PerProcess(WeakValueDictionary)
 
     def close_at_exit(self, one: Closable) -> None:
         """Close an object at the end, with its method `_close_early`, unless it no longer exists by then."""
-        self._open[next(self._numbers)] = one
+        self._open.get()[next(self._numbers)] = one
 
     def _release(self, number: int) -> None:
         self.functions.pop(number, None)
@@ -62,8 +62,8 @@ class End:
         """Close everything in reverse order of opening: connections, their pool, its node."""
         self.has_begun = True
         try:
-            for number in sorted(self._open.keys(), reverse=True):
-                one = self._open.pop(number, None)
+            for number in sorted(self._open.get().keys(), reverse=True):
+                one = self._open.get().pop(number, None)
                 if one is not None:
                     one._close_early()
         finally:
@@ -72,11 +72,6 @@ class End:
             library.quorate_callbacks_revoke(self.destroy, _RETURN_TIMEOUT, None)
             self._is_over = True
 
-    def forget(self) -> None:
-        """Forget all open objects in a forked child, because they belong to the parent."""
-        self._open = WeakValueDictionary()
-
 
 end = End()
 atexit.register(end.close_all)
-os.register_at_fork(after_in_child=end.forget)

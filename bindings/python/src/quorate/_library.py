@@ -35,7 +35,10 @@ def _load(path: str) -> Any:
     number.argtypes, number.restype = [ctypes.c_void_p], ctypes.c_int64
     if number(interpreter()) != 0:
         # All interpreters share the types and callbacks of ctypes, so the second one would take those of the first.
-        raise ImportError("quorate cannot be imported in a sub-interpreter; import it in the main one, or use processes")
+        raise ImportError(
+            "quorate cannot be imported in a sub-interpreter; import it in the main one, or use processes. For mod_wsgi, set "
+            "`WSGIApplicationGroup %{GLOBAL}`; for uWSGI, `single-interpreter`"
+        )
     try:
         library = ctypes.CDLL(path)
     except OSError as error:

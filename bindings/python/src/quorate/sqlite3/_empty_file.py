@@ -18,6 +18,8 @@ import time
 from contextlib import suppress
 from typing import NamedTuple
 
+from quorate._process import PerProcess
+
 _MARK = "-dqlite-"
 # The most links that are watched. Each takes a descriptor.
 _MOST_WATCHED = 64
@@ -33,7 +35,7 @@ class _Made(NamedTuple):
 
 
 # By a descriptor of the link itself, which tells whether it was deleted or only renamed.
-_made: dict[int, _Made] = {}
+_links: PerProcess[dict[int, _Made]] = PerProcess(dict)
 
 
 def convert(path: str) -> bool:
@@ -94,20 +96,22 @@ def _replace(path: str) -> None:
     except OSError:
         shutil.rmtree(directory, ignore_errors=True)
         raise
-    _made[os.open(path, os.O_PATH | os.O_NOFOLLOW)] = _Made(path, directory, os.lstat(directory))
-    for oldest in list(_made)[:-_MOST_WATCHED]:
-        if _made.pop(oldest, None):
+    links = _links.get()
+    links[os.open(path, os.O_PATH | os.O_NOFOLLOW)] = _Made(path, directory, os.lstat(directory))
+    for oldest in list(links)[:-_MOST_WATCHED]:
+        if links.pop(oldest, None):
             os.close(oldest)
 
 
 def remove_abandoned() -> None:
     """Remove the directories that this process has made, and whose links were deleted."""
-    for descriptor in list(_made):
+    links = _links.get()
+    for descriptor in list(links):
         # Another thread may do the same.
-        if (made := _made.pop(descriptor, None)) is None:
+        if (made := links.pop(descriptor, None)) is None:
             continue
         if os.fstat(descriptor).st_nlink:
-            _made[descriptor] = made
+            links[descriptor] = made
             continue
         os.close(descriptor)
         with suppress(OSError):
@@ -116,11 +120,4 @@ def remove_abandoned() -> None:
                 shutil.rmtree(made.directory)
 
 
-def _forget() -> None:
-    """Leave the directories to the parent of a fork."""
-    while _made:
-        os.close(_made.popitem()[0])
-
-
 atexit.register(remove_abandoned)
-os.register_at_fork(after_in_child=_forget)
