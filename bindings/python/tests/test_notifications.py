@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
@@ -100,3 +101,15 @@ def test_an_event_loop_waits_for_the_socket(picodata: str, table: str) -> None:
     with quorate.connect(picodata, autocommit=True) as connection:
         connection.listen(table)
         assert asyncio.run(hear()) == ["hello"]
+
+
+@pytest.mark.parametrize("by_block", [False, True])
+def test_close_ends_a_thread_that_waits(picodata: str, by_block: bool) -> None:
+    with ThreadPoolExecutor(1) as threads:
+        with quorate.connect(picodata, autocommit=True) as connection:
+            connection.listen("jobs")
+            listener = threads.submit(list, connection.notifies(timeout=40))
+            wait_for(connection._turn.busy.locked)
+            if not by_block:
+                connection.close()
+        assert isinstance(listener.exception(), quorate.OperationalError)

@@ -109,6 +109,7 @@ class Connection(SqliteMethods):
         self._close(stacklevel=3)
 
     def _close(self, stacklevel: int) -> None:
+        self._end_waits()
         loses_writes = self._has_uncommitted()
         try:
             self._finish_statement()
@@ -164,6 +165,7 @@ class Connection(SqliteMethods):
     ) -> None:
         if self.closed:
             return
+        self._end_waits()
         if kind is None:
             try:
                 self._finish_statement()

@@ -62,6 +62,8 @@ class Notifications:
     """Why the handlers may have missed notifications, until the program is told."""
     _is_missing = False
     """Whether the last look for notifications has failed, as each does until the connection listens again."""
+    _is_waiting = False
+    _is_closing = False
 
     if TYPE_CHECKING:
 
@@ -153,7 +155,7 @@ class Notifications:
 
     def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify, None, None]:
         """Yield notifications as they arrive: for `timeout` seconds in all, or without a limit, and at most `stop_after`.
-        Those that arrive during other calls are kept for this one. `cancel` and Ctrl-C end the wait.
+        Those that arrive during other calls are kept for this one. `cancel`, `close` and Ctrl-C end the wait.
 
         OperationalError of kind `disconnected`: the connection was lost, and notifications may have been missed. Listen
         again, which reconnects, and then read what has changed. ProgrammingError: a transaction is open, during which the
@@ -168,12 +170,24 @@ class Notifications:
             count += 1
             yield found
 
+    def _end_waits(self) -> None:
+        """Cancel the wait for a notification, and any later one. It would keep the connection from being closed."""
+        self._is_closing = True
+        if self._is_waiting and not self.pool.inherited:
+            self._turn.cancel()
+
     def _next_notification(self, timeout: float) -> Notify | None:
         handle, found, length = self._check(), _NotificationHandle(), c_size_t()
         wait = library.quorate_connection_wait_for_notification
         with self._turn:
             self._keep_open_rows()
-            invoke_interruptible(wait, handle, milliseconds(timeout), self._turn.handle, byref(found))
+            try:
+                self._is_waiting = timeout > 0
+                if self._is_closing:
+                    self._end_waits()
+                invoke_interruptible(wait, handle, milliseconds(timeout), self._turn.handle, byref(found))
+            finally:
+                self._is_waiting = False
         if not found:
             return None
         channel = text_at(library.quorate_notification_channel(found, byref(length)), length.value)

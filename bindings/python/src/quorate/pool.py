@@ -399,4 +399,4 @@ class Pool(Source, Closing):
             return
         # The traceback of the exception may hold connections, which would not be returned before it is handled.
         with suppress(OperationalError):
-            self.close(timeout=0)
+            self.close(timeout=None if self._runs_here and not self.inherited and not self.stats()["in_use"] else 0)
