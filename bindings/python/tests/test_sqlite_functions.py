@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 import gc
 import os
+import signal
 import sqlite3
 import threading
 import weakref
@@ -18,6 +19,8 @@ import pytest
 from quorate import sqlite3 as ours
 
 pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+
+NUMBERS = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
 
 
 class Sum:
@@ -161,19 +164,90 @@ def test_a_write_whose_collation_has_failed_is_never_committed(db: ours.Connecti
 
 
 def test_an_interrupt_ends_the_wait_and_the_functions_come_back(db: ours.Connection, tmp_path: Path) -> None:
-    release = threading.Event()
     db.execute("CREATE TABLE t (n)")
     db.create_function("abs", 1, str)
-    db.create_function("hang", 0, lambda: db.interrupt() or release.wait(60))
+    db.create_function("stop", 0, db.interrupt)
     with pytest.raises(ours.OperationalError) as caught:
-        db.execute("INSERT INTO t VALUES (hang())")
+        db.execute("INSERT INTO t VALUES (stop())")
     assert caught.value.kind == "cancelled"
     with closing(ours.connect(tmp_path / "db", timeout=60, isolation_level=None)) as other:
         other.execute("INSERT INTO t VALUES (1)")
+    assert db.execute("SELECT abs(-1), n FROM t").fetchall() == [("-1", 1)]
+    db.execute("PRAGMA foreign_keys = ON")
+    with pytest.raises(ours.OperationalError, match="interrupted"):
+        db.execute("SELECT stop()")
     with pytest.raises(ours.Error, match="settings"):
         db.execute("SELECT abs(-1)")
-    assert db.execute("SELECT abs(-1), n FROM t").fetchall() == [("-1", 1)]
-    release.set()
+
+
+@pytest.mark.parametrize("is_main", [True, False])
+def test_callbacks_run_on_the_thread_of_their_statement(db: ours.Connection, tmp_path: Path, is_main: bool) -> None:
+    threads = set()
+
+    def note(*_: object) -> int:
+        threads.add(threading.get_ident())
+        return 0
+
+    def use() -> None:
+        db.execute("SELECT f(), a(1), nested(), 'a' < 'b' COLLATE c")
+        db.executescript(f"CREATE TABLE t (n); CREATE VIEW v AS {NUMBERS} SELECT iif(n > 49990, f(), 1) FROM c LIMIT 50000")
+        db.executemany("INSERT INTO t VALUES (f(?))", [(1,), (2,)])
+        assert sum(n for (n,) in db.execute("SELECT * FROM v")) == 49990
+        assert threads == {threading.get_ident()}
+
+    with closing(ours.connect(tmp_path / "db", check_same_thread=False)) as other, ThreadPoolExecutor(1) as pool:
+        other.create_function("f", -1, note)
+        db.create_function("f", -1, note)
+        db.create_function("nested", 0, lambda: other.execute("SELECT f()").fetchone()[0])
+        db.create_aggregate("a", 1, type("Noting", (), {"step": note, "finalize": note}))
+        db.create_collation("c", note)
+        use() if is_main else pool.submit(use).result()
+
+
+def test_a_function_is_called_for_rows_that_are_left_unread(db: ours.Connection) -> None:
+    db.create_function("hidden", 0, int)
+    db.execute(f"CREATE VIEW v AS {NUMBERS} SELECT iif(n > 19990, hidden(), 1) FROM c LIMIT 20000")
+    db.execute("BEGIN")
+    for _ in range(2):
+        assert db.execute("SELECT * FROM v").fetchone() == (1,)
+    db.commit()
+
+
+@pytest.mark.parametrize("sql", ["INSERT INTO t VALUES (seen(?))", "INSERT INTO v VALUES (?)"])
+def test_executemany_calls_a_function_once_for_each_row(db: ours.Connection, sql: str) -> None:
+    calls: list[int] = []
+    db.create_function("seen", 1, lambda n: calls.append(n) or n)
+    db.executescript("CREATE TABLE t (n UNIQUE); CREATE VIEW v AS SELECT n FROM t")
+    db.execute("CREATE TRIGGER i INSTEAD OF INSERT ON v BEGIN INSERT INTO t VALUES (seen(new.n)); END")
+    with pytest.raises(ours.IntegrityError):
+        db.executemany(sql, [(1,), (2,), (1,), (3,)])
+    assert calls == [1, 2, 1]
+
+
+def test_ctrl_c_in_a_function_reaches_the_program(db: ours.Connection) -> None:
+    db.create_function("f", 0, lambda: signal.default_int_handler(signal.SIGINT, None))
+    with pytest.raises(KeyboardInterrupt):
+        db.execute("SELECT f()")
+    assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+@pytest.mark.parametrize("columns", ["count(*)", "n"])
+def test_a_progress_handler_ends_an_endless_query(module: Any, columns: str) -> None:
+    def use() -> None:
+        threads = []
+        with closing(module.connect(":memory:")) as db:
+            db.create_function("mine", 0, int)
+            db.set_progress_handler(lambda: threads.append(threading.get_ident()) or len(threads) > 20, 1000)
+            with pytest.raises(module.OperationalError) as caught:
+                list(db.execute(f"{NUMBERS} SELECT {columns} FROM c"))
+            assert (caught.value.args, set(threads)) == (("interrupted",), {threading.get_ident()})
+            db.set_progress_handler(None, 1000)
+            assert db.execute("SELECT mine()").fetchall() == [(0,)]
+
+    use()
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(use).result()
 
 
 def test_a_connection_that_its_function_refers_to_is_collected() -> None:

@@ -8,6 +8,8 @@ exception from them ends the call. A call that gets its reply at once hardly eve
 The alternative is a helper thread that makes the call while the main thread waits on a lock. It costs a point query
 38 % more CPU, this one 3 %. `signal.set_wakeup_fd` belongs to the program.
 
+The same callback runs the errands of a connection: code that has to run on the thread which waits, such as an SQL function.
+
 Under gevent, greenlets take the place of threads here, and none of them asks; see `_gevent`.
 """
 
@@ -17,6 +19,7 @@ import os
 import sys
 import threading
 import weakref
+from collections import deque
 from collections.abc import Callable, Generator
 from ctypes import byref, c_void_p
 from functools import partial
@@ -30,7 +33,7 @@ from quorate import _gevent
 from quorate._ending import end
 from quorate._errors import OperationalError, invoke, take
 from quorate._gevent import thrown
-from quorate._library import library
+from quorate._library import library, milliseconds
 from quorate._owner import CancelHandle
 
 T = TypeVar("T")
@@ -49,6 +52,7 @@ def _check_signals() -> Generator[bool, object, None]:
             while True:
                 yield answer or bool(_raised)
                 answer = False
+                _run_errands()
         except GeneratorExit:
             return
         except BaseException as error:  # a handler may raise anything
@@ -77,7 +81,29 @@ class _SignalCheck:
         return handle
 
 
+class _Inside(threading.local):
+    def __init__(self) -> None:
+        self.locks: list[ConnectionLock] = []
+        """The locks that accept errands, and that this thread holds."""
+
+
+_inside = _Inside()
+
+
+def _run_errands(_: object = None) -> bool:
+    # An errand may wait for another connection, and must not be entered again meanwhile.
+    locks = _inside.locks
+    try:
+        _inside.locks = []
+        for lock in locks:
+            lock.run_errands()
+    finally:
+        _inside.locks = locks
+    return False
+
+
 _no_destroy = c.DestroyFn()
+_ask_for_errands = c.InterruptFn(_run_errands)
 
 
 class _Main:
@@ -246,6 +272,42 @@ class ConnectionLock:
         """The cancel handle for calls of the thread inside."""
         self.rows_handle: CancelHandle | None = None
         """The cancel handle of the last query. Its rows are bound to it, whichever thread fetches them."""
+        self._errands: deque[Callable[[], None]] | None = None
+        self.watch: Callable[[], None] | None = None
+        """Is run after the errands, each time that the library asks."""
+
+    def accept_errands(self) -> None:
+        """Allow `post` and `ask_after`, from the next call on."""
+        if self._errands is None and not _gevent.gevent:
+            with self:
+                self._errands, self._fired = deque(), True
+
+    def post(self, errand: Callable[[], None]) -> None:
+        """Have a function run by the thread that waits for the connection, now or next. Any thread may call this."""
+        assert self._errands is not None
+        self._errands.append(errand)
+        self.ask_after(0)
+
+    def ask_after(self, seconds: float) -> None:
+        """Have the library ask the thread that waits then."""
+        own, of_rows = self.handle, self.rows_handle
+        for handle in (own,) if own is of_rows else (own, of_rows):
+            # This fails for a handle from before `accept_errands`, whose call has none.
+            library.quorate_cancel_ask(handle, milliseconds(seconds), None)
+
+    def run_errands(self) -> None:
+        # The library checks the deadline between two.
+        if self._errands:
+            self._errands.popleft()()
+        if self._errands:
+            self.ask_after(0)
+        if self.watch is not None:
+            self.watch()
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether the call of the thread inside was cancelled."""
+        return bool(library.quorate_cancel_is_fired(self.handle))
 
     def __enter__(self) -> None:
         thread = get_ident()
@@ -265,11 +327,22 @@ class ConnectionLock:
                     asker = _main.asker()
             self.handle = self._handles.get(asker)
             if self.handle is None:
-                self.handle = self._handles[asker] = asker.new_handle() if asker else _plain_handle()
+                self.handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
+            if self._errands is not None:
+                _inside.locks.append(self)
+                if self._errands:
+                    self.ask_after(0)
         except BaseException:
             self.busy.release()
             raise
         self._owner, self._depth, self.began = thread, 1, began
+
+    def _new_handle(self) -> CancelHandle:
+        if self._errands is None:
+            return _plain_handle()
+        handle = CancelHandle()
+        invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, _no_destroy, byref(handle))
+        return handle
 
     def _wait(self) -> None:
         # In a forked child there may be no thread left that would release the lock. The library refuses the call
@@ -296,6 +369,8 @@ class ConnectionLock:
         self._depth -= 1
         if self._depth:
             return
+        if self._errands is not None:
+            _inside.locks = [lock for lock in _inside.locks if lock is not self]
         late = kind is None and _raised and self._owner == _main.thread
         self._owner = None
         if late or kind is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ctypes import byref, c_size_t
+from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
 from typing import Any
 
@@ -58,6 +58,14 @@ class Statement:
 def read(operation: str, is_dqlite: bool) -> Statement:
     """Parse a text by the rules of SQLite or of PostgreSQL."""
     return Statement(operation, is_dqlite)
+
+
+@lru_cache(maxsize=256)
+def changes_session(operation: str, is_dqlite: bool) -> bool:
+    """Return whether a text leaves something in its session, such as a setting or a temporary table."""
+    changes, text = c_bool(), _encode(operation)
+    invoke(library.quorate_sql_changes_session, text, len(text), _dialect(is_dqlite), byref(changes))
+    return changes.value
 
 
 def parameters(operation: str, is_dqlite: bool, is_pyformat: bool = False) -> list[slice]:

@@ -2,6 +2,9 @@
 
 The other end is src/embedded/node/patches/linked/callbacks.c, which describes the messages. The node stays in its own process,
 and each connection has its own functions, in whichever process it is.
+
+A thread reads the socket, and passes each call to the thread that waits for the statement. Under gevent, it
+makes the call itself.
 """
 
 from __future__ import annotations
@@ -18,11 +21,16 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
 
 import quorate
+from quorate import _gevent
 from quorate._errors import Error, NotSupportedError, OperationalError, Outcome
-from quorate._statements import read
+from quorate._interrupt import ConnectionLock, raise_later
+from quorate._statements import changes_session, read
+
+T = TypeVar("T")
 
 
 class Kind(enum.IntEnum):
@@ -34,6 +42,7 @@ _FAILURE, _INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = range(6)
 _METHODS = {_STEP: "step", _FINALIZE: "finalize", _VALUE: "value", _INVERSE: "inverse"}
 _HEAD, _WHOLE, _REAL = struct.Struct("=4Q"), struct.Struct("=2q"), struct.Struct("=qd")
 _SOCKET_PREFIX = "\0quorate-callbacks-"
+_MARK = "PRAGMA quorate_callbacks = 1"
 _SQLITE_DETERMINISTIC = 0x800
 _NO_NODE = (
     "only the node of a directory without a cluster, or of :memory:, calls the functions of a program, and only on quorate's "
@@ -57,6 +66,12 @@ def enable_callback_tracebacks(enable: bool, /) -> None:
     _prints_tracebacks = bool(enable)
 
 
+def report(error: BaseException) -> None:
+    """Print the exception of a callback, if the program has asked for that."""
+    if _prints_tracebacks:
+        traceback.print_exception(type(error), error, error.__traceback__)
+
+
 class Definition(NamedTuple):
     kind: Kind
     name: str
@@ -74,6 +89,11 @@ class Callbacks:
     """The functions of one connection."""
 
     def __init__(self) -> None:
+        self.are_defined = False
+        self.is_cut_off = False
+        """Whether the node's connection may have lost the functions."""
+        # Whether the program has set anything else in the session.
+        self._has_settings = False
         self.caller = 0
         """The thread that has run the last statement."""
         self._context = copy_context()
@@ -87,30 +107,46 @@ class Callbacks:
 
     def define(self, native: quorate.Connection, definition: Definition) -> None:
         """Define a function, or replace the one of its name and number of arguments."""
+        native._turn.accept_errands()
         with native._inside():
             self._connect(native)
             number = max(self._definitions, default=0) + 1
             self._send(native, number, definition)
             self._definitions = {key: old for key, old in self._definitions.items() if _identity(old) != _identity(definition)}
-            self._definitions[number] = definition
+            self._definitions[number], self.are_defined = definition, True
 
-    def run(self, native: quorate.Connection, sql: str, execute: Callable[[], object]) -> None:
+    def restore(self, native: quorate.Connection, sql: str) -> None:
+        """Define the functions again before a statement."""
+        # A connection whose transaction is lost accepts nothing else.
+        if self.are_defined and read(sql, True).command != "ROLLBACK":
+            with native._inside():
+                self._connect(native)
+
+    def may_be_called(self, native: quorate.Connection, sql: str) -> bool:
+        """Return whether a statement or the schema names one of the functions."""
+        if not self.are_defined:
+            return False
+        schema = "SELECT sql FROM sqlite_master UNION ALL SELECT sql FROM sqlite_temp_master"
+        return self._is_named_in(sql) or any(self._is_named_in(text or "") for (text,) in native._plain_list(schema, ()))
+
+    def run(self, native: quorate.Connection, sql: str, execute: Callable[..., T], *arguments: Any) -> T:
         """Have `execute` run a statement that may call the functions."""
+        self._has_settings = self._has_settings or changes_session(sql, True)
+        if not self.are_defined:
+            return execute(*arguments)
         with native._inside():
             self.caller, self._context = threading.get_ident(), copy_context()
             try:
-                # A connection whose transaction is lost accepts nothing else.
-                if self._socket is None and read(sql, True).command != "ROLLBACK":
-                    self._connect(native)
+                if self.is_cut_off:
+                    self.restore(native, sql)
                 native._keep_open_rows()
                 self._was_called, self._raised = False, None
-                execute()
-                if native._open is not None and (self._was_called or self._is_named_in(sql.lower())):
+                result = execute(*arguments)
+                if native._open is not None and (self._was_called or self._is_named_in(sql)):
                     # The node would go on calling while the program does something else.
                     native._keep_open_rows()
             except BaseException as error:
-                if not isinstance(error, Error) or (error.code is None and error.kind not in ("conversion", "misuse")):
-                    self._hang_up()
+                self.note_failure(error)
                 if isinstance(error, Error) and self._raised is not None:
                     raise error from self._take_raised()
                 raise
@@ -119,12 +155,19 @@ class Callbacks:
                 failure = OperationalError(str(self._raised))
                 failure.kind, failure.outcome = "database", Outcome.UNKNOWN
                 raise failure from self._take_raised()
+            return result
+
+    def note_failure(self, error: BaseException) -> None:
+        """Have the functions defined again if an error may have ended the session."""
+        if not isinstance(error, Error) or (error.code is None and error.kind not in ("conversion", "misuse")):
+            self._hang_up()
 
     def _take_raised(self) -> BaseException | None:
         raised, self._raised = self._raised, None
         return raised.__cause__ if isinstance(raised, _Failed) else raised
 
     def _is_named_in(self, sql: str) -> bool:
+        sql = sql.lower()
         return any(one.name.lower() in sql for one in self._definitions.values())
 
     def _connect(self, native: quorate.Connection) -> None:
@@ -136,7 +179,13 @@ class Callbacks:
         name, secret = os.urandom(16).hex(), os.urandom(16)
         # For the driver this is a setting: it gives the session to no other user, and does not replace it in silence.
         native._keep_open_rows()
-        native._exec("PRAGMA quorate_callbacks = 1")
+        try:
+            native._exec(_MARK)
+        except Error as error:
+            # The driver reports the loss of a session with settings once. If the functions were all, nothing is lost.
+            if self._has_settings or error.kind != "closed" or native._has_transaction():
+                raise
+            native._exec(_MARK)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(_SOCKET_PREFIX + name)
             listener.listen()
@@ -146,10 +195,11 @@ class Callbacks:
                 if error.code != 1:
                     raise
                 raise _not_supported(_NO_NODE if "no such function" in str(error) else str(error)) from None
-            self._socket = _accept(listener, secret)
+            self._socket, self.is_cut_off = _accept(listener, secret), False
         self._aggregates.clear()
         try:
-            threading.Thread(None, _serve, "quorate-functions", (weakref.ref(self), self._socket), daemon=True).start()
+            served = weakref.ref(self), native._turn, self._socket
+            threading.Thread(None, _serve, "quorate-functions", served, daemon=True).start()
             for number, definition in self._definitions.items():
                 self._send(native, number, definition)
         except BaseException:
@@ -166,7 +216,7 @@ class Callbacks:
             raise error
 
     def _hang_up(self) -> None:
-        link, self._socket = self._socket, None
+        link, self._socket, self.is_cut_off = self._socket, None, True
         if link is not None:
             with suppress(OSError):
                 link.shutdown(socket.SHUT_RDWR)
@@ -177,16 +227,21 @@ class Callbacks:
             return _encode(None)
         self._was_called = True
         try:
-            return self._context.copy().run(self._call, method, number, run, values)
+            if _gevent.gevent:
+                return self._context.copy().run(self._call, method, number, run, values)
+            return self._call(method, number, run, values)
         except _Failed as failure:
-            if _prints_tracebacks and (cause := failure.__cause__) is not None:
-                traceback.print_exception(type(cause), cause, cause.__traceback__)
+            if isinstance(cause := failure.__cause__, Exception):
+                report(cause)
+            elif cause is not None:
+                # Ctrl-C, or the exit of a signal handler.
+                raise_later(cause)
             # SQLite reports the first error. That of a collation it does not know.
             self._raised = self._raised or (failure if method == _COMPARE else failure.__cause__)
             return _with_bytes(_FAILURE, str(failure).encode())
 
     def _call(self, method: int, number: int, run: int, values: bytes) -> bytes:
-        _serving.set((*serving(), self))
+        outer = _serving.set((*serving(), self))
         name = _METHODS.get(method)
         try:
             function, arguments = self._definitions[number].function, _decode(values)
@@ -209,6 +264,8 @@ class Callbacks:
             what = "collation" if method == _COMPARE else "function"
             text = f"aggregate's '{name}' method raised error" if name else f"{what} raised exception"
             raise _Failed(f"user-defined {text}") from error
+        finally:
+            _serving.reset(outer)
 
 
 def _identity(one: Definition) -> tuple[bytes, int | None]:
@@ -235,19 +292,35 @@ def _accept(listener: socket.socket, secret: bytes) -> socket.socket:
         link.close()
 
 
-def _serve(reference: weakref.ref[Callbacks], link: socket.socket) -> None:
+def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
     """Answer calls until the node's connection ends. A function may refer to the program's connection, so this thread holds
     none while it waits."""
     with suppress(OSError), link, link.makefile("rb") as stream:
         while len(head := stream.read(_HEAD.size)) == _HEAD.size:
             size, method, number, run = _HEAD.unpack(head)
-            if len(values := stream.read(size)) < size or (callbacks := reference()) is None:
+            if len(values := stream.read(size)) < size or reference() is None:
                 break
-            answer = callbacks._answer(method, number, run, values)
-            del callbacks
-            link.sendall(answer, socket.MSG_NOSIGNAL)
+            reply = partial(_reply, reference, turn, link, (method, number, run, values))
+            if method == _DEFINED or _gevent.gevent:
+                reply()
+            else:
+                turn.post(reply)
     if (callbacks := reference()) is not None and callbacks._socket is link:
-        callbacks._socket = None
+        callbacks._socket, callbacks.is_cut_off = None, True
+
+
+def _reply(
+    reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket, call: tuple[int, int, int, bytes]
+) -> None:
+    if (callbacks := reference()) is None or callbacks._socket is not link:
+        return
+    answer = callbacks._answer(*call)
+    if turn.is_cancelled:
+        # With an answer, the node could still commit the statement.
+        callbacks._hang_up()
+        return
+    with suppress(OSError):
+        link.sendall(answer, socket.MSG_NOSIGNAL)
 
 
 def _decode(values: bytes) -> Iterator[Any]:

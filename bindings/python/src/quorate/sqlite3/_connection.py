@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -18,10 +19,11 @@ from quorate._converters import Converters
 from quorate._library import shown
 from quorate._standard import sqlite3
 from quorate._values import Parameters
-from quorate.sqlite3._callbacks import Kind
+from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._place import Database, place_of
+from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
 from quorate.sqlite3._session import Session
 
@@ -70,7 +72,8 @@ class Connection(Session):
         self._native = None
         self._level, self._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
         self._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
-        self._trace, self._callbacks = None, None
+        self._trace, self._callbacks = None, Callbacks()
+        self._last_rowid, self._progress = 0, None
         self._converters = Converters(detect_types)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)
@@ -187,6 +190,14 @@ class Connection(Session):
         self._open()
         self._trace = trace_callback and (lambda sql: guarded(trace_callback, sql))
 
+    def set_progress_handler(self, progress_handler: Callable[[], object] | None, n: int) -> None:
+        """Call a function while a statement runs or its rows are fetched. If it returns true or raises, that is interrupted.
+
+        It is called by the clock: about as often as SQLite runs `n` instructions, and at most once a millisecond.
+        """
+        native, n = self._open(), operator.index(n)
+        self._progress = None if progress_handler is None or n < 1 else Progress(native, progress_handler, n)
+
     def interrupt(self) -> None:
         """End the call that runs on the connection in another thread."""
         self._open(in_any_thread=True).cancel()
@@ -200,32 +211,9 @@ class Connection(Session):
         with translated:
             self._open().backup(target._open() if isinstance(target, Connection) else target, **options)
 
-    def create_function(self, name: str, narg: int, func: Callable[..., Any] | None, *, deterministic: bool = False) -> None:
-        """Define an SQL function of `narg` arguments, or of any number with -1, for this connection.
-
-        The node calls it back while a statement runs, on a thread of the driver. It may use other connections, but not this
-        one. NotSupportedError unless the database is a directory without a cluster, or `:memory:`.
-        """
-        self._define(Kind.SCALAR, name, narg, func, deterministic)
-
-    def create_aggregate(self, name: str, n_arg: int, aggregate_class: Callable[[], Any] | None) -> None:
-        """Define an aggregate by a class with the methods `step` and `finalize`; see `create_function`."""
-        self._define(Kind.AGGREGATE, name, n_arg, aggregate_class)
-
-    def create_window_function(self, name: str, num_params: int, aggregate_class: Callable[[], Any] | None, /) -> None:
-        """Define a window function by a class that also has `value` and `inverse`; see `create_function`."""
-        self._define(Kind.WINDOW, name, num_params, aggregate_class)
-
-    def create_collation(self, name: str, callback: Callable[[str, str], int] | None, /) -> None:
-        """Define a collation by a function that compares two texts; see `create_function`. None removes it."""
-        if callback is not None and not callable(callback):
-            raise TypeError(f"a collation must be a function, not {shown(callback)}")
-        self._define(Kind.COLLATION, name, 2, callback)
-
     serialize = _forwarded("serialize")
     deserialize = _forwarded("deserialize")
     set_authorizer = _forwarded("set_authorizer")
-    set_progress_handler = _forwarded("set_progress_handler")
     enable_load_extension = _forwarded("enable_load_extension")
     load_extension = _forwarded("load_extension")
     blobopen = _forwarded("blobopen")

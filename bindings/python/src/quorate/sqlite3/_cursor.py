@@ -48,7 +48,7 @@ class Cursor:
 
     @property
     def lastrowid(self) -> int | None:
-        """The id of the row that was last inserted by `execute`."""
+        """The id of the row that the connection had last inserted when `execute` ended, or 0."""
         return self._lastrowid
 
     @property
@@ -76,10 +76,10 @@ class Cursor:
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
         native = self._prepare(sql)
-        if not hasattr(parameters, "__getitem__"):
-            raise ProgrammingError("parameters are of unsupported type")
-        self._connection._run(native.execute, sql, tuple(parameters) if isinstance(parameters, str) else parameters)
-        self._lastrowid = native.lastrowid or self._lastrowid
+        self._connection._run(native.execute, sql, _checked(parameters))
+        with translated:
+            self._connection._note_rowid(native, sql)
+        self._lastrowid = self._connection._last_rowid
         self._description = tuple((name, None, None, None, None, None, None) for name in native._names()) or None
         return self
 
@@ -88,7 +88,7 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(Many(native).run, sql, iter(seq_of_parameters))
+        self._connection._run(Many(native, self._connection).run, sql, map(_checked_set, seq_of_parameters))
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:
@@ -122,8 +122,7 @@ class Cursor:
         native = self._open()
         if self._description is None:
             return []
-        with translated:
-            rows = native._fetch(size)
+        rows = self._connection._receive(native._fetch, size)
         return rows if self.row_factory is None else list(map(self._make(native), rows))
 
     def __iter__(self) -> Iterator[Any]:
@@ -133,8 +132,11 @@ class Cursor:
         native = self._open()
         if self._description is None:
             raise StopIteration
-        with translated:
-            row = next(native)
+        if native._next < len(native._rows):
+            with translated:
+                row = next(native)
+        else:
+            row = self._connection._receive(native.__next__)
         return row if self.row_factory is None else self._make(native)(row)
 
     def close(self) -> None:
@@ -148,3 +150,16 @@ class Cursor:
 
     def setoutputsize(self, size: object, column: object = None, /) -> None:
         """Do nothing, as PEP 249 allows."""
+
+
+def _checked(parameters: Any) -> Any:
+    """Return parameters as sqlite3 takes them, for which a text is a sequence too."""
+    if not hasattr(parameters, "__getitem__"):
+        raise ProgrammingError("parameters are of unsupported type")
+    return tuple(parameters) if isinstance(parameters, (str, bytes)) else parameters
+
+
+def _checked_set(parameters: Any) -> Any:
+    """Like `_checked`, but the driver's `executemany` also takes None, and views such as `dict.values()`."""
+    is_other = parameters is None or (hasattr(parameters, "__len__") and not isinstance(parameters, (str, bytes)))
+    return parameters if is_other else _checked(parameters)

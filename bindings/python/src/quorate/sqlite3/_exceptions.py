@@ -51,6 +51,7 @@ _CLASSES: dict[type, type[errors.Error]] = {
 # SQLite's codes for which the driver has another class: a statement that it cannot compile or run, and a rowid that is no
 # integer.
 _BY_CODE: dict[int, type[errors.Error]] = {1: OperationalError, 20: IntegrityError}
+_INTERRUPT = 9
 
 
 def _as_in_sqlite3(error: errors.Error) -> errors.Error:
@@ -62,6 +63,11 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
         text = text.partition("; roll the transaction back")[0]
     made = kind(text)
     vars(made).update(vars(error))
+    if error.kind == "cancelled":
+        made.args, made.code = ("interrupted",), _INTERRUPT
+    if str(made) != text:
+        # From Python 3.11 on, a traceback shows what the driver has added.
+        vars(made)["__notes__"] = [text]
     return made
 
 

@@ -1,7 +1,7 @@
 """The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
 
 The driver sends many rows at once, and the server goes on after one that fails. So such a part is undone, and its rows are
-run one by one.
+run one by one. So are all rows that may call a function of the program, which must not be called twice.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from itertools import islice
 from quorate._errors import Error, Outcome, mark_unknown
 from quorate._values import Parameters, as_given
 from quorate.cursor import Cursor
+from quorate.sqlite3._session import Session
 
 _PART = 1024
 _SAVEPOINT = "quorate_many"
@@ -22,12 +23,12 @@ _OF_A_ROW = ("constraint", "conversion", "database", "misuse", "unsupported")
 class Many:
     """Runs a statement with each set of parameters."""
 
-    def __init__(self, cursor: Cursor) -> None:
-        self._cursor, self._rows, self._has_run = cursor, 0, False
+    def __init__(self, cursor: Cursor, session: Session) -> None:
+        self._cursor, self._session, self._rows, self._has_run = cursor, session, 0, False
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
-        given = (self._cursor._adapted(tuple(one) if isinstance(one, str) else one, sql) for one in seq_of_parameters)
+        given = (self._cursor._adapted(one, sql) for one in seq_of_parameters)
         sets = as_given(given, sql, is_dqlite=True)
         self._cursor._forget()
         try:
@@ -53,10 +54,12 @@ class Many:
         self._cursor._is_plain = True
         try:
             # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
-            if len(part) > 1 and "rollback" not in sql.lower() and self._run_together(sql, part):
+            can_undo = len(part) > 1 and "rollback" not in sql.lower()
+            can_repeat = can_undo and not self._session._callbacks.may_be_called(self._cursor.connection, sql)
+            if can_repeat and self._run_together(sql, part):
                 return
             for parameters in part:
-                self._count(self._cursor.execute(sql, parameters))
+                self._count(sql, self._cursor.execute(sql, parameters))
         finally:
             self._cursor._is_plain = False
 
@@ -67,7 +70,7 @@ class Many:
         if in_transaction:
             connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
         try:
-            self._count(self._cursor.executemany(sql, part))
+            self._count(sql, self._cursor.executemany(sql, part))
         except Exception as error:
             if isinstance(error, Error) and error.kind not in _OF_A_ROW:
                 raise
@@ -89,5 +92,6 @@ class Many:
             connection._savepoint(f"RELEASE {_SAVEPOINT}")
         return True
 
-    def _count(self, cursor: Cursor) -> None:
+    def _count(self, sql: str, cursor: Cursor) -> None:
+        self._session._note_rowid(cursor, sql)
         self._rows, self._has_run = self._rows + cursor.rowcount, True

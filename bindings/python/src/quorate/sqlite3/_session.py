@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
-import operator
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 import quorate
 import quorate._errors as errors
-from quorate._library import shown
 from quorate._statements import read
-from quorate.sqlite3._callbacks import Callbacks, Definition, Kind, acts_for, serving
+from quorate.sqlite3._callbacks import acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._functions import Functions
+from quorate.sqlite3._progress import Progress
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
 
+T = TypeVar("T")
 Execute = Callable[[str, Any], object]
 
 
-class Session:
+class Session(Functions):
     """The base of Connection, which sets the attributes."""
 
     # It is in autocommit: this class begins the transactions.
@@ -32,7 +34,8 @@ class Session:
     _autocommit: bool | int
     _thread: tuple[int, int] | None
     _trace: Callable[[str], object] | None
-    _callbacks: Callbacks | None = None
+    _progress: Progress | None
+    _last_rowid: int
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native = self._initialized(in_any_thread)
@@ -45,7 +48,7 @@ class Session:
             raise ProgrammingError("Base Connection.__init__ not called.")
         # Under gevent, the first number is that of a greenlet. The second changes with a fork, and takes a system call.
         thread = None if in_any_thread else self._thread
-        if self._callbacks is not None and not in_any_thread:
+        if self._callbacks.are_defined and not in_any_thread:
             self._check_not_called_back()
         # A function acts for the thread whose statement waits for it.
         if thread and thread[0] != threading.get_ident() and thread[1] != threading.get_native_id() and not acts_for(thread[0]):
@@ -53,7 +56,7 @@ class Session:
         return self._native
 
     def _check_not_called_back(self) -> None:
-        if self._callbacks in serving():
+        if self._native is not None and self._callbacks in serving():
             raise ProgrammingError("a function cannot use the connection whose statement calls it; use another one")
 
     def _end(self, word: str) -> None:
@@ -77,6 +80,8 @@ class Session:
 
     def _run(self, execute: Execute, sql: str, parameters: object) -> None:
         with translated:
+            if self._callbacks.is_cut_off:
+                self._callbacks.restore(self._open(), sql)
             has_begun = self._begin_for(sql)
             try:
                 self._send(execute, sql, parameters)
@@ -94,10 +99,20 @@ class Session:
         if self._owes_begin:
             self._begin_deferred()
         self._tell(sql)
-        if self._callbacks is None:
-            execute(sql, parameters)
-        else:
-            self._callbacks.run(self._open(), sql, lambda: execute(sql, parameters))
+        if self._progress is not None:
+            self._progress.restart()
+            execute = partial(self._progress.during, execute)
+        assert self._native is not None
+        self._callbacks.run(self._native, sql, execute, sql, parameters)
+
+    def _receive(self, fetch: Callable[..., T], *arguments: object) -> T:
+        """Make a call that may wait for rows."""
+        with translated:
+            try:
+                return fetch(*arguments) if self._progress is None else self._progress.during(fetch, *arguments)
+            except errors.OperationalError as error:
+                self._callbacks.note_failure(error)
+                raise
 
     def _follow_rollback(self) -> None:
         """End the transaction if a conflict has rolled it back, as `INSERT OR ROLLBACK` asks. The driver would refuse
@@ -124,25 +139,23 @@ class Session:
         return True
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
+        def run(sql: str) -> None:
+            self._send(cursor.execute, sql, ())
+            self._note_rowid(cursor, sql)
+
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self._end("COMMIT")
         with translated:
             try:
-                cursor._run_script(script, lambda sql: self._send(cursor.execute, sql, ()))
+                cursor._run_script(script, run)
             except errors.IntegrityError:
                 self._follow_rollback()
                 raise
 
-    def _define(self, kind: Kind, name: str, arguments: int, function: Any, is_deterministic: bool = False) -> None:
-        native = self._open()
-        if not isinstance(name, str):
-            raise TypeError(f"the name must be a str, not {shown(name)}")
-        if "\0" in name:
-            raise ValueError("the name contains a NUL")
-        callbacks = self._callbacks or Callbacks()
-        with translated:
-            callbacks.define(native, Definition(kind, name, operator.index(arguments), bool(is_deterministic), function))
-        self._callbacks = callbacks
+    def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> None:
+        # Before the first INSERT, the node has the id of the session's last user.
+        if read(sql, True).command in ("INSERT", "REPLACE") and cursor.rowcount > 0:
+            self._last_rowid = cursor.lastrowid or 0
 
     def _tell(self, sql: str) -> None:
         if self._trace is not None:
