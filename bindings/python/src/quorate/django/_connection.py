@@ -14,19 +14,25 @@ from quorate.django._database import Database
 from quorate.django._journal import Request, RowId
 from quorate.django._session import Session
 from quorate.django._values import Row, adapted, bare_name, converter
+from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._exceptions import translated
+from quorate.sqlite3._functions import Functions
 
 # SQLITE_LIMIT_COLUMN and SQLITE_LIMIT_VARIABLE_NUMBER, which sqlite3 has from Python 3.11 on.
 _COLUMNS, _PARAMETERS = 2, 9
 
 
-class Connection:
+class Connection(Functions):
     """What `django.db.connection.connection` is."""
 
     def __init__(self, database: Database) -> None:
         with translated:
             self._server = database.server()
             self._session = Session(database)
+        self._callbacks = Callbacks()
+
+    def _open(self) -> quorate.Connection:
+        return self.native
 
     @property
     def native(self) -> quorate.Connection:
@@ -62,11 +68,11 @@ class Connection:
 
     def cursor(self) -> Cursor:
         """Return a cursor whose statements have SQLite's own parameters, such as `?`."""
-        return Cursor(self._session)
+        return Cursor(self._session, self._callbacks)
 
     def django_cursor(self, streams: bool) -> Cursor:
         """Return a cursor whose statements have `%s` or `%(name)s`."""
-        return FormatCursor(self._session, streams)
+        return FormatCursor(self._session, self._callbacks, streams)
 
     def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
         return self.cursor().execute(sql, parameters)
@@ -106,9 +112,9 @@ class Cursor:
 
     arraysize = 1
 
-    def __init__(self, session: Session, streams: bool = False) -> None:
+    def __init__(self, session: Session, callbacks: Callbacks, streams: bool = False) -> None:
         self._session, self._streams, self._is_closed = session, streams, False
-        self._rowid = RowId(None)
+        self._callbacks, self._rowid = callbacks, RowId(None)
         self._forget()
 
     def _forget(self) -> None:
@@ -132,9 +138,10 @@ class Cursor:
     def _run(self, request: Request) -> Cursor:
         self._check()
         self._forget()
-        streamed = self._session.stream(request) if self._streams else None
+        streamed = self._session.stream(request) if self._streams and not self._callbacks.are_defined else None
         if streamed is None:
-            self._names, types, found, self.rowcount, self._rowid = self._session.run(request)
+            result = self._callbacks.run(self._session.native, request.sql, self._session.run, request)
+            self._names, types, found, self.rowcount, self._rowid = result
             rows = iter(found)
         else:
             self._names, types, rows = streamed
@@ -157,7 +164,7 @@ class Cursor:
             self._forget()
             self._session.commit()
             self._session.note_change()
-            self._session.native.executescript(script)
+            self._callbacks.run(self._session.native, script, self._session.native.executescript, script)
         return self
 
     def fetchmany(self, size: int | None = None) -> list[Row]:

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections.abc import Mapping
 from contextlib import closing
 from typing import Any, NamedTuple
-from urllib.parse import quote, unquote
-
-from django.core.exceptions import ImproperlyConfigured
+from urllib.parse import unquote
 
 import quorate
+from quorate._process import PerProcess
+from quorate.django._place import OF_THE_PLACE
 from quorate.django._values import DeclaredTypes
-
-THROWAWAY = "dqlite://:memory:"
 
 _DEFAULTS = {
     # A request waits for its turn and for a leader until `timeout`, and each thread has a connection.
@@ -26,35 +23,13 @@ _DEFAULTS = {
     "keepalives_interval": "1s",
     "tcp_user_timeout": "8s",
 }
-# With these in OPTIONS, a test database would be a part of the site's cluster.
-_OF_THE_PLACE = ("address", "bind_address", "join", "store", "ssl")
 # How long a pool waits at its end for connections that the program has left open, in seconds.
 _CLOSE_TIMEOUT = 1.0
 
 
-def url_of(name: str | os.PathLike[str], alias: str) -> str:
-    """Return the connection string for the setting NAME."""
-    text = os.fspath(name)
-    if text in (":memory:", THROWAWAY) or (text.startswith("file:") and "memory" in text):
-        return f"{THROWAWAY}/{quote(alias, safe='')}"
-    scheme, is_url, _ = text.partition("://")
-    if is_url and scheme.strip().lower() == "dqlite":
-        return text.strip()
-    if is_url or text.startswith("file:"):
-        raise ImproperlyConfigured(f"NAME of the database {alias!r} must be a directory, or begin with dqlite://")
-    if os.path.isfile(text):
-        raise ImproperlyConfigured(
-            f"{text} is a file, and dqlite keeps a database in a directory: give NAME a path that does not exist yet. To copy "
-            f"the data there, run `quorate restore {text} dqlite:///THAT/PATH/main`"
-        )
-    return f"dqlite://{quote(os.fsencode(os.path.abspath(text)))}/main"
-
-
 def options_of(url: str, given: Mapping[str, Any], statements: list[str]) -> dict[str, Any]:
     """Return the options of the pool. `statements` run on each new connection."""
-    for name in given:
-        if name.startswith(_OF_THE_PLACE):
-            raise ImproperlyConfigured(f"{name!r} belongs into the connection string in NAME, not into OPTIONS")
+    given = {name: value for name, value in given.items() if not name.startswith(OF_THE_PLACE)}
     pairs = (option.partition("=") for option in url.partition("?")[2].split("&"))
     in_url = {name.strip(): unquote(value) for name, _, value in pairs}
     options = {**{name: value for name, value in _DEFAULTS.items() if name not in in_url}, **given, "convert_types": False}
@@ -129,39 +104,31 @@ def _ask(connection: quorate.Connection) -> Server:
     return Server(version("sqlite_version"), most, version("dqlite_version") >= (1, 18, 2))
 
 
-_opened: list[Database] = []
-_lock = threading.Lock()
-
-
-def _forget_parents() -> None:
-    global _opened, _lock
-    _opened, _lock = [], threading.Lock()
-
-
-os.register_at_fork(after_in_child=_forget_parents)
+_opened: PerProcess[list[Database]] = PerProcess(list)
+_lock = PerProcess(threading.Lock)
 
 
 def database(url: str, options: Mapping[str, Any]) -> Database:
     """Return the database of this process with these settings, and open it if there is none."""
 
     def find() -> Database | None:
-        return next((one for one in _opened if one.url == url and one.options == options), None)
+        return next((one for one in _opened.get() if one.url == url and one.options == options), None)
 
     found = find()
     if found is None:
-        with _lock:
+        with _lock.get():
             found = find()
             if found is None:
                 found = Database(url, options)
-                _opened.append(found)
+                _opened.get().append(found)
     return found
 
 
 def release(url: str) -> None:
     """Close the pools of a database. A throwaway one ends with that."""
-    global _opened
-    with _lock:
-        closed, _opened = [one for one in _opened if one.url == url], [one for one in _opened if one.url != url]
+    with _lock.get():
+        opened = _opened.get()
+        closed, opened[:] = [one for one in opened if one.url == url], [one for one in opened if one.url != url]
     for one in closed:
         try:
             one.pool.close(timeout=_CLOSE_TIMEOUT)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.backends.sqlite3 import base
 from django.utils.asyncio import async_unsafe
@@ -12,6 +13,7 @@ from django.utils.asyncio import async_unsafe
 from quorate import sqlite3
 from quorate.django import _database
 from quorate.django._connection import Connection, Cursor
+from quorate.django._place import url_of_settings
 from quorate.django.client import DatabaseClient
 from quorate.django.creation import DatabaseCreation
 from quorate.django.features import DatabaseFeatures
@@ -50,10 +52,15 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def get_connection_params(self) -> dict[str, Any]:
         """Return the connection string as `database`, and the options of its pool."""
-        given = {name: value for name, value in super().get_connection_params().items() if name not in _OF_SQLITE3}
+        params = super().get_connection_params()
+        if params["database"] != self.settings_dict["NAME"]:
+            raise ImproperlyConfigured(f"the database {self.alias!r} has 'database' in OPTIONS: put it into NAME")
+        if params["detect_types"] != sqlite3.PARSE_DECLTYPES | sqlite3.PARSE_COLNAMES:
+            raise ImproperlyConfigured(f"the database {self.alias!r} always detects types: remove 'detect_types' from OPTIONS")
+        given = {name: value for name, value in params.items() if name not in _OF_SQLITE3}
         if "cached_statements" in given:
             given["statement_cache"] = given.pop("cached_statements")
-        url = _database.url_of(self.settings_dict["NAME"], self.alias)
+        url = url_of_settings(self.settings_dict, self.alias)
         return {"database": url, **_database.options_of(url, given, self.init_commands)}
 
     def database(self, conn_params: dict[str, Any] | None = None) -> _database.Database:

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db.backends.base.client import BaseDatabaseClient
 
-from quorate.django._database import url_of
+from quorate.django._place import url_of_settings
 
 
 class DatabaseClient(BaseDatabaseClient):
@@ -20,4 +20,4 @@ class DatabaseClient(BaseDatabaseClient):
         # The wheel has the program, whose environment need not be in PATH.
         packed = Path(__file__).parents[1] / cls.executable_name
         program = os.environ.get("QUORATE_PROGRAM") or (str(packed) if packed.is_file() else cls.executable_name)
-        return [program, "sql", url_of(settings_dict["NAME"], "shell"), *parameters], None
+        return [program, "sql", url_of_settings(settings_dict, "shell"), *parameters], None

@@ -13,11 +13,13 @@ from pathlib import Path
 from typing import IO, Any
 from urllib.parse import quote
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db.backends.base.creation import BaseDatabaseCreation
 
 import quorate
 from quorate._statements import quoted
-from quorate.django._database import THROWAWAY, release, url_of
+from quorate.django._database import release
+from quorate.django._place import THROWAWAY, NameOfTest, names_nodes, url_of, url_of_settings
 
 # The key in TEST for the file from which the workers of a parallel run fill their databases. Spawned ones get the settings.
 _COPY = "QUORATE_COPY"
@@ -34,11 +36,23 @@ class DatabaseCreation(BaseDatabaseCreation):
         return False
 
     def _get_test_db_name(self) -> Any:
-        name = self.connection.settings_dict["TEST"]["NAME"]
-        return f"{THROWAWAY}/test_{quote(self.connection.alias, safe='')}" if name in (None, "", ":memory:") else name
+        settings, alias = self.connection.settings_dict, self.connection.alias
+        for key in ("CHARSET", "COLLATION", "TEMPLATE"):
+            if settings["TEST"].get(key):
+                raise ImproperlyConfigured(f"TEST of the database {alias!r} has {key}, which dqlite lacks: remove it")
+        name, suffix = _without_worker(os.fspath(settings["TEST"]["NAME"] or ""))
+        # Where TEST has no NAME, pytest-django makes one up for each worker.
+        if name in ("", ":memory:", THROWAWAY) or (suffix and name == f"test_{settings['NAME']}"):
+            return NameOfTest(f"{THROWAWAY}/test_{quote(alias, safe='')}")
+        if names_nodes(settings) and "/" not in name:
+            return NameOfTest(url_of_settings({**settings, "NAME": name + suffix}, alias))
+        place, mark, options = name.partition("?")
+        return NameOfTest(place + suffix + mark + options)
 
     def test_db_signature(self) -> tuple[Any, ...]:
-        return self.connection.settings_dict["NAME"], self._get_test_db_name()
+        settings = self.connection.settings_dict
+        nodes = [settings[key] for key in ("HOST", "PORT") if settings.get(key)]
+        return *nodes, settings["NAME"], self._get_test_db_name()
 
     @contextmanager
     def _connected(self, name: Any) -> Iterator[quorate.Connection]:
@@ -88,7 +102,8 @@ class DatabaseCreation(BaseDatabaseCreation):
     def get_test_db_clone_settings(self, suffix: object) -> dict[str, Any]:
         """Each worker has a node of its own, so that they share no lock. Aliases of one database get the same clone."""
         source = url_of(self.connection.settings_dict["NAME"], self.connection.alias)
-        return {**self.connection.settings_dict, "NAME": f"{THROWAWAY}/clone_{zlib.crc32(source.encode()):x}_{suffix}"}
+        name = NameOfTest(f"{THROWAWAY}/clone_{zlib.crc32(source.encode()):x}_{suffix}")
+        return {**self.connection.settings_dict, "NAME": name}
 
     def _clone_test_db(self, suffix: str, verbosity: int, keepdb: bool = False) -> None:
         if self._copy is None:
@@ -104,6 +119,14 @@ class DatabaseCreation(BaseDatabaseCreation):
         if copy := self.connection.settings_dict["TEST"].get(_COPY):
             with self._connected(self.connection.settings_dict["NAME"]) as connection:
                 connection.deserialize(Path(copy).read_bytes())
+
+
+def _without_worker(name: str) -> tuple[str, str]:
+    """Split off what pytest-django appends to the name of a test database, for a worker of xdist and of tox."""
+    bare = name
+    for worker in filter(None, map(os.environ.get, ("PYTEST_XDIST_WORKER", "TOX_PARALLEL_ENV"))):
+        bare = bare.removesuffix(f"_{worker}")
+    return bare, name[len(bare) :]
 
 
 def _drop_all(connection: quorate.Connection) -> None:

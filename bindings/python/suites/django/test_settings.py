@@ -1,0 +1,132 @@
+"""Each key of DATABASES is used or refused, and a site works in the ways in which it is started."""
+
+from __future__ import annotations
+
+import itertools
+import os
+
+import programs
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections, transaction
+from django.db.backends.signals import connection_created
+
+import quorate
+
+_names = itertools.count()
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def backend(**settings):
+    alias = f"settings{next(_names)}"
+    settings.setdefault("ENGINE", "quorate.django")
+    connections.settings[alias] = connections.configure_settings({"default": settings})["default"]
+    return connections[alias]
+
+
+@pytest.mark.parametrize(
+    ("settings", "url"),
+    [
+        ({"HOST": "a", "PORT": 9001}, "dqlite://a:9001/main"),
+        ({"HOST": "a, ::1", "PORT": "9001"}, "dqlite://a:9001,[::1]:9001/main"),
+        ({"HOST": "a:1,b:2", "OPTIONS": {"sslmode": "require"}}, "dqlite://a:1,b:2/main?sslmode=require"),
+        ({"HOST": ".", "NAME": "db/main", "OPTIONS": {"join": ["b:1", "c:1"]}}, "dqlite://./db/main?join=b:1,c:1"),
+    ],
+)
+def test_the_parts_of_a_connection_string_are_joined(settings, url):
+    database = backend(**{"NAME": "main", **settings})
+    assert database.get_connection_params()["database"] == url
+    assert url in database.client.settings_to_cmd_args_env(database.settings_dict, [])[0]
+
+
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        ({"USER": "ann"}, "has USER"),
+        ({"PASSWORD": "secret"}, "has PASSWORD"),
+        ({"PORT": 9001}, "no node in HOST"),
+        ({"HOST": "a:1", "PORT": 2}, "remove PORT"),
+        ({"HOST": "a", "NAME": "/srv/db"}, "both in HOST and in NAME"),
+        ({"HOST": "a", "NAME": "dqlite://b/main"}, "both in HOST and in NAME"),
+        ({"OPTIONS": {"database": "other"}}, "put it into NAME"),
+        ({"OPTIONS": {"detect_types": 0}}, "remove 'detect_types'"),
+    ],
+)
+def test_a_setting_without_an_effect_is_refused(settings, words):
+    with pytest.raises(ImproperlyConfigured, match=words):
+        backend(**{"NAME": "main", **settings}).get_connection_params()
+
+
+@pytest.mark.parametrize("test_name", [None, "trial"])
+def test_a_site_writes_to_its_host_and_its_tests_do_not(test_name):
+    address = programs.address()
+    host, port = address.split(":")
+    with quorate.Pool(f"dqlite://./node/main?address={address}") as node:
+        database = backend(HOST=host, PORT=port, NAME="main", TEST={"NAME": test_name})
+        database.cursor().execute("CREATE TABLE of_site (n)")
+        database.close()
+        name = database.settings_dict["NAME"] = database.creation._create_test_db(0, autoclobber=True)
+        assert (address in name) == bool(test_name)
+        database.cursor().execute("CREATE TABLE of_test (n)")
+        database.close()
+        database.creation._destroy_test_db(name, 0)
+        assert (list(node.query("SELECT name FROM sqlite_master")), os.listdir()) == ([("of_site",)], ["node"])
+    with pytest.raises(ImproperlyConfigured, match="has a database too"):
+        backend(HOST=host, PORT=port, NAME="node").get_connection_params()
+
+
+@pytest.mark.parametrize(
+    ("name", "of_pytest", "start"),
+    [
+        ("/srv/db", "test_/srv/db_gw3", "dqlite://:memory:/"),
+        ("dqlite://./db/main?timeout=1s", "test_dqlite://./db/main?timeout=1s_gw3", "dqlite://:memory:/"),
+        ("db", "dqlite://a/test?timeout=1s_gw3", "dqlite://a/test_gw3?timeout=1s"),
+    ],
+)
+def test_a_worker_of_xdist_has_a_database_of_its_own(name, of_pytest, start, monkeypatch):
+    monkeypatch.setenv("PYTEST_XDIST_WORKER", "gw3")
+    assert backend(NAME=name, TEST={"NAME": of_pytest}).creation._get_test_db_name().startswith(start)
+
+
+def test_a_worker_may_be_forked_without_pythons_hooks():
+    # With the long interval, the child does not wait to pass the lock of the interpreter to a thread that it lacks.
+    program = """
+        import ctypes, os, sys, django
+        from django.conf import settings
+        from django.db import connection
+        sys.setswitchinterval(1000)
+        settings.configure(DATABASES={"default": {"ENGINE": "quorate.django", "NAME": "db"}})
+        django.setup()
+        connection.cursor().execute("CREATE TABLE t (n)")
+        if child := ctypes.PyDLL(None).fork():
+            os.waitpid(child, 0)
+            print(connection.cursor().execute("SELECT n FROM t").fetchall())
+        else:
+            connection.cursor().execute("INSERT INTO t VALUES (1)")
+    """
+    assert programs.run(program, timeout=120) == "[(1,)]\n"
+
+
+def test_a_site_defines_functions_on_each_connection():
+    def define(connection, **_):
+        connection.connection.create_function("twice", 1, lambda n: 2 * n)
+        connection.connection.create_collation("backwards", lambda a, b: (a < b) - (a > b))
+
+    def seen(database):
+        database.cursor().execute("CREATE TABLE t (s text COLLATE backwards, day date)")
+        for text in "ab":
+            database.close()
+            with transaction.atomic(database.alias):
+                database.cursor().execute("INSERT INTO t VALUES (twice(%s), '2024-03-01')", [text])
+        query = "SELECT twice(s), day FROM t ORDER BY s"
+        return [cursor.execute(query).fetchall() for cursor in (database.cursor(), database.chunked_cursor())]
+
+    connection_created.connect(define)
+    try:
+        assert seen(backend(NAME="db")) == seen(backend(NAME="file", ENGINE="django.db.backends.sqlite3"))
+    finally:
+        connection_created.disconnect(define)
