@@ -266,3 +266,19 @@ func TestTheReplacementFromManyGoroutines(t *testing.T) {
 	}
 	group.Wait()
 }
+
+func TestRowsThatHaveArrivedOutliveTheirContext(t *testing.T) {
+	pool := opened(t, configOf(t, server))
+	for _, wanted := range []int{100, 100, 1_000_000} {
+		ctx, cancel := context.WithCancel(background)
+		rows, err := pool.Query(ctx, "SELECT generate_series(1, $1::int)", wanted)
+		cancel()
+		must(t, err)
+		count := 0
+		for rows.Next() {
+			count++
+		}
+		is(t, count == wanted && rows.Err() == nil, wanted == 100)
+		is(t, errors.Is(rows.Err(), context.Canceled), wanted > 100)
+	}
+}

@@ -22,6 +22,10 @@ const (
 	bytesAtFirst  = 64 * 1024
 )
 
+// A result of up to this many rows that has arrived can be read after its context has ended. The 8 KiB that pgx reads at once
+// hold no more.
+const smallResult = 1024
+
 // Memory that is larger than this, in bytes, is not kept for later rows.
 const bytesKept = 1024 * 1024
 
@@ -39,6 +43,8 @@ type Rows struct {
 	values []value.Value
 	// count is the number of rows in the memory, and row the index of the current one.
 	count, row int
+	// taken is the number of all rows that the library has returned.
+	taken int
 	// decoded reports whether values are those of the current row.
 	decoded bool
 	// last holds the types of the last row, after that was passed.
@@ -207,6 +213,7 @@ func (r *Rows) take(answer C.qg_answer) {
 		r.err = failed(r.bounds.ctx, answer.status, answer.error)
 	}
 	r.count = int(r.memory.rows)
+	r.taken += r.count
 	if r.handle == nil {
 		r.done = true
 		r.finish()
@@ -250,7 +257,9 @@ func (r *Rows) fetch() bool {
 		}
 		// The library checks its bounds only when it has to wait, which may not happen if the rows arrive faster than
 		// they are read.
-		if err := r.bounds.ctx.Err(); err != nil {
+		if err := r.bounds.ctx.Err(); err != nil && r.taken <= smallResult {
+			fireIfCancelled(r.bounds.handle())
+		} else if err != nil {
 			r.err = endedReading(err)
 			r.closeHandle()
 			r.done, r.reached = true, true
