@@ -151,6 +151,8 @@ static void read_texts(void)
     may(S(MISUSE));
     if (WORKS(quorate_sql_read, text, length, dialect, &found)) {
         DEMAND(memchr(found.command, 0, sizeof found.command) && found.statements <= 2, "%u statements", found.statements);
+        bool changes;
+        CHECK(WORKS(quorate_sql_changes_session, text, length, dialect, &changes));
     }
     size_t way = below(3);
     if (dialect == 2) must(S(MISUSE));
@@ -184,6 +186,8 @@ static void use_cancel(void)
         void *token = one_in(2) ? new_token() : NULL;
         if (token) CHECK(WORKS(quorate_cancel_new_interrupt, answer_no, token, destroy_token, handle));
         else CHECK(WORKS(quorate_cancel_new, handle));
+        if (!token) must(S(MISUSE));
+        CHECK(WORKS(quorate_cancel_ask, *handle, (uint32_t)index) == (token != NULL));
         all.cancels[index].group = ++all.groups % (sizeof all.fired / sizeof *all.fired);
         all.fired[all.cancels[index].group] = false;
         return;
