@@ -170,3 +170,27 @@ def test_a_factory_gets_the_arguments_that_were_given(dqlite: str) -> None:
 
     with closing(ours.connect(dqlite, factory=Own)) as connection:
         assert connection.isolation_level is None
+
+
+def test_the_journal_mode_is_reported_as_one_that_cannot_be_changed(dqlite: str) -> None:
+    with closing(ours.connect(dqlite)) as connection:
+        for sql in ("pragma journal_mode=off", "PRAGMA main.journal_mode = 'DELETE';"):
+            assert connection.executescript(sql).execute(sql).fetchall() == [("wal",)]
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_an_immutable_database_is_only_read(module: Any, tmp_path: Path) -> None:
+    with closing(module.connect(tmp_path / "db")) as writer:
+        writer.execute("CREATE TABLE t (n)")
+        with closing(module.connect(f"file:{tmp_path}/db?immutable=1", uri=True)) as reader:
+            assert reader.execute("SELECT n FROM t").fetchall() == []
+            with pytest.raises(module.OperationalError, match="readonly"):
+                reader.execute("DROP TABLE t")
+
+
+def test_the_target_of_a_backup_may_belong_to_another_thread(dqlite: str) -> None:
+    with closing(ours.connect(dqlite, check_same_thread=False)) as source, closing(ours.connect(":memory:")) as target:
+        source.execute("CREATE TABLE t AS SELECT 1")
+        with ThreadPoolExecutor(1) as threads:
+            threads.submit(source.backup, target).result()
+        assert target.execute("SELECT * FROM t").fetchall() == [(1,)]

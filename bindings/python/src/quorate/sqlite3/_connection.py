@@ -209,7 +209,7 @@ class Connection(Session):
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
         """Copy what is committed to a connection of Python's own sqlite3, or to an empty database of this module."""
         with translated:
-            self._open().backup(target._open() if isinstance(target, Connection) else target, **options)
+            self._open().backup(target._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
 
     serialize = _forwarded("serialize")
     deserialize = _forwarded("deserialize")

@@ -41,8 +41,10 @@ def _of_uri(text: str) -> Place:
     parts = urlsplit(text)
     path, options = unquote(parts.path, errors="surrogateescape"), dict(parse_qsl(parts.query))
     mode, is_shared = options.pop("mode", "rwc"), options.pop("cache", "private") == "shared"
+    if options.pop("immutable", "0").lower() in ("1", "yes", "true", "on") and mode in ("rw", "rwc"):
+        mode = "ro"
     if options or mode not in ("ro", "rw", "rwc", "memory") or parts.netloc not in ("", "localhost"):
-        raise NotSupportedError("a URI may have no host, and only the parameters `cache` and `mode` (ro, rw, rwc, memory)")
+        raise NotSupportedError("a URI may have no host, and only `cache`, `immutable` and `mode` (ro, rw, rwc, memory)")
     if mode == "memory" or path in ("", ":memory:"):
         return Place(f"dqlite://:memory:/shared-{os.fsencode(path).hex()}" if is_shared and path else ":memory:")
     return Place(_of_path(path, may_create=mode == "rwc", may_write=mode != "ro"), mode == "ro")

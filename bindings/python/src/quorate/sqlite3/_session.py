@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,6 +19,9 @@ from quorate.sqlite3._progress import Progress
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
+
+# SQLite answers with the current journal mode if it cannot change it. The driver would refuse the statement.
+_SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['"]?\w+['"]?\s*\)?[\s;]*""", re.IGNORECASE)
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
@@ -99,6 +103,8 @@ class Session(Functions):
         if self._owes_begin:
             self._begin_deferred()
         self._tell(sql)
+        if found := _SETS_JOURNAL.fullmatch(sql):
+            sql = found[1]
         if self._progress is not None:
             self._progress.restart()
             execute = partial(self._progress.during, execute)
