@@ -96,11 +96,13 @@ pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBa
             let config = of_throwaway(config, &throwaway);
             let mut user = DirectoryUser::enter(&config, throwaway.path())?;
             *user.throwaway = Some(throwaway);
-            with_user(&*user.client(&config)?, cluster, user)
+            let client = user.client(&config)?;
+            with_user(&client, cluster, user)
         }
         (None, Some(directory)) => {
             let user = DirectoryUser::enter(config, Path::new(directory))?;
-            with_user(&*user.client(config)?, cluster, user)
+            let client = user.client(config)?;
+            with_user(&client, cluster, user)
         }
         (None, None) => DqliteBackend::new(config, cluster),
     }
