@@ -24,7 +24,7 @@ use ::r2d2::ManageConnection;
 use crate::api::pool::Pool;
 use crate::config::Config;
 use crate::connection::Connection;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::deadline::Deadline;
 
 /// How long an idle connection may take to respond to a ping before it is replaced. Idle connections are pinged one
@@ -39,6 +39,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection is replaced if it is returned with an open transaction, with settings of its own (`SET`, `PRAGMA`,
 /// temporary tables) or without its server. It is also replaced if it does not respond within a second when it is
 /// checked out. A connection on which a call was cancelled is kept if the server has responded since.
+///
+/// So what a customizer sets holds at each checkout, but `on_acquire` runs again after each use. `on_connect` saves that.
 #[derive(Debug, Clone)]
 pub struct ConnectionManager<C = Connection> {
     pool: Pool,
@@ -105,6 +107,11 @@ where
         connection.set_deadline(Some(Deadline::after(ANSWER_TIMEOUT)));
         let answered = connection.ping();
         connection.set_deadline(None);
+        if answered.is_ok() && connection.is_replaced() {
+            // The new session lacks what a customizer has set.
+            let message = "the connection has lost its session";
+            return Err(Error::new(ErrorKind::Disconnected, message));
+        }
         answered
     }
 

@@ -197,24 +197,31 @@ impl Connection {
 
 #[cfg(feature = "r2d2")]
 impl Connection {
-    /// Removes what a user has set on the connection, for another pool than the driver's, which passes it from one user
-    /// to the next. Returns false if the next user would still be affected by the last one: by an open or a lost
-    /// transaction, by settings of the session, or by unread rows. Also returns false if the server is gone. Never
-    /// blocks.
+    /// Prepares the connection for its next user in another pool than the driver's. Returns false if that pool has to replace it:
+    /// it has a transaction, unread rows or settings, or has lost its session. Settings are not undone here, because they may be
+    /// those that the other pool makes once for each connection. Never blocks.
     pub(crate) fn reset_for_reuse(&mut self) -> bool {
         self.set_bounds(None, None);
         self.release_bounds();
-        self.timeout = None;
         self.reading = None;
         self.end_listening();
-        self.clear_notice();
-        if self.session.pool.is_forked() || self.in_transaction() {
+        if self.session.pool.is_forked() || self.in_transaction() || self.is_replaced() {
+            return false;
+        }
+        let inbox = self.session.inbox.as_ref();
+        if self.timeout.is_some() || inbox.is_some_and(|inbox| inbox.notice().is_some()) {
             return false;
         }
         let Some(Ok(session)) = self.session.lease.as_mut().map(Lease::session) else {
             return false;
         };
-        !session.is_broken() && session.idle() == crate::net::socket::Idle::Ready && session.reset()
+        let is_ready = !session.is_broken() && session.idle() == crate::net::socket::Idle::Ready;
+        is_ready && !session.needs_reset() && session.reset()
+    }
+
+    /// Reports whether the session is no longer the one that was checked out.
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.session.is_replaced
     }
 }
 

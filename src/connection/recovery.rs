@@ -55,6 +55,9 @@ pub(super) struct RecoveringSession {
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
     pub(super) lost_session_state: bool,
+    /// Whether the session is no longer the one that was checked out.
+    #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
+    pub(super) is_replaced: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
     pub(super) group: LastGroup,
@@ -79,6 +82,7 @@ impl RecoveringSession {
             last_error: None,
             by_savepoint: false,
             lost_session_state: false,
+            is_replaced: false,
             group: LastGroup::default(),
             reporter,
         }
@@ -132,7 +136,10 @@ impl RecoveringSession {
                 None => match Reporter::lease(&mut self.reporter, || {
                     self.pool.lease(RoutingHint::Any, call, Moment::recent())
                 }) {
-                    Ok(lease) => self.lease.insert(with_inbox(lease, &self.inbox)),
+                    Ok(lease) => {
+                        self.is_replaced = true;
+                        self.lease.insert(with_inbox(lease, &self.inbox))
+                    }
                     Err(error) => {
                         self.lose_unbegun();
                         return Err(error);

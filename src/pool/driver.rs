@@ -255,6 +255,12 @@ pub(crate) trait Session: Send {
         false
     }
 
+    /// Reports whether [`reset`](Session::reset) has anything to undo, also what a function may have left.
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        self.has_session_state()
+    }
+
     /// Makes the session ready for its next user, and returns false if that takes a new one. Never blocks.
     fn reset(&mut self) -> bool {
         !self.has_session_state()

@@ -402,6 +402,11 @@ impl Session for PostgresSession {
         self.leftovers.is_visible() || self.channel.has_changed_settings()
     }
 
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        self.is_reset_due()
+    }
+
     fn reset(&mut self) -> bool {
         self.start_reset()
     }

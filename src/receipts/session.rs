@@ -265,6 +265,11 @@ impl Session for ReceiptSession {
         self.reported.has_session_state(self.inner.as_deref())
     }
 
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        self.inner.as_deref().is_none_or(Session::needs_reset)
+    }
+
     fn reset(&mut self) -> bool {
         self.own == Own::None && self.inner().is_ok_and(Session::reset)
     }

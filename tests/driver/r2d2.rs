@@ -101,6 +101,45 @@ fn session_state_does_not_reach_the_next_caller() {
     assert_eq!(read("SELECT 'still there'"), "still there");
 }
 
+#[derive(Debug)]
+struct Runs(&'static str);
+
+impl r2d2::CustomizeConnection<quorate::Connection, quorate::Error> for Runs {
+    fn on_acquire(&self, connection: &mut quorate::Connection) -> quorate::Result<()> {
+        connection.exec(self.0, ()).map(drop)
+    }
+}
+
+#[test]
+fn what_a_customizer_sets_holds_at_each_checkout() {
+    let cluster = PostgresCluster::start(&PostgresOptions::new());
+    let url = format!("postgres://postgres@{}/postgres", cluster.address());
+    let setup = "CREATE ROLE clerk; \
+                 CREATE FUNCTION enter() RETURNS text LANGUAGE sql AS $$ SELECT set_config('role', 'clerk', false) $$";
+    let admin = quorate::Pool::open(&url).unwrap();
+    admin.exec(setup, ()).unwrap();
+    for (sql, pings) in [("SET ROLE clerk", true), ("SELECT enter()", false)] {
+        let pool = r2d2::Pool::builder()
+            .max_size(1)
+            .test_on_check_out(pings)
+            .connection_customizer(Box::new(Runs(sql)))
+            .build(ConnectionManager::open(&url).unwrap())
+            .unwrap();
+        for round in 0..4 {
+            let mut connection = pool.get().unwrap();
+            let who = "SELECT current_user::text, pg_backend_pid()";
+            let (user, process): (String, i32) = connection.query_row(who, ()).unwrap();
+            assert_eq!(user, "clerk", "{sql}, checkout {round}");
+            if round == 2 {
+                // The user goes on in a new session, which the next one must not get.
+                let end = format!("SELECT pg_terminate_backend({process}, 60000)");
+                admin.exec(end, ()).unwrap();
+                assert!((0..3).any(|_| connection.ping().is_ok()));
+            }
+        }
+    }
+}
+
 #[test]
 fn a_connection_to_a_dead_server_is_replaced() {
     let mut cluster = PostgresCluster::start(&PostgresOptions::new());

@@ -35,10 +35,14 @@ impl PostgresSession {
     /// Sends the reset if one is due. Returns false if the session cannot be reset.
     #[inline]
     pub(crate) fn start_reset(&mut self) -> bool {
-        let is_due = self.leftovers.most() >= self.options.reset.after
+        !self.is_reset_due() || self.send_reset()
+    }
+
+    #[inline]
+    pub(crate) fn is_reset_due(&self) -> bool {
+        self.leftovers.most() >= self.options.reset.after
             || self.leftovers.is_visible()
-            || self.channel.has_changed_settings();
-        !is_due || self.send_reset()
+            || self.channel.has_changed_settings()
     }
 
     fn send_reset(&mut self) -> bool {

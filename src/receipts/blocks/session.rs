@@ -141,6 +141,11 @@ impl Session for BlockSession {
         self.inner.transactions_ended()
     }
 
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        self.inner.needs_reset()
+    }
+
     fn reset(&mut self) -> bool {
         self.inner.reset()
     }
