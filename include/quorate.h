@@ -2015,6 +2015,15 @@ const char *quorate_error_message(const struct quorate_error *error,
                                   size_t *out_len);
 
 /**
+ * Returns the message that came with `quorate_error_code`, such as SQLite's, without the context and the advice that
+ * `quorate_error_message` adds. Returns NULL if there is no code. `out_len` may be NULL.
+ *
+ * Since 0.3.0.
+ */
+const char *quorate_error_code_message(const struct quorate_error *error,
+                                       size_t *out_len);
+
+/**
  * Returns what the server says beyond the message, or NULL if it says no more. For PostgreSQL this is the detail,
  * such as `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message`
  * returns the innermost sentence. It may contain values of rows, and is not part of `quorate_error_text`. `out_len`

@@ -153,6 +153,9 @@ static void look_at(const quorate_error *error, int depth)
     begun("quorate_error_detail");
     text = quorate_error_detail(error, &length);
     look_at_text(text, length, false);
+    begun("quorate_error_code_message");
+    text = quorate_error_code_message(error, &length);
+    look_at_text(text, length, false);
     begun("quorate_error_hint");
     text = quorate_error_hint(error, &length);
     look_at_text(text, length, false);

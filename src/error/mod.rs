@@ -62,6 +62,8 @@ struct Detail {
     detail: Option<String>,
     hint: Option<String>,
     code: Option<i32>,
+    /// The message that came with the code, without what was added later.
+    code_message: Option<String>,
     sqlstate: Option<String>,
     fields: Fields,
     token: Option<String>,
@@ -90,6 +92,7 @@ impl Error {
                 detail: None,
                 hint: None,
                 code: None,
+                code_message: None,
                 sqlstate: None,
                 fields: Fields::default(),
                 token: None,
@@ -172,7 +175,13 @@ impl Error {
     /// Sets the server's own number for the error.
     pub fn with_code(mut self, code: i32) -> Self {
         self.detail.code = Some(code);
+        self.detail.code_message = Some(self.detail.message.clone());
         self
+    }
+
+    /// Returns the message that came with the code, without the context and the advice of this library.
+    pub(crate) fn code_message(&self) -> Option<&str> {
+        self.detail.code_message.as_deref()
     }
 
     /// Sets the five-character SQLSTATE.
@@ -240,6 +249,7 @@ impl Error {
                 detail: detail.detail.clone(),
                 hint: detail.hint.clone(),
                 code: detail.code,
+                code_message: detail.code_message.clone(),
                 sqlstate: detail.sqlstate.clone(),
                 fields: detail.fields.clone(),
                 token: detail.token.clone(),

@@ -57,6 +57,7 @@ pub struct quorate_error {
     /// The complete text, for a log.
     text: Terminated,
     message: Terminated,
+    code_message: Option<Terminated>,
     detail: Option<Terminated>,
     hint: Option<Terminated>,
     sqlstate: Option<Terminated>,
@@ -86,6 +87,7 @@ impl quorate_error {
             status: error.kind().into(),
             text: words(&error.to_string()),
             message: words(error.message()),
+            code_message: error.code_message().map(Terminated::new),
             detail: error.detail().map(Terminated::new),
             hint: error.hint().map(Terminated::new),
             sqlstate: error.sqlstate().map(Terminated::new),
@@ -203,6 +205,16 @@ pub unsafe extern "C" fn quorate_error_message(
     out_len: *mut usize,
 ) -> *const c_char {
     answer_text(error, out_len, |error| Some(&error.message))
+}
+
+/// Returns the message that came with `quorate_error_code`, such as SQLite's, without the context and the advice that
+/// `quorate_error_message` adds. Returns NULL if there is no code. `out_len` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_error_code_message(
+    error: *const quorate_error,
+    out_len: *mut usize,
+) -> *const c_char {
+    answer_text(error, out_len, |error| error.code_message.as_ref())
 }
 
 /// Returns what the server says beyond the message, or NULL if it says no more. For PostgreSQL this is the detail,

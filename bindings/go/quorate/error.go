@@ -70,8 +70,9 @@ type Error struct {
 	// nil if Outcome is that of all rows.
 	RowOutcomes RowOutcomes `json:",omitempty"`
 
-	text  string
-	ended error
+	text        string
+	codeMessage string
+	ended       error
 	// isBadConn makes an error match driver.ErrBadConn although its statement was sent.
 	isBadConn bool
 }
@@ -114,6 +115,7 @@ func newError(f *capi.Failure) *Error {
 		Token:            f.Token,
 		RowOutcomes:      newRowOutcomes(f.Rows),
 		text:             f.Text,
+		codeMessage:      f.CodeMessage,
 		ended:            f.Ended,
 	}
 	for _, cause := range f.Causes {
@@ -128,6 +130,15 @@ func (e *Error) Error() string {
 		return e.text + ": " + e.ended.Error()
 	}
 	return e.text
+}
+
+// CodeMessage returns the message that came with Code, such as SQLite's, without the context and the advice that Message may
+// have. Without a code, it returns Message.
+func (e *Error) CodeMessage() string {
+	if e.codeMessage == "" {
+		return e.Message
+	}
+	return e.codeMessage
 }
 
 // Unwrap returns the error of the context, if that ended the call.

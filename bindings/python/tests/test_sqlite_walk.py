@@ -82,6 +82,10 @@ WALK = {
         db.backup(log[0]) | log[0].execute("SELECT * FROM t").fetchall() | log.pop().close() | log.append(m.connect(":memory:"))
         log[0].deserialize(db.serialize()) | log[0].execute("SELECT * FROM t").fetchall() | log.pop().close()
     """,
+    "sqlite_errorcode sqlite_errorname": """
+        x("INSERT INTO t VALUES (9, 'a')") | x("INSERT OR FAIL INTO t VALUES (8, 'x'), (9, 'a')")
+        x("UPDATE t SET s = json('{' || s)") | x("INSERT OR ROLLBACK INTO t VALUES (9, 'a')") | db.in_transaction
+    """,
 }
 CALLBACKS = {"create_function", "create_aggregate", "create_window_function", "create_collation", "set_progress_handler"}
 REFUSED = {"blobopen", "set_authorizer", "enable_load_extension", "load_extension"}

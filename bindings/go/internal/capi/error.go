@@ -78,6 +78,8 @@ type Failure struct {
 	Retryable bool
 	Token     string
 	Rows      []RowRange
+	// CodeMessage is the message that came with Code, without what the library has added.
+	CodeMessage string
 	// Fields are the other fields of an error from PostgreSQL.
 	Fields Fields
 	Causes []FailureOf
@@ -205,6 +207,7 @@ func newFailure(native *C.quorate_error) *Failure {
 	text := func(pointer *C.char) string { return goString(pointer, length) }
 	err.Text = text(C.quorate_error_text(native, &length))
 	err.Message = text(C.quorate_error_message(native, &length))
+	err.CodeMessage = text(C.quorate_error_code_message(native, &length))
 	err.SQLState = text(C.quorate_error_sqlstate(native, &length))
 	if err.SQLState == "" && !err.HasCode {
 		// The message of an error with a code comes from the server and stays as it is.

@@ -134,6 +134,25 @@ func TestALostTransactionOfADatabaseIsNotContinuedElsewhere(t *testing.T) {
 	}
 }
 
+func TestAnErrorHasOnlyTheMessageOfSQLite(t *testing.T) {
+	address := newAddresses()[0]
+	startIn(t, t.TempDir(), 1, address, address)
+	db := open(t, address)
+	execute(t, db, "CREATE TABLE t (n); INSERT INTO t VALUES (1)")
+	execute(t, db, "CREATE TRIGGER fixed BEFORE UPDATE ON t BEGIN SELECT RAISE(FAIL, 'n: fixed; sorry'); END")
+	for query, message := range map[string]string{
+		"UPDATE t SET n = 2":                 "n: fixed; sorry",
+		"DELETE FROM t; DELETE FROM missing": "no such table: missing",
+	} {
+		tx, err := db.Begin()
+		must(t, err)
+		if _, err := tx.Exec(query); fmt.Sprint(err) != message {
+			t.Errorf("%s: %v", query, err)
+		}
+		must(t, tx.Rollback())
+	}
+}
+
 func TestAnApp(t *testing.T) {
 	ctx, dir, addresses := patiently(t), t.TempDir(), newAddresses()
 	first, err := app.New(dir, app.WithAddress(addresses[0]))

@@ -439,6 +439,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_error_code": (c_bool, [c_void_p, POINTER(c_int32)]),
     "quorate_error_text": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_message": (c_void_p, [c_void_p, POINTER(c_size_t)]),
+    "quorate_error_code_message": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_detail": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_hint": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_error_token": (c_void_p, [c_void_p, POINTER(c_size_t)]),

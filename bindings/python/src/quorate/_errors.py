@@ -114,6 +114,7 @@ class Error(Exception):
     """Whether the same call may be repeated: nothing was applied, and the cause is transient."""
     code: int | None = None
     """The server's number for the error (dqlite: SQLite's extended result code)."""
+    _code_message: str | None = None
     sqlstate: str | None = None
     """The five characters of the SQLSTATE, if the server sent one."""
     diag: Diagnostic = Diagnostic()
@@ -265,7 +266,7 @@ def _read(error: int) -> Error:
     made.is_retryable = library.quorate_error_is_retryable(error)
     made.token = read(library.quorate_error_token(error, byref(length)))
     made.row_outcomes = of_error(error)
-    made.code = code
+    made.code, made._code_message = code, read(library.quorate_error_code_message(error, byref(length)))
     made.sqlstate = sqlstate
     fields: dict[str, str | None] = {}
     if sqlstate is not None:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/internal/adapt"
@@ -47,12 +46,7 @@ func sqliteError(err error) error {
 	if failure == nil || !failure.HasCode {
 		return err
 	}
-	message := failure.Message
-	if failure.Kind == quorate.KindBusy {
-		// In a transaction the library adds advice, and programs compare the text.
-		message, _, _ = strings.Cut(message, "; ")
-	}
-	return Error{Code: int(failure.Code), Message: message}
+	return Error{Code: int(failure.Code), Message: failure.CodeMessage()}
 }
 
 // isBad reports whether go-dqlite has driver.ErrBadConn for a failure of query, and running that again applies nothing twice.

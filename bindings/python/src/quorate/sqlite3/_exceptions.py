@@ -65,6 +65,8 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
     vars(made).update(vars(error))
     if error.kind == "cancelled":
         made.args, made.code = ("interrupted",), _INTERRUPT
+    elif error.kind in ("database", "constraint", "busy") and error._code_message:
+        made.args = (error._code_message,)
     if str(made) != text:
         # From Python 3.11 on, a traceback shows what the driver has added.
         vars(made)["__notes__"] = [text]
