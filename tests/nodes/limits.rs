@@ -146,6 +146,7 @@ fn a_slow_function_ends_with_its_client_and_stores_nothing() {
         "rtrim(TEXT, repeat('b', 100000) || 'a')",
         "unhex(repeat('-', 5000000), TEXT || '-')",
         "json_patch(j, j) FROM j",
+        "hex(randomblob(5000000)) REGEXP '[0-7].{900}x'",
         "snippet(f, 0, '', '', '', 9) FROM f('a')",
     ] {
         let call = call.replace("TEXT", "repeat('a', 5000000)");

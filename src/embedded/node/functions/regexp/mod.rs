@@ -5,6 +5,7 @@
 
 mod classes;
 mod escapes;
+mod stepped;
 mod syntax;
 mod watched;
 
@@ -16,6 +17,7 @@ use fancy_regex::{Regex, RegexBuilder};
 use lru::LruCache;
 
 use crate::embedded::node::functions::binding::must_stop;
+use crate::embedded::node::functions::regexp::stepped::Stepped;
 use crate::embedded::node::functions::regexp::syntax::{LONGEST, TOO_LONG, translate};
 use crate::embedded::node::functions::regexp::watched::Watched;
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
@@ -33,8 +35,13 @@ struct Compiled {
     any: Option<Pattern>,
 }
 
+enum Search {
+    Stepped(Box<Stepped>),
+    Backtracking(Box<Regex>),
+}
+
 struct Pattern {
-    regex: Regex,
+    search: Search,
     refuses_empty_text: bool,
 }
 
@@ -69,19 +76,30 @@ pub(super) fn search(arguments: &[Value<'_>]) -> Answer {
                 r"versions of Python differ on \B in an empty text; write (?!\b) for it".into(),
             );
         }
-        let text = Watched::new(&text, must_stop);
-        let found = pattern.regex.is_match(&text);
-        if text.was_stopped() {
-            return Err("interrupted".into());
-        }
-        let is_found = found
-            .map_err(|error| format!("the search was given up ({error}); simplify the pattern"))?;
-        Ok(Value::Integer(is_found.into()))
+        let is_found = match &mut pattern.search {
+            Search::Stepped(search) => search.is_match(&text, must_stop),
+            Search::Backtracking(regex) => {
+                let text = Watched::new(&text, must_stop);
+                let found = regex.is_match(&text);
+                let found = (!text.was_stopped()).then_some(found).transpose();
+                found.map_err(|error| {
+                    format!("the search was given up ({error}); simplify the pattern")
+                })?
+            }
+        };
+        Ok(Value::Integer(is_found.ok_or("interrupted")?.into()))
     })
 }
 
 fn compile(pattern: &str, for_ascii: bool) -> Answer<Pattern> {
     let translated = translate(pattern, for_ascii)?;
+    let refuses_empty_text = translated.refuses_empty_text;
+    if let Some(stepped) = Stepped::new(&translated.text, LARGEST) {
+        return Ok(Pattern {
+            search: Search::Stepped(Box::new(stepped)),
+            refuses_empty_text,
+        });
+    }
     let regex = RegexBuilder::new(&translated.text)
         .backtrack_limit(MOST_STEPS)
         .delegate_size_limit(LARGEST)
@@ -90,8 +108,8 @@ fn compile(pattern: &str, for_ascii: bool) -> Answer<Pattern> {
         .build()
         .map_err(|error| format!("the pattern is not supported ({error}); simplify it"))?;
     Ok(Pattern {
-        regex,
-        refuses_empty_text: translated.refuses_empty_text,
+        search: Search::Backtracking(Box::new(regex)),
+        refuses_empty_text,
     })
 }
 
