@@ -265,3 +265,13 @@ def test_a_cluster_refuses_functions(dqlite: str) -> None:
             connection.create_function("f", 1, abs)
         with pytest.raises(ours.OperationalError, match="no such function"):
             connection.execute("SELECT quorate_callback_socket('a', x'00')")
+
+
+def test_iterdump_has_the_collations_of_its_connection(db: ours.Connection) -> None:
+    with closing(sqlite3.connect(":memory:")) as theirs:
+        for one in (db, theirs):
+            one.create_collation("backwards", backwards)
+            one.execute("CREATE TABLE t (a COLLATE backwards PRIMARY KEY) WITHOUT ROWID")
+            one.execute("INSERT INTO t VALUES ('a'), ('b')")
+        assert list(db.iterdump()) == list(theirs.iterdump())
+    assert not db.in_transaction

@@ -204,7 +204,16 @@ class Connection(Session):
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
         """Return the statements that create the database, or its objects whose names are LIKE `filter`."""
-        return self._open().iterdump(filter=filter)
+        native = self._open()
+        if not self._callbacks.are_defined or native.in_transaction:
+            return native.iterdump(filter=filter)
+        # A second connection would lack the collations of the schema.
+        with translated:
+            native.begin("deferred")
+            try:
+                return iter(list(native.iterdump(filter=filter)))
+            finally:
+                native.rollback()
 
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
         """Copy what is committed to a connection of Python's own sqlite3, or to an empty database of this module."""
