@@ -398,3 +398,15 @@ fn a_database_of_an_earlier_release_keeps_its_name() {
     let message = refusal(Raw::open(cluster.address(0), "y").map(drop));
     assert!(message.contains("choose another name"), "{message}");
 }
+
+#[test]
+fn what_sqlite_asks_of_the_file_system_has_a_true_answer() {
+    let Some((cluster, mut client)) = start() else {
+        return;
+    };
+    client.exec("CREATE TABLE t (a PRIMARY KEY)").unwrap();
+    let pool = pool(&cluster, "test");
+    let sizes = pool.query_row::<(i64, i64)>("SELECT sum(pgsize), max(pgoffset) FROM dbstat", ());
+    assert_eq!(sizes.unwrap(), (3 * 4096, 2 * 4096));
+    assert_eq!(pool.query_row::<i64>("PRAGMA mmap_size", ()).unwrap(), 0);
+}
