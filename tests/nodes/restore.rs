@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate::dqlite::ClusterClient;
 use quorate::{ErrorKind, Outcome, Pool};
@@ -42,7 +43,13 @@ fn any_schema_comes_back_byte_for_byte() {
     let keyed = CONTENTS[2]
         .1
         .replace("UNIQUE)", "PRIMARY KEY) WITHOUT ROWID");
-    let schemas = [CONTENTS[0], CONTENTS[2], CONTENTS[3], ("keyed", &keyed)];
+    let schemas = [
+        CONTENTS[0],
+        CONTENTS[1],
+        CONTENTS[2],
+        CONTENTS[3],
+        ("keyed", &keyed),
+    ];
     let forms = [
         "",
         "PRAGMA auto_vacuum = FULL;",
@@ -139,6 +146,40 @@ fn a_restore_overwrites_no_table_that_is_made_meanwhile() {
         other.query("SELECT length(a) FROM ballast").unwrap(),
         [[Cell::Int(3_000_000)]]
     );
+}
+
+#[test]
+fn readers_and_snapshots_do_not_disturb_a_restore() {
+    let Some(cluster) = start(
+        1,
+        &["--snapshot-threshold", "4", "--snapshot-trailing", "4"],
+    ) else {
+        return;
+    };
+    let ((path, _), client) = (
+        file(&cluster, "source", &BALLAST.replace('3', "12")),
+        client(&cluster),
+    );
+    let pool = Pool::open(&format!("dqlite://{}/app?timeout=60s", cluster.address(0))).unwrap();
+    let is_done = AtomicBool::new(false);
+    let restored = std::thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    assert!(
+                        pool.query_row::<i64>("SELECT count(*) FROM sqlite_schema", ())
+                            .unwrap()
+                            <= 1
+                    );
+                }
+            });
+        }
+        let restored = client.restore(&path, "app", |_, _| {});
+        is_done.store(true, Ordering::Relaxed);
+        restored
+    });
+    restored.unwrap();
+    assert_same(&cluster, "app", &path);
 }
 
 #[test]

@@ -22,7 +22,7 @@ use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
 use crate::dqlite::copies::load::Load;
-use crate::error::{Outcome, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::sql::TransactionMode;
 
 /// The size of the largest file that is restored in one transaction, in bytes.
@@ -96,10 +96,17 @@ impl ClusterClient {
                 return Ok(copy.total);
             }
         }
+        let explain = |error: Error| {
+            match error.code() {
+    // SQLITE_ERROR, and SQLITE_ERROR_MISSING_COLLSEQ.
+    Some(1 | 257) => error.context("the file is replayed as SQL, since only the engine takes pages, in UTF-8 and of 4096 bytes (PRAGMA page_size, VACUUM)"),
+    _ => error,
+}
+        };
         if source.setting("page_count")? * source.setting("page_size")? > SMALL {
             let mut staging = Staging::new(&acquire, name);
             let copied = copy.run_in_steps(&mut staging);
-            copied.map_err(|error| staging.abandon(error))?;
+            copied.map_err(|error| staging.abandon(explain(error)))?;
             return Ok(copy.done);
         }
         let mut connection = connect(&acquire)?;
@@ -107,7 +114,7 @@ impl ClusterClient {
         // The transaction is rolled back, whichever statement failed.
         staging::clear(&mut transaction, name)
             .and_then(|()| copy.run_at_once(&mut transaction))
-            .map_err(|error| error.with_outcome(Outcome::Rejected))?;
+            .map_err(|error| explain(error).with_outcome(Outcome::Rejected))?;
         // The data is committed from here on, so an error while the pool closes is not an error of this call.
         transaction.commit()?;
         Ok(copy.done)

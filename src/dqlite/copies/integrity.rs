@@ -35,6 +35,8 @@ pub(crate) fn check_integrity(database: &Connection, path: &Path) -> Result<Opti
         row.get::<_, String>(0)
     }) {
         Ok(found) if found == "ok" => Ok(None),
+        // SQLite looks at these last. An index of external content lags unless the application keeps it up to date.
+        Ok(found) if found.starts_with("malformed inverted index for FTS") => Ok(Some(found)),
         Ok(found) => {
             let message = format!("the database {} is damaged: {found}", path.display());
             Err(Error::new(ErrorKind::Store, message))
