@@ -364,6 +364,86 @@ fn integrity_check_sees_what_another_connection_has_written_to_fts5() {
 }
 
 #[test]
+fn a_new_connection_reads_behind_a_long_transaction() {
+    let Some(cluster) = start(1, &[]) else { return };
+    let [mut reader, mut writer] = [(); 2].map(|()| on_leader(&cluster, "test"));
+    writer.set_timeout(DEADLINE);
+    reader.exec("CREATE TABLE t (a); BEGIN").unwrap();
+    reader.query("SELECT a FROM t").unwrap();
+    // Without a checkpoint, the index of the WAL gets a third block.
+    for _ in 0..9 {
+        writer
+            .exec("INSERT INTO t VALUES (zeroblob(4000000))")
+            .unwrap();
+    }
+    assert_eq!(
+        open(&cluster, "test")
+            .query_row::<i64>("SELECT count(*) FROM t", ())
+            .unwrap(),
+        9
+    );
+}
+
+#[test]
+fn a_leader_replaces_a_snapshot_that_it_cannot_read() {
+    for place in [5, 200] {
+        let Some(mut cluster) = start(1, &OFTEN) else {
+            return;
+        };
+        age(&cluster);
+        cluster.terminate(0);
+        cluster.set_options(&[]);
+        cluster.restart(0);
+        for file in fs::read_dir(cluster.data_directory(0))
+            .unwrap()
+            .map(Result::unwrap)
+        {
+            if file.file_name().to_string_lossy().starts_with("snapshot")
+                && file.path().extension().is_none()
+            {
+                let mut bytes = fs::read(file.path()).unwrap();
+                bytes[place..place + 20]
+                    .iter_mut()
+                    .for_each(|byte| *byte ^= 0x55);
+                fs::write(file.path(), bytes).unwrap();
+            }
+        }
+        let new = cluster.add();
+        cluster.join(new);
+        wait_for("the warning", DEADLINE, || {
+            cluster
+                .log(0)
+                .contains("cannot send its snapshot")
+                .then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_leader_without_descriptors_makes_way() {
+    let Some(cluster) = start(3, &["--network-latency", "200"]) else {
+        return;
+    };
+    let leader = cluster.leader();
+    let limit = Rlimit {
+        current: Some(3),
+        maximum: Some(3),
+    };
+    prlimit(
+        Pid::from_raw(cluster.pid(leader).cast_signed()),
+        Resource::Nofile,
+        limit,
+    )
+    .unwrap();
+    wait_for("the leader stops", DEADLINE, || {
+        cluster
+            .log(leader)
+            .contains("raise its limit")
+            .then_some(())
+    });
+}
+
+#[test]
 fn the_last_voter_keeps_its_vote() {
     let Some(cluster) = start(1, &[]) else { return };
     let client = ClusterClient::open(&format!("dqlite://{}/any", cluster.address(0))).unwrap();
@@ -503,5 +583,6 @@ fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
     );
     let (has_ended, log) = (cluster.has_lost_a_node(), cluster.log(0));
     assert!(!log.contains("Assertion"), "{log}");
+    assert!(has_ended || log.contains("cannot write"), "{log}");
     assert!(!has_ended || log.contains("make room on the disk"), "{log}");
 }

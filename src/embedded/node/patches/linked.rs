@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
+use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 
 type Tell = unsafe extern "C" fn(*const Failure, *const c_char);
@@ -31,6 +32,21 @@ unsafe extern "C" fn tell(failure: *const Failure, cause: *const c_char) {
         }
         (None, false) => format!("raft cannot go on ({cause})"),
     });
+}
+
+type Warn = unsafe extern "C" fn(*const c_char);
+
+/// # Safety
+///
+/// `text` must end with a NUL.
+unsafe extern "C" fn warn(text: *const c_char) {
+    // SAFETY: guaranteed by the caller.
+    let text = unsafe { CStr::from_ptr(text) }
+        .to_string_lossy()
+        .into_owned();
+    // The program's logger may wait for the node. Without a thread, the engine repeats the warning later.
+    let tell = move || log::warn!(target: "quorate", "{text}");
+    drop(start_thread("quorate-warn", "for a warning", tell));
 }
 
 /// The functions of `linked/node.c`.
@@ -56,6 +72,11 @@ impl Functions {
     ) -> Option<Functions> {
         // SAFETY: the types are those of `linked/node.c`, and the library is never unloaded.
         unsafe {
+            if let Ok(set) =
+                library.get::<unsafe extern "C" fn(Warn)>(b"quorate_engine_on_warning\0")
+            {
+                set(warn);
+            }
             Some(Functions {
                 attach: *library.get(b"quorate_engine_attach\0").ok()?,
                 set_filter: library

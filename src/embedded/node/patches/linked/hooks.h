@@ -58,6 +58,11 @@ void quorate_note_arriving(struct raft *raft, const struct raft_message *message
 
 /* resources.c. Stops raft, and tells the program why. */
 void quorate_give_up(struct raft *raft, const char *cause);
+/* Tells the program, once a minute, that the node cannot do `what`. The cause is the last error of raft's I/O, or else `code`. */
+void quorate_warn(struct raft *raft, const char *what, int code);
+void quorate_check_resources(struct raft *raft);
+/* Has a leader write a snapshot in place of one that it cannot read. */
+void quorate_replace_snapshot(struct raft *raft);
 
 /* snapshot_file.c. Gives `found` the path of a snapshot and the size of its content. Returns a code of raft. */
 int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed);

@@ -1,16 +1,24 @@
 /* What a node does when it runs out of descriptors, or cannot keep the files of its log in order. */
 #include "patches.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
+#include "src/raft/configuration.h"
 #include "src/raft/convert.h"
 #include "src/raft/uv.h"
 
 /* The descriptors that connections leave for the log, for snapshots and for calls to other nodes. */
 #define RESERVE 32
+/* The milliseconds for which a leader may have none, and those between two warnings. */
+#define PATIENCE 5000
+#define WARNING_PAUSE 60000
 
+EXPORTED void quorate_engine_on_warning(void (*tell)(const char *));
 WRAPPED(uv_accept);
 WRAPPED(UvAppend);
 
@@ -32,6 +40,69 @@ void quorate_give_up(struct raft *raft, const char *cause)
 	if (raft->state != RAFT_UNAVAILABLE) {
 		snprintf(raft->errmsg, sizeof raft->errmsg, "%s", cause);
 		convertToUnavailable(raft);
+	}
+}
+
+static void (*_Atomic on_warning)(const char *);
+
+/* `tell` is called on the loop of any node. */
+void quorate_engine_on_warning(void (*tell)(const char *))
+{
+	on_warning = tell;
+}
+
+void quorate_warn(struct raft *raft, const char *what, int code)
+{
+	struct uv *files = raft->io->impl;
+	if (on_warning != NULL && uv_now(files->loop) >= files->next_warning) {
+		files->next_warning = uv_now(files->loop) + WARNING_PAUSE;
+		char text[sizeof files->dir + 2 * RAFT_ERRMSG_BUF_SIZE];
+		const char *cause = raft->io->errmsg[0] != '\0' ? raft->io->errmsg : raft_strerror(code);
+		snprintf(text, sizeof text, "the node in %s cannot %s: %s", files->dir, what, cause);
+		on_warning(text);
+	}
+}
+
+/* A leader that can accept no connection makes way if the others can elect one without it. */
+void quorate_check_resources(struct raft *raft)
+{
+	struct uv *files = raft->io->impl;
+	if (files->is_broken) {
+		return quorate_give_up(raft, raft->io->errmsg);
+	}
+	bool lacks = false;
+	if (raft->state == RAFT_LEADER && configurationVoterCount(&raft->configuration) > 2) {
+		int probe = fcntl(uv_backend_fd(files->loop), F_DUPFD_CLOEXEC, 0);
+		lacks = probe < 0 && errno == EMFILE;
+		if (probe >= 0) {
+			close(probe);
+		}
+	}
+	if (!lacks || files->lacks_descriptors_since == 0) {
+		files->lacks_descriptors_since = lacks ? uv_now(files->loop) : 0;
+	} else if (uv_now(files->loop) - files->lacks_descriptors_since > PATIENCE) {
+		quorate_give_up(raft, uv_strerror(UV_EMFILE));
+	}
+}
+
+static void free_barrier(struct raft_barrier *barrier, int status)
+{
+	(void)status;
+	free(barrier);
+}
+
+void quorate_replace_snapshot(struct raft *raft)
+{
+	if (raft->state != RAFT_LEADER || raft->is_snapshot_due || raft->snapshot.pending.term != 0) {
+		return;
+	}
+	snprintf(raft->io->errmsg, sizeof raft->io->errmsg, "the file may be damaged, and is written anew");
+	quorate_warn(raft, "send its snapshot", 0);
+	/* Raft takes a snapshot only after it has applied an entry. */
+	struct raft_barrier *barrier = malloc(sizeof *barrier);
+	raft->is_snapshot_due = barrier != NULL && raft_barrier(raft, barrier, free_barrier) == 0;
+	if (!raft->is_snapshot_due) {
+		free(barrier);
 	}
 }
 
