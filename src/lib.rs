@@ -1,5 +1,5 @@
-//! A blocking database driver for dqlite, which is replicated SQLite, and for Picodata: one pool, one error type, one
-//! way to bind parameters and to read rows.
+//! Replicated SQLite inside your program, and a blocking driver for dqlite, Picodata and PostgreSQL: one pool, one error type, one
+//! way to bind parameters and to read rows. `dqlite:///var/lib/app/main` opens an embedded database; this example uses a cluster.
 //!
 //! ```no_run
 //! use quorate::{Pool, TransactionMode};
@@ -74,8 +74,8 @@
 //! - `portable-switch`: for this crate's own tests, which run on Linux what the library does on macOS.
 //!
 //! Any thread may use a pool, a cancel handle or a statement at any time. A connection, and whatever borrows it, is
-//! used by one thread at a time, which the borrow checker enforces. Each pool has one permanent thread, which ends
-//! with the pool. The library installs no signal handler, and none of its writes raises SIGPIPE. After a fork, the
+//! used by one thread at a time, which the borrow checker enforces.
+//! The library installs no signal handler, and none of its writes raises SIGPIPE. After a fork, the
 //! child's calls fail with [`ErrorKind::Forked`]; the child must open a pool of its own.
 
 mod api;
