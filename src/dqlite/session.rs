@@ -18,6 +18,7 @@ mod forms;
 mod guard;
 mod hazards;
 mod kind;
+mod known_forms;
 mod name;
 mod operands;
 mod own;

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::known_forms::{Forms, StoredForms, Watched};
 use crate::dqlite::session::operands::all_spellings;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Result};
@@ -23,34 +24,6 @@ use crate::value::params::{ParamsRef, at};
 const SAMPLE: i64 = 1000;
 /// The most texts that a session remembers.
 const MOST_TEXTS: usize = 1024;
-
-/// The forms in the first rows of a column.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Forms {
-    /// It had no value in the call with this number.
-    Unknown(u64),
-    Own,
-    Mixed,
-    Other,
-}
-
-/// A column that parameters are compared with or written to.
-struct Watched {
-    table: String,
-    column: String,
-    is_uuid: bool,
-    /// Whether no other table of the statement has a column that may be meant.
-    is_certain: bool,
-    parameters: Vec<usize>,
-    forms: Option<Forms>,
-}
-
-/// The columns that may have other forms, by the [`key`] of a statement.
-#[derive(Default)]
-pub(super) struct StoredForms {
-    watched: HashMap<u64, Vec<Watched>>,
-    calls: u64,
-}
 
 impl StoredForms {
     /// Notes that a statement or a batch begins, before which empty tables may have got rows.
