@@ -586,3 +586,25 @@ fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
     assert!(has_ended || log.contains("cannot write"), "{log}");
     assert!(!has_ended || log.contains("make room on the disk"), "{log}");
 }
+
+#[test]
+fn a_large_transaction_changes_no_page_before_it_is_replicated() {
+    let Some(mut cluster) = start(2, &["--network-latency", "200"]) else {
+        return;
+    };
+    let (leader, mut writer) = (cluster.leader(), on_leader(&cluster, "test"));
+    writer.set_timeout(DEADLINE);
+    // From 1,000 pages on, SQLite would run a checkpoint of its own.
+    writer
+        .exec("CREATE TABLE t AS SELECT zeroblob(5000000) AS a")
+        .unwrap();
+    let address = cluster.address(leader).to_owned();
+    let client = ClusterClient::open(&format!("dqlite://{address}/any?timeout=60s")).unwrap();
+    let before = client.dump_from(&address, "test").unwrap();
+    writer
+        .exec("BEGIN; UPDATE t SET a = randomblob(5000000)")
+        .unwrap();
+    cluster.kill(1 - leader);
+    writer.exec("COMMIT").unwrap_err();
+    assert!(client.dump_from(&address, "test").unwrap() == before);
+}
