@@ -109,9 +109,10 @@ pub(crate) type AskIdle<'a> = &'a dyn Fn(&str, &Call<'_>) -> Option<Result<()>>;
 /// Returns the error of a call that ended while other threads were trying whether a server admits the user. It says
 /// nothing about the server that the call would have gone to.
 pub(crate) fn login_pending() -> Error {
-    let text = "the login still waits for its password, or for other threads that check whether a server accepts it";
-    Error::new(ErrorKind::PoolTimeout, text)
+    Error::new(ErrorKind::PoolTimeout, LOGIN_PENDING)
 }
+
+pub(super) const LOGIN_PENDING: &str = "the login still waits for its password, or for other threads that check whether a server accepts it";
 
 /// What a connection is checked out for.
 ///

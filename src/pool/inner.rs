@@ -13,7 +13,7 @@ use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::Backend;
+use crate::pool::driver::{Backend, LOGIN_PENDING};
 use crate::pool::groups::Groups;
 use crate::pool::multiplex::timings::Timings;
 use crate::pool::node_pool::{NodePool, Unavailable};
@@ -396,8 +396,9 @@ fn was_cut_short(error: &Error, call: &Call<'_>) -> bool {
         call.check()
             .is_err_and(|end| end.kind() == ErrorKind::Timeout)
     };
-    let kind = error.kind();
-    (kind == ErrorKind::Timeout || is_transient(error)) && is_over()
+    // A login is also pending while its thread has not run yet.
+    let is_late = error.kind() == ErrorKind::Timeout || error.message() == LOGIN_PENDING;
+    (is_late || is_transient(error)) && is_over()
 }
 
 /// Reports whether a call that failed with this error may succeed a moment later, and has changed nothing.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::error::{Error, Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -50,7 +50,17 @@ impl PostgresSession {
                 .debug(format_args!("{node}: {error}; sending the statement again"));
             self.recoveries.retries = self.recoveries.retries.saturating_add(1);
             let known = self.statements.get(run.sql).map(Arc::clone);
-            *started = self.run_once(run, known, response, call);
+            match self.run_once(run, known, response, call) {
+                // A read that the deadline has cut short says less than the refusal before it.
+                Err(late)
+                    if only_reads
+                        && late.kind() == ErrorKind::Timeout
+                        && (late.outcome() == Outcome::NotSent || self.is_broken()) =>
+                {
+                    return;
+                }
+                next => *started = next,
+            }
         }
     }
 
