@@ -4,6 +4,7 @@
 //! a growing pause, one caller tries to open another; each that succeeds lets the next one try. A pool without any connection has
 //! nothing to wait for, so its calls fail, after one more attempt: the server may still count a connection that was just closed.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind};
@@ -69,7 +70,13 @@ pub(super) fn opened<T>(queue: &Queue<T>, most: u32) {
 
 /// Records that no connection could be opened, while its permit still counts. Returns the error for the caller, who is to wait if
 /// [`is_waited_out`] says so.
-pub(super) fn failed<T>(queue: &Queue<T>, address: &str, error: Error, logger: &Logger) -> Error {
+pub(super) fn failed<T>(
+    queue: &Queue<T>,
+    is_told: &AtomicBool,
+    address: &str,
+    error: Error,
+    logger: &Logger,
+) -> Error {
     let Some(refusal) = refusal(&error) else {
         if !matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::Timeout) {
             // The next server that responds may be another one.
@@ -77,7 +84,7 @@ pub(super) fn failed<T>(queue: &Queue<T>, address: &str, error: Error, logger: &
         }
         return error;
     };
-    let (is_first, waited) = queue.change_limit(|known, count| {
+    let waited = queue.change_limit(|known, count| {
         let held = count.saturating_sub(1);
         let before = known.take();
         let has_none_again = held == 0 && before.as_ref().is_some_and(|limit| limit.held == 0);
@@ -99,9 +106,9 @@ pub(super) fn failed<T>(queue: &Queue<T>, address: &str, error: Error, logger: &
             pause,
             refusal: refusal.copy(),
         });
-        (before.is_none(), (!has_none_again).then(|| limit.error()))
+        (!has_none_again).then(|| limit.error())
     });
-    if is_first {
+    if !is_told.swap(true, Ordering::Relaxed) {
         let text = refusal.message();
         logger.warn(format_args!(
             "{address}: {text}; calls wait for the connections that the pool has: lower pool_max_conns, or raise the server's limit"

@@ -9,7 +9,7 @@
 //! are pinged too.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::config::PoolConfig;
@@ -225,6 +225,8 @@ impl Drop for Lease {
 pub(crate) struct NodePool {
     pub(super) address: Arc<str>,
     pub(super) queue: Queue<Pooled>,
+    /// Whether the program was told of the server's [limit](super::limit), which the queue may forget and learn again.
+    pub(super) has_told_limit: AtomicBool,
     /// Connections of an earlier generation are closed when they are returned.
     generation: AtomicU64,
     config: PoolConfig,
@@ -297,6 +299,7 @@ impl NodePool {
             may_share: pool.timings.pays_at(&address),
             address,
             queue: Queue::new(config.max_conns.max(1)),
+            has_told_limit: AtomicBool::new(false),
             generation: AtomicU64::new(0),
             config: config.clone(),
             counters: Arc::clone(&pool.counters),

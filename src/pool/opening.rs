@@ -281,7 +281,9 @@ impl PoolInner {
             .connect(address, attempt, call)
             .inspect_err(|_| self.counters.connect_failures.add(1));
         let (queue, logger) = (&place.endpoint.queue, &self.config.logger);
-        let session = session.map_err(|error| limit::failed(queue, address, error, logger))?;
+        let is_told = &place.endpoint.has_told_limit;
+        let session =
+            session.map_err(|error| limit::failed(queue, is_told, address, error, logger))?;
         limit::opened(queue, self.config.pool.max_conns);
         self.cluster.responded(address);
         self.prepare(place, session, call)
