@@ -255,7 +255,10 @@ def test_use_after_close(silent: str) -> None:
         assert caught.value.kind == "closed"
 
 
-def test_a_call_that_runs_outlives_the_close(silent: str) -> None:
+def test_a_call_that_runs_outlives_the_close(silent: str, request: pytest.FixtureRequest) -> None:
+    # A collection of all that the tests have imported can take longer than the call.
+    gc.freeze()
+    request.addfinalizer(gc.unfreeze)
     cluster = quorate.Cluster(f"dqlite://{silent}/test")
     ended: list[quorate.Error] = []
 
