@@ -137,8 +137,11 @@ func TestATableWithoutAShardingKeyReturnsTheCause(t *testing.T) {
 func TestEachEndpointHasStatistics(t *testing.T) {
 	cluster := testcluster.Standin(t)
 	pool := open(t, cluster.URL, picodata.WithBalanceStrategy(strategies.NewLowestLatencyStrategy()))
-	if stats := pool.EndpointStats(); len(stats) != 0 {
-		t.Errorf("%+v", stats)
+	// The pool's worker may have read the topology by now.
+	for _, one := range pool.EndpointStats() {
+		if one.Connections != 0 {
+			t.Errorf("%+v", one)
+		}
 	}
 	if err := pool.Ping(soon(t)); err != nil {
 		t.Fatal(err)

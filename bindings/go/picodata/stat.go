@@ -80,6 +80,6 @@ func (s *Stat) MultiplexedCount() int64 { return s.figures().Multiplexed }
 // EndpointStats holds a pool's statistics for one instance.
 type EndpointStats = capi.EndpointStats
 
-// EndpointStats returns the current statistics of each instance that the pool has connected to, in the order of their
+// EndpointStats returns the current statistics of each instance that calls go to, in the order of their
 // addresses. It returns nil after the pool was closed.
 func (p *Pool) EndpointStats() []EndpointStats { return p.native.Endpoints() }

@@ -132,7 +132,7 @@ func (c *Connector) open() (*capi.Pool, error) {
 // EndpointStats holds a pool's statistics for one node or instance.
 type EndpointStats = capi.EndpointStats
 
-// EndpointStats returns the current statistics of each node or instance that the pool behind sql.DB has connected to,
+// EndpointStats returns the current statistics of each node or instance that the calls of sql.DB go to,
 // in the order of their addresses. It returns nil before the first connection and after the pool was closed.
 func (c *Connector) EndpointStats() []EndpointStats {
 	c.mu.Lock()

@@ -83,7 +83,8 @@ def test_a_table_without_a_key_raises_an_error(pool: quorate.Pool, table: str, d
 
 
 def test_each_endpoint_has_statistics(pool: quorate.Pool, standin_cluster: Cluster) -> None:
-    assert pool.endpoint_stats() == []
+    # The pool's worker may have read the topology by now.
+    assert not any(one.connections for one in pool.endpoint_stats())
     pool.ping()
     with pool.connection() as connection:
         found = pool.endpoint_stats()

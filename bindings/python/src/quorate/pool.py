@@ -362,8 +362,7 @@ class Pool(Source, Closing):
         return read_stats(self._handle)
 
     def endpoint_stats(self) -> list[EndpointStats]:
-        """Return the statistics of each node or instance that the pool has connected to, in the order of their
-        addresses."""
+        """Return the statistics of each node or instance that calls go to, in the order of their addresses."""
         return read_endpoints(self._handle)
 
     def sharding_key(self, table: str, *, timeout: float | None = None) -> ShardingKey:
