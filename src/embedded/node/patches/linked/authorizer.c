@@ -23,6 +23,13 @@ static const struct rule *const end_of_rules = rules + sizeof rules / sizeof *ru
 /* A message may quote a value of any size, and the loop copies it. */
 #define LONGEST_MESSAGE (1 << 20)
 
+/* The allowed pragmas whose argument changes the result of no later query on the connection. */
+#define WITHOUT_STATE \
+	"analysis_limit application_id auto_vacuum cache_size checkpoint_fullfsync count_changes defer_foreign_keys foreign_key_check " \
+	"foreign_key_list foreign_keys fullfsync ignore_check_constraints incremental_vacuum index_info index_list index_xinfo " \
+	"integrity_check journal_size_limit legacy_alter_table max_page_count mmap_size optimize query_only quick_check " \
+	"recursive_triggers secure_delete table_info table_list table_xinfo user_version"
+
 WRAPPED(sqlite3_errmsg);
 WRAPPED(sqlite3_extended_errcode);
 
@@ -81,7 +88,7 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 	bool is_main = schema == NULL || sqlite3_stricmp(schema, "main") == 0;
 	/* writes.c passes it on. Outside of a write transaction, dqlite refuses it. */
 	if (is_main && value == NULL && sqlite3_stricmp(name, "delete_database") == 0 &&
-	    sqlite3_txn_state(client->gateway->leader->conn, "main") == SQLITE_TXN_WRITE) {
+	    sqlite3_txn_state(client->db, "main") == SQLITE_TXN_WRITE) {
 		client->deletes_database = true;
 		return SQLITE_IGNORE;
 	}
@@ -89,6 +96,7 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 	while (rule < end_of_rules && (rule->kind != PRAGMA || !lists(rule->names, name))) {
 		rule++;
 	}
+	client->has_own_state |= rule != end_of_rules && rule->decision == ALLOWED && value != NULL && !lists(WITHOUT_STATE, name);
 	/* SQLite ignores a pragma that it does not have, after it has offered it to dqlite. */
 	if (rule == end_of_rules || rule->decision == ALLOWED || (value == NULL && rule->decision != NO_OP)) {
 		return SQLITE_OK;
@@ -109,6 +117,8 @@ static int authorize(void *client, int action, const char *first, const char *se
 	if (action == SQLITE_PRAGMA) {
 		return judge_pragma(client, first, second, schema);
 	}
+	/* Each temporary object is a row in the schema of temp. */
+	((struct client *)client)->has_own_state |= action == SQLITE_INSERT && schema != NULL && sqlite3_stricmp(schema, "temp") == 0;
 	/* A name that is not a literal is NULL. */
 	if (action != SQLITE_ATTACH ||
 	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {

@@ -274,6 +274,7 @@ void quorate_callbacks_define(struct client *client, sqlite3 *db)
 {
 	struct callbacks *callbacks = &client->callbacks;
 	sqlite3_rollback_hook(db, on_rollback, NULL);
+	client->has_own_state = true;
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);
 	struct datum answer;

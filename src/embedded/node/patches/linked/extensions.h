@@ -11,6 +11,13 @@
 #define ENDS_STATEMENTS 15001
 /* The upper half of the id in CLIENT, "LINE", if the client trusts no lease (lease.c). Other servers only store the id. */
 #define WANTS_PROOF 0x4c494e45
+/* The lower half of that id, "STAT", if the client reads a replica by itself (state.c). Whenever the state of its connection has changed,
+ * the next answer has the bit HAS_STATE in `extra`, and the state as the first word of its body. */
+#define WANTS_STATE 0x53544154
+#define HAS_STATE 1
+/* This bit says that a query has the same result as on a new connection. The others are an entry of the log: the answer has seen no
+ * later one. */
+#define STATE_IS_PLAIN 1
 
 /* The type of a request, and of its answer (copies.c). It hangs dqlite 1.11. Its body is one of the actions below, the index of the
  * first page, a number of pages, and the name of a database. */

@@ -33,6 +33,23 @@ void quorate_restore_begin(struct registry *registry);
 void quorate_restore_keep(struct registry *registry, const char *name);
 int quorate_restore_end(struct registry *registry);
 
+/* tables.c. A table may be NULL, and pages then come from the heap. `name` must outlive it. */
+struct page_table *quorate_table_open(const void *configuration, const char *name);
+void quorate_table_close(struct page_table *table);
+void *quorate_page_new(struct page_table *table, size_t size);
+void quorate_page_free(struct page_table *table, void *page);
+/* Readers can no longer find or read the database. */
+void quorate_table_withdraw(struct page_table *table);
+/* Readers see all that is done between these at once. The other functions need the lock. */
+void quorate_table_lock(struct page_table *table);
+void quorate_table_unlock(struct page_table *table);
+/* Lets readers find a database whose WAL is empty, unless they can already. */
+void quorate_table_publish(struct page_table *table, void *const *pages, uint32_t count);
+/* A page of the next commit, and the same content at another address. */
+void quorate_table_write(struct page_table *table, uint32_t number, const void *page);
+void quorate_table_move(struct page_table *table, uint32_t number, const void *page);
+void quorate_table_commit(struct page_table *table, uint32_t page_count);
+
 struct raft;
 struct raft_append_entries;
 struct raft_buffer;

@@ -39,12 +39,17 @@ struct held_request {
 	uint64_t arrived;
 };
 
-/* Returns nanoseconds. This clock also runs while the machine is suspended. No two calls return the same time. */
-static uint64_t now(struct lease *lease)
+uint64_t quorate_boot_time(void)
 {
 	struct timespec time;
 	clock_gettime(CLOCK_BOOTTIME, &time);
-	uint64_t found = (uint64_t)time.tv_sec * 1000 * MILLISECOND + (uint64_t)time.tv_nsec;
+	return (uint64_t)time.tv_sec * 1000 * MILLISECOND + (uint64_t)time.tv_nsec;
+}
+
+/* No two calls return the same time. */
+static uint64_t now(struct lease *lease)
+{
+	uint64_t found = quorate_boot_time();
 	return lease->last_time = found > lease->last_time ? found : lease->last_time + 1;
 }
 
@@ -134,6 +139,7 @@ static bool leads(struct lease *lease, struct raft *raft)
 		lease->term_began = now(lease);
 		lease->count = 0;
 		lease->transfer_index = 0;
+		lease->inherited = logLastIndex(raft->log);
 	}
 	if (raft->transfer != NULL) {
 		lease->transfer_index = logLastIndex(raft->log);
@@ -146,6 +152,66 @@ static bool leads(struct lease *lease, struct raft *raft)
 static bool may_be_replaced_at_once(const struct lease *lease, const struct raft *raft)
 {
 	return raft->commit_index <= lease->transfer_index || configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n;
+}
+
+/* Returns the time before which no other node can have committed an entry that this one has not applied, or 0. */
+static uint64_t end_of(struct lease *lease, struct raft *raft)
+{
+	if (!leads(lease, raft) || raft->last_applied < lease->inherited) {
+		return 0;
+	}
+	if (is_confirmed(lease, raft, UINT64_MAX)) {
+		return UINT64_MAX;
+	}
+	uint64_t confirmed = 0;
+	for (unsigned i = 0; i < lease->count; i++) {
+		uint64_t time = lease->voters[i].confirmed;
+		confirmed = time > confirmed && is_confirmed(lease, raft, time - 1) ? time : confirmed;
+	}
+	return confirmed == 0 || may_be_replaced_at_once(lease, raft) ? 0 : confirmed + duration(raft);
+}
+
+void quorate_lease_publish(struct patches *patches)
+{
+	struct lease *lease = &patches->lease;
+	struct raft *raft = &patches->node->raft;
+	uint64_t until = lease->until = end_of(lease, raft);
+	lease->renewal = until == 0 ? 0 : until - duration(raft) / 2;
+	if (raft->last_applied > lease->visible) {
+		lease->visible = raft->last_applied;
+	}
+	if (patches->arena != NULL) {
+		struct shared_node *shared = quorate_arena_at(patches->arena, 0);
+		quorate_arena_own(patches->arena);
+		shared->until = until;
+		shared->applied = raft->last_applied;
+	}
+}
+
+bool quorate_lease_is_fresh(const struct client *client)
+{
+	const struct lease *lease = &client->patches->lease;
+	return lease->until == UINT64_MAX || (client->gateway->client_id >> 32 != WANTS_PROOF && quorate_boot_time() < lease->renewal);
+}
+
+/* Before its time, a lease ends only by a message of its own node: a transfer, a change of the voters, or a vote. */
+static int send_after_publishing(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message, raft_io_send_cb sent)
+{
+	struct patches *patches = quorate_patches_of(io);
+	quorate_lease_publish(patches);
+	return patches->lease.send(io, request, message, sent);
+}
+
+/* Statements see an entry before raft counts it as applied. */
+static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *entry)
+{
+	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->loop.data;
+	raft_index index = patches->lease.visible = patches->node->raft.last_applied + 1;
+	int code = patches->lease.apply(fsm, entry);
+	if (code == 0 && patches->arena != NULL) {
+		((struct shared_node *)quorate_arena_at(patches->arena, 0))->applied = index;
+	}
+	return code;
 }
 
 /* Reports whether the request may take a new snapshot of a database. A transaction keeps the one that it has. */
@@ -176,6 +242,7 @@ enum hold quorate_lease_hold(struct patches *patches, const struct request_call 
 {
 	struct lease *lease = &patches->lease;
 	struct raft *raft = &patches->node->raft;
+	quorate_lease_publish(patches);
 	/* The only voter confirms itself, at any time. */
 	if (!leads(lease, raft) || is_confirmed(lease, raft, UINT64_MAX) || !(may_begin_reading(call) || is_early_change(raft, call))) {
 		return RUN;
@@ -284,6 +351,7 @@ void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message)) {
 		__real_recvCb(io, message);
 	}
+	quorate_lease_publish(patches);
 	release(lease, raft, false);
 }
 
@@ -298,6 +366,7 @@ void __wrap_tickCb(struct raft_io *io)
 	__real_tickCb(io);
 	quorate_replication_tick(io->data);
 	if (patches != NULL) {
+		quorate_lease_publish(patches);
 		release(&patches->lease, &patches->node->raft, true);
 	}
 }
@@ -318,11 +387,18 @@ bool quorate_engine_is_asked_to_vote(struct patches *patches)
 
 void quorate_lease_begin(struct patches *patches)
 {
-	patches->lease.started = now(&patches->lease);
+	struct lease *lease = &patches->lease;
+	lease->started = now(lease);
+	lease->send = patches->node->raft_io.send;
+	lease->apply = patches->node->raft_fsm.apply;
+	patches->node->raft_io.send = send_after_publishing;
+	patches->node->raft_fsm.apply = apply_and_publish;
 }
 
 /* No request is held: each connection has been closed. */
 void quorate_lease_end(struct patches *patches)
 {
+	patches->node->raft_io.send = patches->lease.send;
+	patches->node->raft_fsm.apply = patches->lease.apply;
 	free(patches->lease.voters);
 }

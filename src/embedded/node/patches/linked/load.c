@@ -80,6 +80,11 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 	return sqlite3_set_clientdata(connection->conn, LOAD_DATA, load, free_load);
 }
 
+bool quorate_is_loading(sqlite3 *db)
+{
+	return sqlite3_get_clientdata(db, LOAD_DATA) != NULL;
+}
+
 /* This is called after each statement of the connection that has the write lock, so the pages never outlast that lock. */
 int __wrap_VfsPoll(sqlite3 *db, struct vfsTransaction *written)
 {

@@ -48,6 +48,9 @@ static bool may_take(struct client *client, int64_t more)
 	if (client == NULL || more <= 0) {
 		return true;
 	}
+	if (client->replica != NULL) {
+		return quorate_reader_may_take(client, more);
+	}
 	if (quorate_must_stop(client)) {
 		client->denial = SQLITE_INTERRUPT;
 		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_INTERRUPT));

@@ -14,6 +14,7 @@ EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
 EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
 EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
+EXPORTED int quorate_engine_pages(struct patches *patches);
 WRAPPED(convertToUnavailable);
 WRAPPED(leader__init);
 WRAPPED(uv_loop_init);
@@ -54,6 +55,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
+	patches->arena = quorate_arena_open(has_exact_values);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
@@ -72,7 +74,16 @@ void quorate_engine_detach(struct patches *patches)
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = NULL;
 	quorate_copies_end(patches);
+	if (patches->arena != NULL) {
+		quorate_arena_close(patches->arena);
+	}
 	free(patches);
+}
+
+/* Returns the descriptor of the file in shared.h, which stays the node's, or -1. May be called from any thread. */
+int quorate_engine_pages(struct patches *patches)
+{
+	return patches->arena == NULL ? -1 : quorate_arena_file(patches->arena);
 }
 
 /* May be called from any thread. Raft reads each value anew at each use, and any pair of them is harmless. */
@@ -103,6 +114,9 @@ void __wrap_convertToUnavailable(struct raft *raft)
 		patches->on_failure(patches->failure_context, raft->errmsg[0] != '\0' ? raft->errmsg : raft->io->errmsg);
 	}
 	__real_convertToUnavailable(raft);
+	if (patches != NULL && patches->node->running) {
+		quorate_lease_publish(patches);
+	}
 }
 
 static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **arguments)
@@ -142,7 +156,9 @@ int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
 		sqlite3_close(leader->conn);
 		return DQLITE_NOMEM;
 	}
+	client->db = leader->conn;
 	client->patches = patches;
+	client->has_exact_values = patches->has_exact_values;
 	quorate_callbacks_begin(client, leader->conn);
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,

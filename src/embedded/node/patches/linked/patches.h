@@ -15,6 +15,7 @@
 
 #include "extensions.h"
 #include "hooks.h"
+#include "shared.h"
 #include "include/dqlite.h"
 #include "src/conn.h"
 #include "src/gateway.h"
@@ -95,6 +96,16 @@ struct lease {
 	struct voter *voters;
 	unsigned count;
 	struct held_request *first, *last;
+	/* The end of the log when the term began. */
+	raft_index inherited;
+	/* For other threads: until when the node may begin a read without asking, which for the only voter is UINT64_MAX. From the second on,
+	 * reads go through the loop, which renews the lease. */
+	_Atomic uint64_t until, renewal;
+	/* For other threads: no statement has seen a later entry. */
+	_Atomic uint64_t visible;
+	/* The functions of raft that were replaced. */
+	__typeof__(((struct raft_io *)0)->send) send;
+	__typeof__(((struct raft_fsm *)0)->apply) apply;
 };
 
 /* What is added to a node. Its loop points to it. */
@@ -113,6 +124,8 @@ struct patches {
 	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
+	/* NULL if the node shares no pages. */
+	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */
 	void (*on_failure)(const void *context, const char *cause);
 	const void *failure_context;
@@ -147,10 +160,44 @@ struct memory {
 	uintptr_t stack;
 };
 
+/* The numbers of ../../../reader/mod.rs. Unless a read is answered, the node runs it. */
+enum read_result {
+	ANSWERED,
+	/* The replica is not current, or cannot be read at this moment. */
+	NOT_NOW,
+	/* The statement has failed, has taken too much, or has met a later commit. */
+	NOT_THIS,
+	/* The reader is of no more use. */
+	GONE,
+};
+
+#define KNOWN_LEAVES 256
+
+/* A database in the shared file of a node, as one reader sees it. */
+struct replica {
+	int file;
+	const struct shared_node *node;
+	const struct shared_database *database;
+	uint64_t token;
+	bool shares_clock;
+	/* The snapshot, and whether a page of it could not be read. */
+	uint32_t commit, page_count;
+	bool has_missed;
+	/* The 16 bytes from the change counter on, as SQLite has last read them. */
+	uint8_t version[16];
+	struct known_leaf {
+		uint32_t index, slot;
+	} leaves[KNOWN_LEAVES];
+};
+
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
 struct client {
+	sqlite3 *db;
+	/* A reader in the process of a program (reader.c) has the last of these, and lacks the others. */
 	struct patches *patches;
 	struct gateway *gateway;
+	struct replica *replica;
+	bool has_exact_values;
 	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
 	uint64_t next_look;
 	bool is_gone;
@@ -169,8 +216,15 @@ struct client {
 	/* For WANTS_TYPES. */
 	bool wants_types;
 	char *typed_name;
+	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
+	bool has_own_state;
+	uint64_t told_state;
+	/* pipeline.c: the run in progress, whether the connection has dqlite's write lock, and answers for the loop to send. */
+	struct run *pipeline;
+	bool has_lock, has_sent_rows;
+	struct unsent *unsent;
 	uint64_t slow_from;
-	bool is_slow;
+	bool is_slow, runs_on_loop;
 	uv_work_t *work;
 	uv_work_cb run;
 	uv_after_work_cb after;
@@ -188,8 +242,17 @@ struct client *quorate_client_of(struct gateway *gateway);
 /* statements.c */
 extern _Thread_local struct client *quorate_running;
 void quorate_run_statement(struct client *client);
-/* For the thread of a statement. */
+/* For the thread of a statement. The second is called before each. */
 bool quorate_must_stop(struct client *client);
+void quorate_watch_progress(struct client *client);
+/* Ends the connection. dqlite closes it when the answer fails. */
+void quorate_hang_up(struct client *client);
+/* The socket stays open until the request in progress has ended. */
+int quorate_socket_of(struct gateway *gateway);
+/* The request has arrived `waited` milliseconds ago. */
+void quorate_begin_request(struct client *client, uint64_t waited);
+/* Has the loop go on as after an answer. */
+void quorate_read_next(struct conn *connection);
 /* For engine/changes/interrupts.change. Interrupts the statement of this thread if it has to stop, and reports whether it has. */
 bool quorate_interrupt(void);
 /* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
@@ -205,6 +268,12 @@ enum hold { RUN, HELD, NO_MEMORY };
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
 void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
 void quorate_note_heard(struct raft *raft);
+/* For the thread of a statement. Reports whether the client may begin a read that the loop does not see. */
+bool quorate_lease_is_fresh(const struct client *client);
+/* Tells other threads and processes what holds now. */
+void quorate_lease_publish(struct patches *patches);
+/* Nanoseconds. This clock also runs while the machine is suspended. */
+uint64_t quorate_boot_time(void);
 void quorate_lease_begin(struct patches *patches);
 void quorate_lease_end(struct patches *patches);
 
@@ -213,6 +282,47 @@ void quorate_lease_end(struct patches *patches);
 
 /* load.c. Keeps `count` pages, at least one, for the COMMIT of a connection whose database has `before`. Returns a code of SQLite. */
 int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
+bool quorate_is_loading(sqlite3 *db);
+
+/* pipeline.c. The loop calls the first before it passes a statement to a thread, and the second when that has ended. */
+void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work);
+void quorate_pipeline_end(struct client *client);
+/* Keeps answers from waiting for a slow statement behind them. */
+void quorate_run_tick(struct run *run, uint64_t time);
+/* engine/changes/pipeline.change adds this to dqlite. A request that is running goes on as one of this type. */
+void quorate_turn_into(struct exec *exec, int type);
+
+/* state.c. The first brings `told_state` up to date, and reports whether it has changed. The second puts it into the answer that is
+ * about to be written, and returns false if there is no memory. */
+bool quorate_has_new_state(struct client *client, const struct gateway *gateway);
+bool quorate_add_state(struct conn *connection, uv_buf_t *answer);
+
+/* arena.c. Returns NULL if the node can have none. Closing ends the node's use of it. */
+struct arena *quorate_arena_open(bool has_exact_values);
+void quorate_arena_close(struct arena *arena);
+struct arena *quorate_arena_use(struct arena *arena);
+void quorate_arena_release(struct arena *arena);
+int quorate_arena_file(const struct arena *arena);
+/* Makes this thread the one whose end readers see. */
+void quorate_arena_own(struct arena *arena);
+/* Returns a free slot, or NULL. */
+void *quorate_arena_take(struct arena *arena);
+void quorate_arena_give_back(struct arena *arena, uint32_t slot);
+void *quorate_arena_at(struct arena *arena, uint32_t slot);
+/* Returns 0 for any other memory. */
+uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);
+
+/* replica.c. A replica has to be closed also if opening it has failed. */
+enum read_result quorate_replica_open(struct replica *replica, int file, const char *name);
+void quorate_replica_close(struct replica *replica);
+bool quorate_replica_is_gone(const struct replica *replica);
+bool quorate_replica_take_snapshot(struct replica *replica);
+/* Opens the replica of `quorate_running`. Returns a code of SQLite. */
+int quorate_replica_connect(sqlite3 **db);
+
+/* reader.c */
+bool quorate_reader_must_stop(struct client *client);
+bool quorate_reader_may_take(struct client *client, int64_t more);
 
 /* replication.c. The bytes of entries in one message of a backlog, which only a simulation changes. */
 extern size_t quorate_part_size;
@@ -235,6 +345,8 @@ void quorate_callbacks_end(struct client *client);
 void quorate_threads_begin(struct patches *patches);
 /* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
 bool quorate_is_brief(const struct client *client, const char *sql);
+/* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */
+bool quorate_threads_linger(struct client *client);
 void quorate_threads_end(struct patches *patches);
 
 /* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */

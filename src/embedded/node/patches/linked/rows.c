@@ -35,7 +35,7 @@ const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 	} else {
 		return declared;
 	}
-	return would_change && quorate_running->patches->has_exact_values ? NULL : declared;
+	return would_change && quorate_running->has_exact_values ? NULL : declared;
 }
 
 /* The result is valid until the next call on this thread. */
@@ -62,7 +62,7 @@ int __wrap_tuple_encoder__next(struct tuple_encoder *encoder, struct value *valu
 	bool is_blob = value->type == SQLITE_BLOB;
 	bool is_empty = is_blob ? value->blob.base == NULL : value->text == NULL || value->text[0] == '\0';
 	if (is_empty) {
-		client->has_lost_row |= sqlite3_errcode(client->gateway->leader->conn) == SQLITE_NOMEM;
+		client->has_lost_row |= sqlite3_errcode(client->db) == SQLITE_NOMEM;
 	} else if (encoder->buffer->offset + (is_blob ? value->blob.len : strlen(value->text)) > LARGEST_MESSAGE) {
 		client->has_lost_row = true;
 		client->denial = OVER_LIMIT;

@@ -32,26 +32,35 @@ uint64_t quorate_now(void)
 	return (uint64_t)time.tv_sec * 1000 + (uint64_t)time.tv_nsec / 1000000;
 }
 
-/* The socket stays open until the request in progress has ended. */
-static int socket_of(struct gateway *gateway)
+int quorate_socket_of(struct gateway *gateway)
 {
 	uv_os_fd_t socket = -1;
 	uv_fileno((uv_handle_t *)CONTAINER_OF(gateway, struct conn, gateway)->transport.stream, &socket);
 	return socket;
 }
 
+/* dqlite would otherwise run the requests that were sent behind this one, outside of the transaction that they were meant for. */
+void quorate_hang_up(struct client *client)
+{
+	shutdown(quorate_socket_of(client->gateway), SHUT_RDWR);
+	client->is_gone = true;
+}
+
 bool quorate_must_stop(struct client *client)
 {
+	if (client->replica != NULL) {
+		return quorate_reader_must_stop(client);
+	}
 	uint64_t time = quorate_now();
 	struct gateway *gateway = client->gateway;
+	if (client->pipeline != NULL) {
+		quorate_run_tick(client->pipeline, time);
+	}
 	if (!client->is_gone && time >= client->next_look) {
 		client->next_look = time + LOOK_INTERVAL;
-		struct pollfd socket = { .fd = socket_of(gateway), .events = POLLRDHUP };
+		struct pollfd socket = { .fd = quorate_socket_of(gateway), .events = POLLRDHUP };
 		if (poll(&socket, 1, 0) > 0) {
-			/* The answer then fails, and dqlite closes the connection. It would otherwise run the requests that were
-			 * sent behind this one, outside of the transaction that they were meant for. */
-			shutdown(socket.fd, SHUT_RDWR);
-			client->is_gone = true;
+			quorate_hang_up(client);
 		}
 	}
 	/* The node's loop sets these when it closes the connection, or loses the leadership. */
@@ -69,7 +78,7 @@ bool quorate_interrupt(void)
 {
 	bool stops = quorate_engine_must_stop();
 	if (stops) {
-		sqlite3_interrupt(quorate_running->gateway->leader->conn);
+		sqlite3_interrupt(quorate_running->db);
 	}
 	return stops;
 }
@@ -81,11 +90,16 @@ static int on_progress(void *argument)
 	return (client->statement == NULL || sqlite3_stmt_busy(client->statement)) && quorate_must_stop(client);
 }
 
+void quorate_watch_progress(struct client *client)
+{
+	/* A statement may have waited for a thread, for the lock, or for others of its text. */
+	__real_sqlite3_progress_handler(client->db, quorate_must_stop(client) ? 1 : INSTRUCTIONS, on_progress, client);
+}
+
 void quorate_run_statement(struct client *client)
 {
-	sqlite3 *db = client->gateway->leader->conn;
-	/* A statement may have waited for a thread, for the lock, or for others of its text. */
-	__real_sqlite3_progress_handler(db, quorate_must_stop(client) ? 1 : INSTRUCTIONS, on_progress, client);
+	sqlite3 *db = client->db;
+	quorate_watch_progress(client);
 	client->deletes_database = client->deletes_database && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
 	quorate_running = client;
@@ -107,6 +121,14 @@ void quorate_answer_failure(const struct request_call *call, int code, const cha
 	call->answer(call->request, code, DQLITE_RESPONSE_FAILURE, 0);
 }
 
+void quorate_begin_request(struct client *client, uint64_t waited)
+{
+	client->refusal[0] = '\0';
+	client->denial = 0;
+	client->has_lost_row = client->has_sent_rows = false;
+	client->next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
+}
+
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
@@ -117,10 +139,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
-		client->refusal[0] = '\0';
-		client->denial = 0;
-		client->has_lost_row = false;
-		client->next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
+		quorate_begin_request(client, waited);
 	}
 	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
 }
@@ -156,13 +175,18 @@ void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
 		quorate_copies_forget(patches, gateway);
 	}
 	if (patches != NULL && gateway->req != NULL) {
-		shutdown(socket_of(gateway), SHUT_RDWR);
+		shutdown(quorate_socket_of(gateway), SHUT_RDWR);
 	}
 	__real_gateway__close(gateway, closed);
 }
 
 /* dqlite has one function for the end of all writes to clients. */
 static _Atomic(transport_write_cb) after_write;
+
+void quorate_read_next(struct conn *connection)
+{
+	atomic_load_explicit(&after_write, memory_order_relaxed)(&connection->transport, 0);
+}
 
 /* Ends a query whose rows could not be sent. dqlite cancels it and waits for its end, but only a write that succeeds
  * would let it go on. Its transaction would keep the lock for ever. */
@@ -184,5 +208,9 @@ int __wrap_transport__write(struct transport *transport, uv_buf_t *bytes, transp
 		return __real_transport__write(transport, bytes, written);
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
+	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
+	if (!quorate_add_state(connection, bytes)) {
+		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
+	}
 	return __real_transport__write(transport, bytes, end_unsent_query);
 }

@@ -15,6 +15,8 @@
 #define BRIEF_MEMORY (8 << 20)
 /* The milliseconds after which a statement leaves its place among the threads to others. */
 #define SLOW 10
+/* For each of `pool_threads`, so many more may wait for the next request of their client (pipeline.c). */
+#define LINGERING 8
 
 WRAPPED(uv_queue_work);
 
@@ -116,6 +118,21 @@ static void watch(uv_timer_t *watchdog)
 	pthread_mutex_unlock(&threads->lock);
 }
 
+bool quorate_threads_linger(struct client *client)
+{
+	struct patches *patches = client->patches;
+	struct threads *threads = &patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	if (!client->is_slow && threads->slow < LINGERING * patches->node->config.pool_thread_count) {
+		client->is_slow = true;
+		threads->slow++;
+		grow(patches);
+	}
+	bool lingers = client->is_slow;
+	pthread_mutex_unlock(&threads->lock);
+	return lingers;
+}
+
 /* Lets dqlite go on with the statements that have run. */
 static void on_wake(uv_async_t *wake)
 {
@@ -130,6 +147,7 @@ static void on_wake(uv_async_t *wake)
 		if (--threads->unfinished == 0) {
 			uv_unref((uv_handle_t *)wake);
 		}
+		quorate_pipeline_end(client);
 		/* This may free the client. */
 		client->after(client->work, 0);
 	}
@@ -142,7 +160,7 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
 			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
-			       !quorate_has_written_virtual_table(client->gateway->leader->conn);
+			       !quorate_has_written_virtual_table(client->db);
 		}
 	}
 	return false;
@@ -168,7 +186,7 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 	client->work = work;
 	client->run = run;
 	client->after = after;
-	bool runs_here = quorate_is_brief(client, sqlite3_sql(client->statement));
+	bool runs_here = client->runs_on_loop;
 	client->is_slow = false;
 	if (runs_here) {
 		quorate_run_statement(client);
@@ -212,6 +230,10 @@ static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_a
 		struct client *client = patches->submitting = quorate_client_of(exec->data);
 		if (client != NULL) {
 			client->statement = exec->stmt;
+			client->runs_on_loop = quorate_is_brief(client, sqlite3_sql(exec->stmt));
+		}
+		if (client != NULL && exec->stmt != NULL && !client->runs_on_loop) {
+			quorate_pipeline_begin(client, work);
 		}
 		if (client != NULL && !sqlite3_stmt_busy(exec->stmt)) {
 			client->memory.before_statement = quorate_memory_held(client);

@@ -1,0 +1,217 @@
+/* The memory in which a node keeps its pages: the slots of the file in shared.h.
+ *
+ * If the file cannot be had or cannot grow, pages come from the heap, and reads of them go through the node. */
+#include "patches.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+/* Memory is taken from the system, and given back, in blocks of so many slots. */
+#define BLOCK_SLOTS 64
+#define BLOCK_SIZE ((size_t)BLOCK_SLOTS * SLOT_SIZE)
+/* The empty blocks that are kept: a WAL needs that many again after each checkpoint. */
+#define SPARE_BLOCKS 32
+/* The file is mapped in chunks, each with twice the blocks of the one before. */
+#define FIRST_CHUNK 16u
+#define MOST_CHUNKS (sizeof(void *) == 8 ? 20 : 8)
+/* Linux 5.14. */
+#define POPULATE_WRITE 23
+
+struct block {
+	/* A bit for each slot. */
+	uint64_t used;
+	bool has_memory;
+};
+
+/* struct robust_list_head of Linux, and its only entry. */
+struct robust_list {
+	void *first;
+	long futex_offset;
+	void *pending;
+	void *entry;
+};
+
+struct arena {
+	/* -1 after the node has ended. */
+	int file;
+	/* The node, and each of its databases. */
+	unsigned users;
+	char *chunks[MOST_CHUNKS];
+	unsigned chunk_count;
+	struct block *blocks;
+	/* No block before `first_free` has a free slot. */
+	uint32_t block_count, first_free, spare_count;
+	struct robust_list robust;
+};
+
+static uint32_t first_block_of(unsigned chunk)
+{
+	return (FIRST_CHUNK << chunk) - FIRST_CHUNK;
+}
+
+static size_t size_of_chunk(unsigned chunk)
+{
+	return (FIRST_CHUNK << chunk) * BLOCK_SIZE;
+}
+
+void *quorate_arena_at(struct arena *arena, uint32_t slot)
+{
+	unsigned chunk = 31 - (unsigned)__builtin_clz(slot / BLOCK_SLOTS / FIRST_CHUNK + 1);
+	return arena->chunks[chunk] + (size_t)(slot - first_block_of(chunk) * BLOCK_SLOTS) * SLOT_SIZE;
+}
+
+uint32_t quorate_arena_slot_of(struct arena *arena, const void *page)
+{
+	for (unsigned chunk = arena->chunk_count; chunk-- > 0;) {
+		uintptr_t offset = (uintptr_t)page - (uintptr_t)arena->chunks[chunk];
+		if (offset < size_of_chunk(chunk)) {
+			return first_block_of(chunk) * BLOCK_SLOTS + (uint32_t)(offset / SLOT_SIZE);
+		}
+	}
+	return 0;
+}
+
+static bool add_chunk(struct arena *arena)
+{
+	unsigned chunk = arena->chunk_count;
+	uint32_t count = first_block_of(chunk + 1);
+	struct block *blocks = chunk == MOST_CHUNKS ? NULL : realloc(arena->blocks, count * sizeof *blocks);
+	if (blocks == NULL) {
+		return false;
+	}
+	arena->blocks = blocks;
+	char *start = mmap(NULL, size_of_chunk(chunk), PROT_READ | PROT_WRITE, MAP_SHARED, arena->file, (off_t)arena->block_count * (off_t)BLOCK_SIZE);
+	if (start == MAP_FAILED) {
+		return false;
+	}
+	/* A child of the program has no business with the pages of its parent's node. */
+	madvise(start, size_of_chunk(chunk), MADV_DONTFORK);
+	while (arena->block_count < count) {
+		blocks[arena->block_count++] = (struct block){ 0 };
+	}
+	arena->chunks[arena->chunk_count++] = start;
+	return true;
+}
+
+/* A write to a part of the file that has no memory could raise SIGBUS, and a file beyond the limit SIGXFSZ. */
+static bool give_memory(struct arena *arena, uint32_t block)
+{
+	off_t offset = (off_t)block * (off_t)BLOCK_SIZE;
+	struct rlimit limit;
+	if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur < (rlim_t)offset + BLOCK_SIZE || fallocate(arena->file, 0, offset, BLOCK_SIZE) != 0) {
+		return false;
+	}
+	/* This only saves a fault for each page. */
+	madvise(quorate_arena_at(arena, block * BLOCK_SLOTS), BLOCK_SIZE, POPULATE_WRITE);
+	arena->spare_count++;
+	return arena->blocks[block].has_memory = true;
+}
+
+static bool take_memory(struct arena *arena, uint32_t first, uint32_t count)
+{
+	return fallocate(arena->file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)first * (off_t)BLOCK_SIZE, (off_t)count * (off_t)BLOCK_SIZE) == 0;
+}
+
+void *quorate_arena_take(struct arena *arena)
+{
+	while (arena->first_free < arena->block_count && arena->blocks[arena->first_free].used == UINT64_MAX) {
+		arena->first_free++;
+	}
+	uint32_t index = arena->first_free;
+	if ((index == arena->block_count && !add_chunk(arena)) || (!arena->blocks[index].has_memory && !give_memory(arena, index))) {
+		return NULL;
+	}
+	struct block *block = &arena->blocks[index];
+	unsigned bit = (unsigned)__builtin_ctzll(~block->used);
+	arena->spare_count -= block->used == 0;
+	block->used |= UINT64_C(1) << bit;
+	return quorate_arena_at(arena, index * BLOCK_SLOTS + bit);
+}
+
+void quorate_arena_give_back(struct arena *arena, uint32_t slot)
+{
+	uint32_t index = slot / BLOCK_SLOTS;
+	struct block *block = &arena->blocks[index];
+	block->used &= ~(UINT64_C(1) << slot % BLOCK_SLOTS);
+	arena->first_free = index < arena->first_free ? index : arena->first_free;
+	if (block->used == 0 && ++arena->spare_count > SPARE_BLOCKS && take_memory(arena, index, 1)) {
+		block->has_memory = false;
+		arena->spare_count--;
+	}
+}
+
+void quorate_describe_process(struct shared_node *node)
+{
+	struct stat clock;
+	snprintf(node->build, sizeof node->build, SHARED_FORMAT " %s", sqlite3_sourceid());
+	node->clock = stat("/proc/self/ns/time", &clock) == 0 ? clock.st_ino : 0;
+}
+
+struct arena *quorate_arena_open(bool has_exact_values)
+{
+	struct arena *arena = calloc(1, sizeof *arena);
+	if (arena == NULL) {
+		return NULL;
+	}
+	arena->users = 1;
+	arena->file = memfd_create("quorate-pages", MFD_CLOEXEC);
+	struct shared_node *node = arena->file < 0 ? NULL : quorate_arena_take(arena);
+	if (node == NULL) {
+		quorate_arena_close(arena);
+		return NULL;
+	}
+	quorate_describe_process(node);
+	node->has_exact_values = has_exact_values;
+	return arena;
+}
+
+/* The C library's list is for robust mutexes, of which the loop has none. */
+void quorate_arena_own(struct arena *arena)
+{
+	struct shared_node *node = quorate_arena_at(arena, 0);
+	struct robust_list *list = &arena->robust;
+	if (list->first == NULL) {
+		*list = (struct robust_list){ .first = &list->entry, .futex_offset = (char *)&node->owner - (char *)&list->entry, .entry = list };
+		if (syscall(SYS_set_robust_list, list, offsetof(struct robust_list, entry)) == 0) {
+			node->owner = (uint32_t)syscall(SYS_gettid);
+		}
+	}
+}
+
+int quorate_arena_file(const struct arena *arena)
+{
+	return arena->file;
+}
+
+struct arena *quorate_arena_use(struct arena *arena)
+{
+	arena->users++;
+	return arena;
+}
+
+void quorate_arena_release(struct arena *arena)
+{
+	if (--arena->users == 0) {
+		for (unsigned chunk = 0; chunk < arena->chunk_count; chunk++) {
+			munmap(arena->chunks[chunk], size_of_chunk(chunk));
+		}
+		free(arena->blocks);
+		free(arena);
+	}
+}
+
+/* The databases of a node that has run are never freed, and never read again. */
+void quorate_arena_close(struct arena *arena)
+{
+	if (arena->file >= 0) {
+		take_memory(arena, 0, arena->block_count);
+		close(arena->file);
+		arena->file = -1;
+	}
+	quorate_arena_release(arena);
+}

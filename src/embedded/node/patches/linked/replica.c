@@ -1,0 +1,265 @@
+/* A database in a node's shared file (shared.h), as a read-only file of SQLite in another process, or in the same one.
+ *
+ * The file has no WAL. Its change counter is the number of the last commit, by which SQLite sees whether its cache is valid. Pages
+ * are read with pread, so the process maps two slots and no more. */
+#include "patches.h"
+
+#include <linux/futex.h>
+#include <sched.h>
+#include <string.h>
+#include <sys/mman.h>
+
+#include "src/lib/byte.h"
+
+/* How often a reader looks at the sequence while the node changes something, and how often it gives way to the node. */
+#define SPINS 2000
+#define YIELDS 4
+
+/* Offsets in the header of a database. */
+#define FORMAT_VERSIONS 18
+#define CHANGE_COUNTER 24
+#define PAGE_COUNT 28
+#define VALID_FOR 92
+
+struct file {
+	sqlite3_file base;
+	struct replica *replica;
+};
+
+static bool read_slot(const struct replica *replica, uint32_t slot, size_t offset, void *bytes, size_t size)
+{
+	return slot != 0 && pread(replica->file, bytes, size, (off_t)slot * SLOT_SIZE + (off_t)offset) == (ssize_t)size;
+}
+
+/* The system's pages may be larger than a slot. */
+static const void *map_slot(int file, uint32_t slot)
+{
+	size_t size = (size_t)sysconf(_SC_PAGESIZE);
+	off_t offset = (off_t)slot * SLOT_SIZE, start = offset - offset % (off_t)size;
+	char *map = mmap(NULL, size, PROT_READ, MAP_SHARED, file, start);
+	return map == MAP_FAILED ? NULL : map + (offset - start);
+}
+
+static void unmap_slot(const void *slot)
+{
+	size_t size = (size_t)sysconf(_SC_PAGESIZE);
+	if (slot != NULL) {
+		munmap((void *)((uintptr_t)slot / size * size), size);
+	}
+}
+
+/* Begins to read what the node may change. Returns false if it is changing something for long. */
+static bool begin_reading(const struct replica *replica, uint64_t *sequence)
+{
+	for (int attempt = 0; attempt < SPINS + YIELDS; attempt++) {
+		if ((*sequence = replica->node->sequence) % 2 == 0) {
+			return true;
+		}
+		if (attempt >= SPINS) {
+			sched_yield();
+		}
+	}
+	return false;
+}
+
+static bool was_whole(const struct replica *replica, uint64_t sequence)
+{
+	atomic_thread_fence(memory_order_acquire);
+	return replica->node->sequence == sequence;
+}
+
+bool quorate_replica_is_gone(const struct replica *replica)
+{
+	return (replica->node->owner & FUTEX_TID_MASK) == 0 || (replica->database != NULL && replica->database->token != replica->token);
+}
+
+/* Each step is checked, since a list that changes could lead anywhere. */
+static bool find(struct replica *replica, const char *name)
+{
+	struct shared_database found;
+	uint64_t sequence;
+	bool is_whole = begin_reading(replica, &sequence);
+	for (uint32_t slot = replica->node->first_database; is_whole; slot = found.next) {
+		is_whole = read_slot(replica, slot, 0, &found, offsetof(struct shared_database, branches)) && was_whole(replica, sequence);
+		if (is_whole && strncmp(found.name, name, sizeof found.name) == 0) {
+			replica->token = found.token;
+			replica->database = map_slot(replica->file, slot);
+			return replica->database != NULL;
+		}
+	}
+	return false;
+}
+
+enum read_result quorate_replica_open(struct replica *replica, int file, const char *name)
+{
+	struct shared_node own = { 0 };
+	quorate_describe_process(&own);
+	*replica = (struct replica){ .file = file, .node = map_slot(file, 0) };
+	if (replica->node == NULL) {
+		return NOT_NOW;
+	}
+	if (quorate_replica_is_gone(replica)) {
+		return GONE;
+	}
+	replica->shares_clock = replica->node->clock == own.clock;
+	/* The node takes such a name for a URI. */
+	bool is_usable = strncmp(replica->node->build, own.build, sizeof own.build) == 0 && strncmp(name, "file:", 5) != 0;
+	return is_usable && find(replica, name) ? ANSWERED : NOT_NOW;
+}
+
+void quorate_replica_close(struct replica *replica)
+{
+	unmap_slot(replica->database);
+	unmap_slot(replica->node);
+}
+
+bool quorate_replica_take_snapshot(struct replica *replica)
+{
+	uint64_t sequence;
+	do {
+		if (!begin_reading(replica, &sequence)) {
+			return false;
+		}
+		replica->commit = replica->database->commit;
+		replica->page_count = replica->database->page_count;
+	} while (!was_whole(replica, sequence));
+	replica->has_missed = false;
+	return !quorate_replica_is_gone(replica);
+}
+
+/* Returns false unless the page is still that of the snapshot. */
+static bool read_page(struct replica *replica, uint32_t index, size_t offset, void *bytes, size_t size)
+{
+	uint32_t leaf = index / LEAF_SIZE;
+	struct known_leaf *known = &replica->leaves[leaf % KNOWN_LEAVES];
+	uint64_t sequence;
+	for (int attempt = 0; attempt < YIELDS && leaf / BRANCH_SIZE < MOST_BRANCHES && begin_reading(replica, &sequence); attempt++) {
+		struct known_leaf found = known->index == leaf ? *known : (struct known_leaf){ .index = leaf };
+		struct shared_page page;
+		bool is_read =
+			(found.slot != 0 || read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
+						      leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) &&
+			read_slot(replica, found.slot, index % LEAF_SIZE * sizeof page, &page, sizeof page) && page.commit <= replica->commit &&
+			read_slot(replica, page.slot, offset, bytes, size) && !quorate_replica_is_gone(replica);
+		if (was_whole(replica, sequence)) {
+			/* A leaf never moves. */
+			*known = is_read ? found : *known;
+			return is_read;
+		}
+	}
+	return false;
+}
+
+static int read_file(sqlite3_file *file, void *bytes, int size, sqlite3_int64 offset)
+{
+	struct replica *replica = ((struct file *)file)->replica;
+	uint8_t *header = bytes;
+	/* SQLite compares these bytes with those of the first page that it has read. Any others empty its cache. */
+	if (offset == CHANGE_COUNTER && size == sizeof replica->version) {
+		BytePutBe32(replica->commit, memcpy(header, replica->version, sizeof replica->version));
+		return SQLITE_OK;
+	}
+	if (offset % SLOT_SIZE + size > SLOT_SIZE || !read_page(replica, (uint32_t)(offset / SLOT_SIZE), (size_t)(offset % SLOT_SIZE), bytes, (size_t)size)) {
+		replica->has_missed = true;
+		return SQLITE_IOERR_READ;
+	}
+	if (offset == 0 && size >= VALID_FOR + 4) {
+		header[FORMAT_VERSIONS] = header[FORMAT_VERSIONS + 1] = 1;
+		BytePutBe32(replica->commit, header + CHANGE_COUNTER);
+		BytePutBe32(replica->page_count, header + PAGE_COUNT);
+		BytePutBe32(replica->commit, header + VALID_FOR);
+		memcpy(replica->version, header + CHANGE_COUNTER, sizeof replica->version);
+	}
+	return SQLITE_OK;
+}
+
+static int size_of_file(sqlite3_file *file, sqlite3_int64 *size)
+{
+	*size = (sqlite3_int64)((struct file *)file)->replica->page_count * SLOT_SIZE;
+	return SQLITE_OK;
+}
+
+static int do_nothing(sqlite3_file *file)
+{
+	(void)file;
+	return 0;
+}
+
+static int change_lock(sqlite3_file *file, int level)
+{
+	(void)file;
+	return level <= SQLITE_LOCK_SHARED ? SQLITE_OK : SQLITE_READONLY;
+}
+
+static int check_reserved(sqlite3_file *file, int *is_reserved)
+{
+	(void)file;
+	return *is_reserved = 0;
+}
+
+static int control(sqlite3_file *file, int operation, void *argument)
+{
+	(void)file, (void)operation, (void)argument;
+	return SQLITE_NOTFOUND;
+}
+
+/* Only the database can be opened, and only for reading, so nothing is ever written. */
+static int open_file(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int flags, int *granted)
+{
+	static const sqlite3_io_methods methods = {
+		.iVersion = 1,
+		.xClose = do_nothing,
+		.xRead = read_file,
+		.xFileSize = size_of_file,
+		.xLock = change_lock,
+		.xUnlock = change_lock,
+		.xCheckReservedLock = check_reserved,
+		.xFileControl = control,
+		.xSectorSize = do_nothing,
+		.xDeviceCharacteristics = do_nothing,
+	};
+	(void)vfs, (void)name;
+	struct replica *replica = quorate_running == NULL ? NULL : quorate_running->replica;
+	bool is_database = replica != NULL && (flags & SQLITE_OPEN_MAIN_DB) && (flags & SQLITE_OPEN_READONLY);
+	*(struct file *)file = (struct file){ .base.pMethods = is_database ? &methods : NULL, .replica = replica };
+	if (granted != NULL) {
+		*granted = flags;
+	}
+	return is_database ? SQLITE_OK : SQLITE_CANTOPEN;
+}
+
+static int check_access(sqlite3_vfs *vfs, const char *name, int flags, int *exists)
+{
+	(void)vfs, (void)name, (void)flags;
+	return *exists = 0;
+}
+
+static int full_name(sqlite3_vfs *vfs, const char *name, int size, char *full)
+{
+	(void)vfs;
+	sqlite3_snprintf(size, full, "%s", name);
+	return SQLITE_OK;
+}
+
+/* The clock is that of the system's file system. */
+static void register_file_system(void)
+{
+	static sqlite3_vfs vfs;
+	sqlite3_vfs *system = sqlite3_vfs_find("unix");
+	if (system != NULL) {
+		vfs = *system;
+		vfs.zName = "quorate-replica";
+		vfs.szOsFile = sizeof(struct file);
+		vfs.xOpen = open_file;
+		vfs.xAccess = check_access;
+		vfs.xFullPathname = full_name;
+		sqlite3_vfs_register(&vfs, false);
+	}
+}
+
+int quorate_replica_connect(sqlite3 **db)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	pthread_once(&once, register_file_system);
+	return sqlite3_open_v2("replica", db, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX, "quorate-replica");
+}

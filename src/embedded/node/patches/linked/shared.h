@@ -1,0 +1,57 @@
+/* The file in memory that has the pages of a node, for readers in any process of its machine. ../../../reader/README.md is the design.
+ *
+ * It is an array of slots, and slot 0 is the node's. Only the node's loop writes. */
+#ifndef QUORATE_SHARED_H
+#define QUORATE_SHARED_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Raise it with any change to this file, or to what a reader answers. */
+#define SHARED_FORMAT "1"
+#define SLOT_SIZE 4096
+
+struct shared_node {
+	/* The format, and the hash of SQLite's source. */
+	char build[128];
+	/* The namespace whose clock `until` is of. */
+	uint64_t clock;
+	/* The id of the loop's thread. It is a robust futex, so the kernel clears it when that thread ends, before the lock of the
+	 * directory is free. */
+	_Atomic uint32_t owner;
+	uint32_t has_exact_values;
+	/* Odd while a database or a table of pages changes. What was read between two equal, even values is whole. */
+	_Atomic uint64_t sequence;
+	/* Before this time, no other node has committed anything that this one lacks: see `struct lease`. */
+	_Atomic uint64_t until;
+	/* The pages have all entries of the log up to this one. */
+	_Atomic uint64_t applied;
+	_Atomic uint32_t first_database;
+};
+
+/* Where a page is, and the commit that has written it. With slot 0, only the node can read it. */
+struct shared_page {
+	uint32_t slot, commit;
+};
+
+/* The table of a database has two levels of slots: a branch lists leaves, and a leaf has pages. */
+#define LEAF_SIZE (SLOT_SIZE / sizeof(struct shared_page))
+#define BRANCH_SIZE (SLOT_SIZE / sizeof(uint32_t))
+#define MOST_BRANCHES 512
+
+struct shared_database {
+	/* Random, and 0 once the database is deleted or replaced by a snapshot. The slot may then be used for anything. */
+	_Atomic uint64_t token;
+	_Atomic uint32_t commit, page_count;
+	uint32_t next;
+	char name[512];
+	uint32_t branches[MOST_BRANCHES];
+};
+
+_Static_assert(sizeof(struct shared_database) <= SLOT_SIZE, "a database has one slot");
+
+/* arena.c. Fills the first two fields as this process would. */
+void quorate_describe_process(struct shared_node *node);
+
+#endif

@@ -1,0 +1,185 @@
+/* Tells readers where the pages of each database are (shared.h). engine/changes/shared-pages.change calls this from dqlite's file
+ * system, on the loop.
+ *
+ * The node never waits for a reader, and keeps nothing for one: a reader that meets a page which is newer than its snapshot gives up. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct page_table {
+	struct arena *arena;
+	/* NULL while readers cannot find the database. */
+	struct shared_database *database;
+	const char *name;
+	/* No later page has a slot. */
+	uint32_t last_page;
+};
+
+struct page_table *quorate_table_open(const void *configuration, const char *name)
+{
+	struct patches *patches = CONTAINER_OF(configuration, struct dqlite_node, config.vfs)->loop.data;
+	struct page_table *table = patches == NULL || patches->arena == NULL ? NULL : malloc(sizeof *table);
+	if (table != NULL) {
+		*table = (struct page_table){ .arena = quorate_arena_use(patches->arena), .name = name };
+	}
+	return table;
+}
+
+void *quorate_page_new(struct page_table *table, size_t size)
+{
+	void *page = table == NULL || size != SLOT_SIZE ? NULL : quorate_arena_take(table->arena);
+	return page != NULL ? page : sqlite3_malloc64(size);
+}
+
+void quorate_page_free(struct page_table *table, void *page)
+{
+	uint32_t slot = table == NULL ? 0 : quorate_arena_slot_of(table->arena, page);
+	if (slot != 0) {
+		quorate_arena_give_back(table->arena, slot);
+	} else {
+		sqlite3_free(page);
+	}
+}
+
+static struct shared_node *node_of(struct page_table *table)
+{
+	return quorate_arena_at(table->arena, 0);
+}
+
+void quorate_table_lock(struct page_table *table)
+{
+	if (table != NULL) {
+		node_of(table)->sequence++;
+		atomic_thread_fence(memory_order_release);
+	}
+}
+
+void quorate_table_unlock(struct page_table *table)
+{
+	if (table != NULL) {
+		node_of(table)->sequence++;
+	}
+}
+
+/* Returns the slot that `place` names, which is a new one with zeros if it named none. Returns NULL if there is no memory. */
+static void *follow(struct page_table *table, uint32_t *place)
+{
+	if (*place != 0) {
+		return quorate_arena_at(table->arena, *place);
+	}
+	void *slot = quorate_arena_take(table->arena);
+	*place = quorate_arena_slot_of(table->arena, slot);
+	return slot == NULL ? NULL : memset(slot, 0, SLOT_SIZE);
+}
+
+/* The table is locked. */
+static void withdraw(struct page_table *table)
+{
+	struct shared_database *database = table->database;
+	if (database == NULL) {
+		return;
+	}
+	uint32_t own = quorate_arena_slot_of(table->arena, database), *place = (uint32_t *)&node_of(table)->first_database;
+	while (*place != own) {
+		place = &((struct shared_database *)quorate_arena_at(table->arena, *place))->next;
+	}
+	*place = database->next;
+	database->token = 0;
+	for (size_t i = 0; i < MOST_BRANCHES; i++) {
+		uint32_t *leaves = database->branches[i] == 0 ? NULL : quorate_arena_at(table->arena, database->branches[i]);
+		for (size_t j = 0; leaves != NULL && j < BRANCH_SIZE; j++) {
+			if (leaves[j] != 0) {
+				quorate_arena_give_back(table->arena, leaves[j]);
+			}
+		}
+		quorate_page_free(table, leaves);
+	}
+	quorate_arena_give_back(table->arena, own);
+	table->database = NULL;
+}
+
+/* Without memory for the entry, this withdraws the database and returns NULL. */
+static struct shared_page *entry_of(struct page_table *table, uint32_t number)
+{
+	if (table == NULL || table->database == NULL) {
+		return NULL;
+	}
+	size_t index = number - 1, leaf = index / LEAF_SIZE, branch = leaf / BRANCH_SIZE;
+	uint32_t *leaves = branch < MOST_BRANCHES ? follow(table, &table->database->branches[branch]) : NULL;
+	struct shared_page *pages = leaves == NULL ? NULL : follow(table, &leaves[leaf % BRANCH_SIZE]);
+	if (pages == NULL) {
+		withdraw(table);
+		return NULL;
+	}
+	table->last_page = number > table->last_page ? number : table->last_page;
+	return &pages[index % LEAF_SIZE];
+}
+
+void quorate_table_write(struct page_table *table, uint32_t number, const void *page)
+{
+	struct shared_page *entry = entry_of(table, number);
+	if (entry != NULL) {
+		*entry = (struct shared_page){ quorate_arena_slot_of(table->arena, page), table->database->commit + 1 };
+	}
+}
+
+void quorate_table_move(struct page_table *table, uint32_t number, const void *page)
+{
+	struct shared_page *entry = entry_of(table, number);
+	if (entry != NULL) {
+		entry->slot = quorate_arena_slot_of(table->arena, page);
+	}
+}
+
+void quorate_table_commit(struct page_table *table, uint32_t page_count)
+{
+	for (; table != NULL && table->database != NULL && table->last_page > page_count; table->last_page--) {
+		quorate_table_write(table, table->last_page, NULL);
+	}
+	if (table != NULL && table->database != NULL) {
+		table->database->page_count = page_count;
+		/* It is published again after the next checkpoint. */
+		if (++table->database->commit == UINT32_MAX) {
+			withdraw(table);
+		}
+	}
+}
+
+void quorate_table_publish(struct page_table *table, void *const *pages, uint32_t count)
+{
+	uint32_t slot = 0;
+	if (table == NULL || table->database != NULL || strlen(table->name) >= sizeof table->database->name ||
+	    (table->database = follow(table, &slot)) == NULL) {
+		return;
+	}
+	uint64_t token;
+	sqlite3_randomness(sizeof token, &token);
+	table->database->token = token | 1;
+	strcpy(table->database->name, table->name);
+	table->database->next = node_of(table)->first_database;
+	node_of(table)->first_database = slot;
+	table->last_page = 0;
+	for (uint32_t i = 0; i < count && table->database != NULL; i++) {
+		quorate_table_write(table, i + 1, pages[i]);
+	}
+	quorate_table_commit(table, count);
+}
+
+void quorate_table_withdraw(struct page_table *table)
+{
+	/* After the end of the node, the file has only zeros. */
+	if (table != NULL && quorate_arena_file(table->arena) >= 0) {
+		quorate_table_lock(table);
+		withdraw(table);
+		quorate_table_unlock(table);
+	}
+}
+
+void quorate_table_close(struct page_table *table)
+{
+	if (table != NULL) {
+		quorate_arena_release(table->arena);
+		free(table);
+	}
+}
