@@ -697,6 +697,10 @@ enum quorate_stat
      * The number of statements that have shared a connection instead of waiting for one.
      */
     QUORATE_STAT_MULTIPLEXED = 27,
+    /**
+     * With an embedded database: the number of queries that have run on their caller's thread, without the node.
+     */
+    QUORATE_STAT_LOCAL_READS = 28,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -2173,6 +2177,7 @@ quorate_status quorate_config_new(const char *url,
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
  * - `consistency` (default leader): what makes sure that a statement sees every acknowledged write: `leader` trusts the leader, `linearizable` has a majority of the voters confirm it first
+ * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and times; `off` returns the integers and texts that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name

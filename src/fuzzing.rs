@@ -509,7 +509,7 @@ pub fn dqlite_session(data: &[u8]) {
     let (socket, _peer) = socket(data);
     let channel = Channel::new(socket, VERSION, 1 << 20);
     let texts = std::sync::Arc::new(sql::Texts::new(Dialect::Sqlite));
-    match DqliteSession::open(channel, "node", "db", 8, texts, None, &call()) {
+    match DqliteSession::open(channel, "node", "db", 8, texts, Default::default(), &call()) {
         Ok(mut session) => use_session(&mut session),
         Err(error) => assert!(!error.to_string().is_empty()),
     }

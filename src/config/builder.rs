@@ -94,6 +94,7 @@ setters! {
     transaction_mode: TransactionMode,
     group_commit: &str,
     consistency: &str,
+    max_staleness: Duration,
     convert_types: bool,
     max_message: u32,
     refresh: bool,

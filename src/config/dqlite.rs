@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::entry::{
-    Fault, OptionEntry, OptionText, count, duration, entry, field, positive, positive_count,
+    Fault, OptionEntry, OptionText, count, duration, entry, field, limit, positive, positive_count,
     switch, word, words,
 };
 use crate::config::text::fault_of_new_name;
@@ -26,6 +26,7 @@ pub(crate) struct DqliteConfig {
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
     pub(crate) consistency: Consistency,
+    pub(crate) max_staleness: Option<Duration>,
     pub(crate) convert_types: bool,
     pub(crate) max_message: u32,
     /// Whether the list of nodes is read from the leader.
@@ -99,6 +100,7 @@ impl fmt::Debug for DqliteConfig {
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
             .field("consistency", &self.consistency)
+            .field("max_staleness", &self.max_staleness)
             .field("convert_types", &self.convert_types)
             .field("max_message", &self.max_message)
             .field("refresh", &self.refresh)
@@ -199,6 +201,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         "leader" => Consistency::Leader,
         "linearizable" => Consistency::Linearizable
     ]),
+    field!("max_staleness", dqlite.max_staleness, limit),
     field!("convert_types", dqlite.convert_types, switch),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh", dqlite.refresh, switch),

@@ -31,6 +31,7 @@ use crate::hook::report::Report;
 use crate::logging::{Event, LogLevel, Logger, Notice};
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Shortcut};
+use crate::net::replica::Replica;
 use crate::net::socket::Keepalive;
 use crate::net::tls::TlsConfig;
 use crate::node_store::NodeStore;
@@ -180,6 +181,8 @@ pub struct Config {
     pub(crate) dial: Option<Arc<DialFn>>,
     /// A direct way to the node of this process.
     pub(crate) shortcut: Option<Shortcut>,
+    /// The databases of the node that the configuration belongs to.
+    pub(crate) replica: Option<Arc<dyn Replica>>,
     pub(crate) keepalive: Keepalive,
     /// Not used for Picodata.
     pub(crate) dqlite: DqliteConfig,
@@ -223,12 +226,14 @@ impl Config {
             dial_timeout: Duration::from_secs(5),
             dial: None,
             shortcut: None,
+            replica: None,
             keepalive: Keepalive::default(),
             dqlite: DqliteConfig {
                 busy_timeout: Duration::from_secs(5),
                 transaction_mode: TransactionMode::Immediate,
                 group_commit: GroupCommit::Pool,
                 consistency: Consistency::Leader,
+                max_staleness: None,
                 convert_types: true,
                 max_message: 64 * 1024 * 1024,
                 refresh: true,

@@ -6,6 +6,7 @@ use crate::config::Config;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::leader::Lookup;
 use crate::dqlite::probe::Prober;
+use crate::dqlite::session::local::LocalReads;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::logging::Event;
@@ -42,7 +43,8 @@ pub(crate) trait LocalNode: Send {
 impl DqliteBackend {
     pub(crate) fn new(config: &Config, cluster: Arc<Cluster>) -> Result<Self> {
         let store = store(config)?;
-        let prober = Prober::new(config)?;
+        let local_reads = LocalReads::new(config, cluster.local_reads());
+        let prober = Prober::new(config)?.with_local_reads(local_reads);
         Ok(DqliteBackend {
             lookup: Lookup::new(
                 prober.clone(),

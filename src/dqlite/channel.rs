@@ -1,14 +1,16 @@
 //! A channel to one dqlite node: requests go out and responses come in, in order.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustix::net::{Shutdown, shutdown};
 
+use crate::dqlite::floor::Floor;
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
-use crate::dqlite::wire::extensions::ENDS_STATEMENTS;
+use crate::dqlite::wire::extensions::{ENDS_STATEMENTS, HAS_STATE, STATE_IS_PLAIN};
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
@@ -69,6 +71,10 @@ pub(crate) struct Channel {
     last_query: u64,
     /// Whether the node has sent [`ENDS_STATEMENTS`].
     ends_statements: bool,
+    /// Whether the node was asked for the state of the connection, and what it has told last.
+    wants_state: bool,
+    state: Option<u64>,
+    floor: Option<Arc<Floor>>,
     broken: bool,
     /// Only for the node of a directory.
     watch: Option<Box<dyn NodeWatch>>,
@@ -94,6 +100,9 @@ impl Channel {
             unanswered: VecDeque::new(),
             last_query: 0,
             ends_statements: false,
+            wants_state: false,
+            state: None,
+            floor: None,
             broken: false,
             watch,
             statement: Default::default(),
@@ -141,6 +150,36 @@ impl Channel {
     /// Reports whether the node runs this project's libdqlite, with its patches. It says so when a database is opened.
     pub(crate) fn has_own_engine(&self) -> bool {
         self.ends_statements
+    }
+
+    /// Expects the state of the connection in the answers, for which the client's id has to ask, and tells `floor` of each.
+    pub(super) fn follow_state(&mut self, floor: Option<Arc<Floor>>) {
+        (self.wants_state, self.floor) = (true, floor);
+    }
+
+    /// Reports whether the node has said, in its last answer, that a query has the same result as on a new connection.
+    pub(super) fn is_plain(&self) -> bool {
+        let is_in_step = !self.broken && self.unanswered.is_empty();
+        is_in_step && self.state.is_some_and(|state| state & STATE_IS_PLAIN != 0)
+    }
+
+    /// Takes the state out of the last response, if that has one.
+    fn take_state(&mut self) {
+        if self.header.extra & HAS_STATE != 0
+            && let Some(state) = self.body().first_chunk()
+        {
+            self.state = Some(u64::from_le_bytes(*state));
+            self.body_len -= size_of::<u64>();
+            self.header.words -= 1;
+            self.header.extra &= !HAS_STATE;
+        } else if self.state.is_some()
+            || !matches!(self.header.kind, RESPONSE_ROWS | RESPONSE_RESULT)
+        {
+            return;
+        }
+        if let Some(floor) = &self.floor {
+            floor.note(self.state.map(|state| state >> 1));
+        }
     }
 
     /// Ends the connection, which makes a node of this library end its statement.
@@ -258,6 +297,9 @@ impl Channel {
         self.stream.consume(Header::SIZE + body_len);
         self.header = header;
         self.body_len = body_len;
+        if self.wants_state {
+            self.take_state();
+        }
         if header.kind == RESPONSE_WELCOME {
             self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();
         }
@@ -292,8 +334,9 @@ impl Channel {
             // The statement whose answer is missing gets the error when it receives for itself.
             && call.check().and_then(|()| self.receive_frame(call)).is_ok()
         {
-            let frame = self.stream.consumed(Header::SIZE + self.body_len);
-            ahead.frames.extend_from_slice(frame);
+            // Without the state, which is outdated when they are received again.
+            ahead.frames.extend_from_slice(&self.header.encode());
+            ahead.frames.extend_from_slice(self.body());
             if self.is_answered() {
                 ahead.requests.push(end);
             }

@@ -7,6 +7,7 @@ mod confirmation;
 // For the program `quorate` alone.
 #[doc(hidden)]
 pub mod copies;
+mod floor;
 mod leader;
 mod outcome;
 pub(crate) mod probe;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::Confirmations;
-use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::local::LocalReads;
+use crate::dqlite::session::{DqliteSession, Reads};
 use crate::dqlite::wire::VERSION;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
@@ -35,6 +36,7 @@ pub(crate) struct Prober {
     schema_changes: Arc<AtomicU64>,
     /// `Some` for `consistency=linearizable`.
     confirmations: Option<Arc<Confirmations>>,
+    local_reads: Option<Arc<LocalReads>>,
     texts: Arc<Texts>,
 }
 
@@ -64,6 +66,7 @@ impl Prober {
         Ok(Prober {
             dialer,
             confirmations,
+            local_reads: None,
             name: config.name.as_str().into(),
             statement_cache: config.statement_cache,
             max_message: config.dqlite.max_message,
@@ -75,6 +78,11 @@ impl Prober {
             schema_changes: Arc::default(),
             texts: Arc::new(Texts::new(Dialect::Sqlite)),
         })
+    }
+
+    pub(crate) fn with_local_reads(mut self, local_reads: Option<Arc<LocalReads>>) -> Self {
+        self.local_reads = local_reads;
+        self
     }
 
     pub(crate) fn texts(&self) -> &Arc<Texts> {
@@ -225,14 +233,17 @@ impl Prober {
     /// Opens the database over a channel to the leader.
     fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
         let (name, cache) = (&self.name, self.statement_cache);
-        let confirmations = self.confirmations.as_deref();
+        let reads = Reads {
+            confirmations: self.confirmations.as_deref(),
+            local: self.local_reads.as_ref(),
+        };
         let session = DqliteSession::open(
             channel,
             address,
             name,
             cache,
             Arc::clone(&self.texts),
-            confirmations,
+            reads,
             call,
         )?
         .check_name(&self.name, call)?

@@ -19,6 +19,7 @@ mod guard;
 mod hazards;
 mod kind;
 mod known_forms;
+pub(super) mod local;
 mod name;
 mod operands;
 mod own;
@@ -50,6 +51,7 @@ use crate::dqlite::session::consistency::ReadProof;
 use crate::dqlite::session::effects::SchemaChanges;
 use crate::dqlite::session::guard::Guards;
 use crate::dqlite::session::kind::{Hazard, Kind};
+use crate::dqlite::session::local::{Local, LocalReads};
 use crate::dqlite::session::pending::{Ahead, Steps};
 use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
@@ -57,6 +59,7 @@ use crate::dqlite::session::savepoint_state::Savepoints;
 use crate::dqlite::session::setup::Setup;
 use crate::dqlite::session::statements::{Prepared, one_statement};
 use crate::dqlite::session::transaction::Transaction;
+use crate::dqlite::wire::extensions::WANTS_STATE;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Result};
@@ -86,6 +89,8 @@ pub(crate) struct DqliteSession {
     abilities: Abilities,
     setup: Setup,
     proof: ReadProof,
+    /// Only if the pool has a node of its own, whose replica the session may read.
+    local: Option<Box<Local>>,
     guards: Guards,
     transaction: Transaction,
     schema: SchemaChanges,
@@ -100,6 +105,14 @@ pub(crate) struct DqliteSession {
     written: ExecResult,
 }
 
+/// How the sessions of a pool read, besides asking the leader.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Reads<'a> {
+    /// For `consistency=linearizable`.
+    pub(crate) confirmations: Option<&'a Confirmations>,
+    pub(crate) local: Option<&'a Arc<LocalReads>>,
+}
+
 impl DqliteSession {
     /// Opens the database `name` on a channel whose node has said that it is the leader.
     pub(crate) fn open(
@@ -108,11 +121,18 @@ impl DqliteSession {
         name: &str,
         statement_cache: usize,
         texts: Arc<Texts>,
-        confirmations: Option<&Confirmations>,
+        reads: Reads<'_>,
         call: &Call<'_>,
     ) -> Result<Self> {
+        let local = reads.local.filter(|local| local.serves(address));
+        let confirmations = reads.confirmations;
+        let mut lower_half = u64::from(std::process::id());
+        if let Some(local) = local {
+            channel.follow_state(local.floor());
+            lower_half = WANTS_STATE;
+        }
         let client = Request::Client {
-            id: ReadProof::client_id(confirmations),
+            id: ReadProof::upper_half_of_id(confirmations) | lower_half,
         };
         let open = Request::Open {
             name,
@@ -143,6 +163,7 @@ impl DqliteSession {
         proof.obtain(false, call)?;
         Ok(DqliteSession {
             proof,
+            local: local.cloned().map(Local::new),
             channel,
             used: Moment::recent(),
             address: address.to_owned(),

@@ -6,16 +6,18 @@
 //! still uses the directory starts it again.
 
 use std::collections::HashMap;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::config::{Config, NodeOptions, NodeProcess};
+use crate::config::{Config, Consistency, NodeOptions, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
 use crate::embedded::app::files::{has_node, store_path};
-use crate::embedded::host::Link;
+use crate::embedded::host::{self, Link};
 use crate::embedded::node::directory::tls_record;
+use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{Directory, is_sqlite_file};
 use crate::embedded::port;
 use crate::embedded::private::{Anchor, is_private, stop};
@@ -89,6 +91,7 @@ struct DirectoryUser {
 /// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
     check_tls_is_on(config)?;
+    check_staleness(config)?;
     // Each step is a function with a small frame, since the thread of the program may have only 64 KiB of stack.
     match (&config.dqlite.throwaway, &config.dqlite.directory) {
         (Some(name), _) => {
@@ -227,6 +230,9 @@ impl DirectoryUser {
                 )),
             }
         }
+        let (own, anchor) = (Arc::clone(home), Arc::clone(&self.anchor));
+        let pages = move |call: &Call<'_>| anchor.is_in_place().then(|| own.pages(call))?;
+        client.replica = Some(SharedPages::replica(Arc::clone(&self.address), pages));
         let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
         client.shortcut = Some(Shortcut {
             address: Arc::clone(&self.address),
@@ -397,6 +403,16 @@ impl Home {
         }
     }
 
+    /// Returns the file with the pages of the node, unless another program runs that.
+    fn pages(&self, call: &Call<'_>) -> Option<OwnedFd> {
+        match self.state.try_lock()?.runner.as_ref()? {
+            Runner::Here(app) => return app.pages(),
+            Runner::Other => return None,
+            Runner::Host(_) => {}
+        }
+        host::pages(&self.path, call)
+    }
+
     /// Starts the node on a thread of its own, because reading its log may take longer than the call has time.
     fn take_over(self: &Arc<Self>, config: &Config) -> Result<()> {
         if self.is_starting.swap(true, Ordering::AcqRel) {
@@ -557,6 +573,24 @@ fn check_tls_is_on(config: &Config) -> Result<()> {
         )),
         false => Ok(()),
     }
+}
+
+/// Fails if `max_staleness` could have no effect, or contradicts `consistency`.
+fn check_staleness(config: &Config) -> Result<()> {
+    let dqlite = &config.dqlite;
+    let is_member =
+        dqlite.directory.is_some() || dqlite.throwaway.is_some() || config.replica.is_some();
+    let fault = match dqlite.max_staleness {
+        Some(_) if !is_member => {
+            "max_staleness needs a replica on this machine: open the directory of a node, as in \
+             dqlite:///var/lib/app/main, or omit the option"
+        }
+        Some(_) if dqlite.consistency == Consistency::Linearizable => {
+            "max_staleness allows stale reads, and consistency=linearizable rules them out: omit one of the two"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(ErrorKind::Config, fault))
 }
 
 /// Fails if the node already runs, at an address other than the requested one.

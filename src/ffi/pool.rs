@@ -409,6 +409,8 @@ pub enum quorate_stat {
     IdleCloses = 26,
     /// The number of statements that have shared a connection instead of waiting for one.
     Multiplexed = 27,
+    /// With an embedded database: the number of queries that have run on their caller's thread, without the node.
+    LocalReads = 28,
 }
 
 /// Gets a statistic of the pool; `stat` is a `quorate_stat`. Never blocks on the network.
@@ -460,6 +462,7 @@ fn statistic(pool: &Pool, stat: i32) -> FfiResult<u64> {
         25 => stats.lifetime_closes,
         26 => stats.idle_closes,
         27 => stats.multiplexed,
+        28 => stats.local_reads,
         _ => return Err(Failure::misuse(format!("{stat} is not a quorate_stat"))),
     })
 }

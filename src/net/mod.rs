@@ -12,6 +12,7 @@ pub(crate) mod cancel;
 pub(crate) mod deadline;
 pub(crate) mod dial;
 mod early_reads;
+pub(crate) mod replica;
 pub(crate) mod resolve;
 pub(crate) mod single_flight;
 pub(crate) mod socket;

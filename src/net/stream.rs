@@ -244,6 +244,13 @@ impl Stream {
         (self.start, self.end) = (0, self.input.len());
     }
 
+    /// Adds bytes to the unread ones as if they had been received.
+    pub(crate) fn supply(&mut self, bytes: &[u8]) {
+        self.make_room(self.end - self.start + bytes.len());
+        self.input[self.end..][..bytes.len()].copy_from_slice(bytes);
+        self.end += bytes.len();
+    }
+
     /// Returns the last `len` bytes that were consumed.
     pub(crate) fn consumed(&self, len: usize) -> &[u8] {
         self.input

@@ -37,6 +37,8 @@ pub(crate) struct Cluster {
     /// The last known leader, by the database's name for it.
     last_leader: Mutex<Option<Arc<str>>>,
     leader_changes: AtomicU64,
+    /// The sessions count them.
+    local_reads: Arc<AtomicU64>,
 }
 
 /// A snapshot, and the data that every call needs from it.
@@ -67,6 +69,7 @@ impl Cluster {
             compares_latency: false,
             last_leader: Mutex::default(),
             leader_changes: AtomicU64::new(0),
+            local_reads: Arc::default(),
         }
     }
 
@@ -97,6 +100,10 @@ impl Cluster {
     /// Returns the last known leader, which may no longer lead.
     pub(crate) fn last_leader(&self) -> Option<Arc<str>> {
         self.last_leader.lock().clone()
+    }
+
+    pub(crate) fn local_reads(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.local_reads)
     }
 
     /// Returns the number of times that another leader than before was found.

@@ -72,6 +72,8 @@ pub struct Stats {
     pub idle_closes: u64,
     /// The total number of statements that have shared a connection instead of waiting for one; see the option `multiplexing`.
     pub multiplexed: u64,
+    /// With an embedded database: the total number of queries that have run on their caller's thread, without the node.
+    pub local_reads: u64,
 }
 
 /// The state of a pool's connections to one node or instance.
@@ -240,6 +242,7 @@ impl PoolInner {
         let mut stats = self.counters.stats();
         stats.max_conns = self.config.pool.max_conns;
         stats.leader_changes = self.cluster.leader_changes();
+        stats.local_reads = self.cluster.local_reads().load(Ordering::Relaxed);
         let (instances, usable) = self.cluster.count();
         stats.instances = u32::try_from(instances).unwrap_or(u32::MAX);
         stats.usable_instances = u32::try_from(usable).unwrap_or(u32::MAX);

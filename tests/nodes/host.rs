@@ -48,7 +48,7 @@ fn hosts(directory: &TempDir) -> Vec<Pid> {
         .collect()
 }
 
-fn host(directory: &TempDir) -> Pid {
+pub(crate) fn host(directory: &TempDir) -> Pid {
     wait_for("one host", DEADLINE, || match hosts(directory)[..] {
         [host] => Some(host),
         _ => None,

@@ -16,11 +16,15 @@ mod interop_go_dqlite;
 mod limits;
 #[cfg(target_os = "linux")]
 mod liveness;
+#[cfg(target_os = "linux")]
+mod local_reads;
 mod node;
 #[cfg(feature = "portable-switch")]
 mod other_systems;
 #[cfg(target_os = "linux")]
 mod patches;
+#[cfg(target_os = "linux")]
+mod pipeline;
 #[cfg(target_os = "linux")]
 mod repairs;
 mod restore;

@@ -247,6 +247,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("exactly_once", "on"),
     ("multiplexing", "off"),
     ("consistency", "linearizable"),
+    ("max_staleness", "2s"),
     ("convert_types", "off"),
     ("max_message", "8192"),
     ("refresh", "off"),

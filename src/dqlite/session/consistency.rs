@@ -15,9 +15,9 @@ use crate::net::call::Call;
 pub(super) struct ReadProof(Option<Arc<Confirmation>>);
 
 impl ReadProof {
-    /// Returns the id with which a session introduces itself.
-    pub(super) fn client_id(confirmations: Option<&Confirmations>) -> u64 {
-        confirmations.map_or(0, |_| WANTS_PROOF << 32) | u64::from(std::process::id())
+    /// Returns its part of the id with which a session introduces itself.
+    pub(super) fn upper_half_of_id(confirmations: Option<&Confirmations>) -> u64 {
+        confirmations.map_or(0, |_| WANTS_PROOF << 32)
     }
 
     /// `channel` has been welcomed by the server at `address`.

@@ -1,5 +1,7 @@
 //! One request and its answer, behind those that were sent ahead of it.
 
+use std::time::Duration;
+
 use crate::dqlite::session::guard::may_crash_server;
 use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::savepoint_state::Savepoint;
@@ -10,12 +12,15 @@ use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::tuple::params_schema;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
+use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::UNUSED;
 use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
+
+/// How long a query that is sent ahead may run on the caller's thread instead.
+const LOCAL_TIME: Duration = Duration::from_millis(10);
 
 impl DqliteSession {
     /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
@@ -105,7 +110,7 @@ impl DqliteSession {
     }
 
     /// Reports whether no request is in progress and nothing has arrived unasked.
-    fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         let is_reading = self.reading.is_open() || !self.steps.is_empty();
         !is_reading && !self.ahead.has_submitted() && self.channel.stream.unread().is_empty()
     }
@@ -158,6 +163,7 @@ impl DqliteSession {
             || self.setup.has_attached()
             || self.may_need_settings(kind)
             || kind.has_counts() && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
+            || self.would_open_reader(&statement)
             || !self.guards.forms.is_settled(&statement, params)
             // Before the end of a transaction, the connection is checked.
             || kind.facts.effect == Effect::End;
@@ -166,15 +172,23 @@ impl DqliteSession {
         if asks_first || self.was_closed(now) {
             return None;
         }
-        self.used = now;
         let queued = statement.bind(params, |params| {
             let request = statement.request(kind.rows, params);
-            self.queue_within(savepoint, statement.without_end(), &request)
+            // The deadline of the call is not known here.
+            if self.read_locally(
+                &statement,
+                &request,
+                &Call::until(Deadline::after(LOCAL_TIME)),
+            ) {
+                return Ok(None);
+            }
+            (self.queue_within(savepoint, statement.without_end(), &request)).map(Some)
         });
         // The call itself reports an error in the parameters.
-        let Ok(end) = queued else {
-            return None;
+        let Some(end) = queued.ok()? else {
+            return Some(Submission::Answered);
         };
+        self.used = now;
         self.savepoints.expect(savepoint);
         self.ahead.note_submitted(prepared.id, end);
         Some(self.channel.submit())

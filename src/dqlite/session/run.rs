@@ -34,14 +34,12 @@ impl DqliteSession {
             false => None,
         };
         statement.bind(params, |params| {
-            self.converse_within(
-                savepoint,
-                statement.without_end(),
-                &statement.request(is_query, params),
-                call,
-            )
-            .inspect_err(|_| self.schema.note_unanswered(kind))
+            let request = statement.request(is_query, params);
+            self.read_locally(statement, &request, call);
+            self.converse_within(savepoint, statement.without_end(), &request, call)
+                .inspect_err(|_| self.schema.note_unanswered(kind))
         })?;
+        self.note_response();
         match kind.may_fail_partly() {
             true => self.conclude_write(&statement.sql, kind, call),
             false => Ok(()),

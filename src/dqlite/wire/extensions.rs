@@ -24,6 +24,9 @@ macro_rules! from_header {
 from_header! {
     ENDS_STATEMENTS: u64,
     WANTS_PROOF: u64,
+    WANTS_STATE: u64,
+    HAS_STATE: u16,
+    STATE_IS_PLAIN: u64,
     REQUEST_COPY: u8,
     COPY_STATE: u64,
     COPY_PIN: u64,

@@ -12,6 +12,7 @@ use crate::embedded::app::files::{Wanted, has_node, identify, private_address, s
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
 use crate::embedded::app::{App, first};
 use crate::embedded::node::directory::tls_record;
+use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{
     Directory, Node, NodeBuilder, OptionValue, Peers, dial_local, interface_address, start_within,
 };
@@ -331,6 +332,10 @@ impl AppBuilder {
                 dial: Arc::new(move |_| Socket::new(dial_local(&local)?)),
             });
         }
+        let pages = node.pages();
+        client.replica = Some(SharedPages::replica(node.address().into(), move |_| {
+            pages()
+        }));
         let keeper = Keeper::start(Task {
             id: identity.id,
             address: identity.address,

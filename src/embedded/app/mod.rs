@@ -246,6 +246,12 @@ impl App {
             .map_or_else(|| dial_local(&self.local_address), Err)
     }
 
+    /// Returns the file with the node's pages, if it runs and shares them. Never blocks.
+    pub(crate) fn pages(&self) -> Option<OwnedFd> {
+        let node = self.node.is_ours().then(|| self.node.try_lock())??;
+        node.as_ref()?.pages()()
+    }
+
     fn check_process(&self) -> Result<()> {
         if self.node.is_ours() {
             return Ok(());

@@ -72,6 +72,16 @@ pub(crate) fn join(
     }
 }
 
+/// Returns the file with the pages of the node that a host runs in the directory, if it shares them.
+pub(crate) fn pages(directory: &Path, call: &Call<'_>) -> Option<OwnedFd> {
+    let socket = Raw::from(dial_shared(directory).ok()?);
+    send(&socket, &Message::Pages, None, call).ok()?;
+    match receive(&socket, call).ok()? {
+        (Message::Connected, file) => file,
+        _ => None,
+    }
+}
+
 impl Link {
     /// Asks the host at the other end of `socket` to count this process as a user. Returns `None` if it has found the
     /// directory locked.

@@ -45,7 +45,9 @@ pub(super) enum Message {
     Taken,
     /// Asks for a connection to the node, which ends with this user.
     Connect(u64),
-    /// The answer to `Connect`, with the connection.
+    /// Asks for the file with the node's pages. A host that has none, or is of an earlier release, closes the socket.
+    Pages,
+    /// The answer to `Connect`, with the connection, or to `Pages`, with the file.
     Connected,
     /// Ends a use. If it is the last one, the node stays for so many milliseconds.
     Leave(u64),
@@ -158,6 +160,7 @@ impl Message {
             } => json!(["welcome", user, process, address, has_same_settings]),
             Message::Taken => json!(["taken"]),
             Message::Connect(user) => json!(["connect", user]),
+            Message::Pages => json!(["pages"]),
             Message::Connected => json!(["connected"]),
             Message::Leave(linger) => json!(["leave", linger]),
             Message::Left(ends) => json!(["left", ends]),
@@ -193,6 +196,7 @@ impl Message {
             },
             "taken" => Message::Taken,
             "connect" => Message::Connect(fields[1].as_u64()?),
+            "pages" => Message::Pages,
             "connected" => Message::Connected,
             "leave" => Message::Leave(fields[1].as_u64()?),
             "left" => Message::Left(fields[1].as_bool()?),

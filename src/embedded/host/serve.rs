@@ -283,6 +283,10 @@ impl Host {
                     Err(error) => send(&socket, &Message::of_error(&error), None, &soon()),
                 }
             }
+            (Message::Pages, _) => match self.app.pages() {
+                Some(file) => send(&socket, &Message::Connected, Some(file.as_fd()), &soon()),
+                None => Ok(()),
+            },
             (other, _) => Err(other.into_error()),
         }
     }

@@ -64,11 +64,13 @@ mod functions;
 pub(crate) mod lifecycle;
 mod options;
 mod patches;
+pub(crate) mod reader;
 mod storage;
 mod transport;
 
 use std::ffi::CString;
 use std::fmt;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -177,6 +179,12 @@ impl Node {
     /// has peers and cannot write to its log.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
+    }
+
+    /// Returns a function that gives the file with the node's pages for as long as the node runs. That never blocks.
+    pub(crate) fn pages(&self) -> impl Fn() -> Option<OwnedFd> + Send + Sync + use<> {
+        let running = Arc::downgrade(&self.running);
+        move || running.upgrade()?.pages()
     }
 
     /// Hands over the node's duties before a stop: the leadership to another voter, then its vote to another node, so

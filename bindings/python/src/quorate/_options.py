@@ -56,6 +56,7 @@ class Options(TypedDict, total=False):
     log_slow: Duration
     max_message: int | str
     max_protocol_version: Value
+    max_staleness: Duration
     min_protocol_version: Value
     multiplexing: Value
     network_latency: Duration

@@ -74,6 +74,8 @@ class Stats(TypedDict):
     """Connections that were closed for being idle."""
     multiplexed: int
     """Statements that have shared a connection instead of waiting for one."""
+    local_reads: int
+    """With an embedded database: the queries that have run on their caller's thread, without the node."""
 
 
 @dataclass(frozen=True)

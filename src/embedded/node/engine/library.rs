@@ -141,18 +141,28 @@ impl Library {
                 "a statically linked program cannot run a dqlite node, because libdqlite would bring a second libc into the process; link the program dynamically, or connect to a server",
             ));
         }
-        let name = match explicit {
-            Some(path) => path.to_path_buf(),
-            None => env::var_os(PATH_VARIABLE)
-                .filter(|path| !path.is_empty())
-                .map_or_else(choose, PathBuf::from),
-        };
+        let name = explicit.map_or_else(default_name, Path::to_path_buf);
         let library: &'static Library = Box::leak(Box::new(Library::load(name)?));
         if let Some(sqlite) = &library.sqlite {
             hold_locks_at_forks(sqlite);
         }
         *opened = Some(library);
         Ok(library)
+    }
+
+    /// Opens the file that [`open`](Self::open) has opened or would open, for a process that only reads the pages of a node. That
+    /// leaves the choice of a library for its own nodes open. Returns `None` if the file is not the engine.
+    pub(crate) fn open_for_reading() -> Option<&'static libloading::Library> {
+        let opened = *OPENED.lock();
+        let name = opened.map_or_else(default_name, |library| library.name.clone());
+        if is_bare(&name) || is_cut(&name) || !shares_libc() {
+            return None;
+        }
+        // SAFETY: as in `load`.
+        let library = unsafe { libloading::Library::new(&name) }.ok()?;
+        let library: &'static libloading::Library = Box::leak(Box::new(library));
+        hold_locks_at_forks(Box::leak(Box::new(Sqlite::look_up(library)?)));
+        Some(library)
     }
 
     fn load(name: PathBuf) -> Result<Library> {
@@ -247,10 +257,18 @@ impl Library {
     }
 }
 
+fn default_name() -> PathBuf {
+    let named = env::var_os(PATH_VARIABLE).filter(|path| !path.is_empty());
+    named.map_or_else(choose, PathBuf::from)
+}
+
+/// The dynamic linker looks for a bare name among the system's libraries, and not in the current directory.
+fn is_bare(path: &Path) -> bool {
+    path.parent() == Some(Path::new(""))
+}
+
 /// Tells whether `path` is a 64-bit ELF file that ends before its table of sections, which is last. Loading it would raise SIGBUS.
 fn is_cut(path: &Path) -> bool {
-    // The dynamic linker does not look for a bare name in the current directory.
-    let is_bare = path.parent() == Some(Path::new(""));
     let mut header = [0; 64];
     let size = File::open(path).and_then(|mut file| {
         file.read_exact(&mut header)?;
@@ -261,7 +279,7 @@ fn is_cut(path: &Path) -> bool {
         (header[at..at + bytes].iter().rev()).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
     };
     let end = field(40, 8).saturating_add(field(58, 2) * field(60, 2));
-    !is_bare && header.starts_with(b"\x7fELF\x02\x01") && size.is_ok_and(|size| size < end)
+    !is_bare(path) && header.starts_with(b"\x7fELF\x02\x01") && size.is_ok_and(|size| size < end)
 }
 
 /// Splits the result of `dqlite_version_number`.

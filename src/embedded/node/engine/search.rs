@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::embedded::node::engine::image::Image;
 use crate::embedded::node::patches::system::imports::Object;
+use crate::lock::Mutex;
 use crate::logging::Logger;
 
 /// The name by which the dynamic linker knows libdqlite 1.x.
@@ -32,13 +33,18 @@ fn beside(own: &Path) -> Option<PathBuf> {
 
 /// Returns the engine that this program or library has inside.
 fn inside() -> Option<PathBuf> {
+    // Each file would be a library of its own.
+    static FILE: Mutex<Option<PathBuf>> = Mutex::new(None);
     let image = Image::linked()?;
     let warn = |error: &_| {
         Logger::default().warn_anyway(&format!(
             "cannot use the engine inside this program, so another libdqlite is looked for: {error}"
         ));
     };
-    image.file().inspect_err(warn).ok()
+    let known = FILE.lock().clone().filter(|file| file.exists());
+    let file = known.or_else(|| image.file().inspect_err(warn).ok());
+    FILE.lock().clone_from(&file);
+    file
 }
 
 /// Returns the engine of the installation that has `own` in its `lib` or `bin`.

@@ -1,5 +1,6 @@
 //! The parts of a node that run. Its owner stops them, or the node itself does, from another thread.
 
+use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
 
 use crate::embedded::node::consensus::history::Stoppable;
@@ -39,6 +40,14 @@ impl Running {
     pub(crate) fn clock(&self) -> Option<crate::embedded::node::patches::Clock> {
         match &*self.state.lock() {
             State::Runs(raw, _) => raw.patches().clock(),
+            _ => None,
+        }
+    }
+
+    /// Returns the file with the node's pages, if it runs in this process and shares them. Never blocks.
+    pub(crate) fn pages(&self) -> Option<OwnedFd> {
+        match &*self.state.is_ours().then(|| self.state.try_lock())?? {
+            State::Runs(raw, _) => raw.patches().pages(),
             _ => None,
         }
     }

@@ -1,7 +1,9 @@
 //! The interface of the C code in `linked/`, which is part of the libdqlite that this project builds.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, CString, c_char, c_uint, c_void};
+use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
+use std::fs::File;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +60,8 @@ pub(crate) struct Functions {
     on_failure: Option<unsafe extern "C" fn(*mut c_void, Tell, *const Failure)>,
     /// Nor this.
     is_asked_to_vote: Option<unsafe extern "C" fn(*mut c_void) -> bool>,
+    /// Nor this.
+    pages: Option<unsafe extern "C" fn(*mut c_void) -> c_int>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -91,6 +95,7 @@ impl Functions {
                     .get(b"quorate_engine_is_asked_to_vote\0")
                     .ok()
                     .map(|found| *found),
+                pages: (library.get(b"quorate_engine_pages\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -169,6 +174,19 @@ impl Node {
         let function = self.functions.is_asked_to_vote;
         // SAFETY: as above.
         function.is_some_and(|function| unsafe { function(self.patches.as_ptr()) })
+    }
+
+    /// Returns a descriptor of the file with the node's pages. It is read-only, unless the system has no `/proc`.
+    pub(super) fn pages(self) -> Option<OwnedFd> {
+        // SAFETY: as above.
+        let own = unsafe { self.functions.pages?(self.patches.as_ptr()) };
+        // SAFETY: the descriptor is open until the patches are detached.
+        let borrowed = (own >= 0).then(|| unsafe { BorrowedFd::borrow_raw(own) })?;
+        let reopened = File::open(format!("/proc/thread-self/fd/{own}"));
+        (reopened
+            .map(OwnedFd::from)
+            .or_else(|_| borrowed.try_clone_to_owned()))
+        .ok()
     }
 
     pub(super) fn silence(self) -> Duration {

@@ -13,6 +13,7 @@ pub(super) mod system;
 use std::env;
 use std::ffi::c_void;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::Arc;
@@ -143,6 +144,13 @@ impl NodePatches {
                 NodePatches::System(node) => node.set_filter(filter),
                 NodePatches::None | NodePatches::Unattached(_) => {}
             }
+        }
+    }
+
+    pub(super) fn pages(&self) -> Option<OwnedFd> {
+        match self {
+            NodePatches::Linked(node, _) => node.pages(),
+            _ => None,
         }
     }
 

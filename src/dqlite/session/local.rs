@@ -1,0 +1,188 @@
+//! Queries that run on the caller's thread, on the replica of the pool's own node (`embedded/node/reader/README.md`).
+//!
+//! The reader gives the message that the node would send, and the session receives it like any other. Whenever it gives none, the
+//! request is sent.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::config::{Config, Consistency};
+use crate::dqlite::floor::Floor;
+use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::statements::Statement;
+use crate::dqlite::wire::frame::Header;
+use crate::dqlite::wire::request::Request;
+use crate::net::call::Call;
+use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
+use crate::sql::Writes;
+
+/// The most bytes of a request that is tried locally.
+const LONGEST_REQUEST: usize = 256 * 1024;
+
+/// What the sessions of a pool share.
+pub(crate) struct LocalReads {
+    replica: Arc<dyn Replica>,
+    database: String,
+    trusts_lease: bool,
+    /// For `max_staleness`.
+    staleness: Option<(Duration, Arc<Floor>)>,
+    count: Arc<AtomicU64>,
+}
+
+impl LocalReads {
+    /// Returns `None` for a pool that has no node of its own.
+    pub(crate) fn new(config: &Config, count: Arc<AtomicU64>) -> Option<Arc<LocalReads>> {
+        Some(Arc::new(LocalReads {
+            replica: config.replica.clone()?,
+            database: config.name.clone(),
+            trusts_lease: config.dqlite.consistency != Consistency::Linearizable,
+            staleness: (config.dqlite.max_staleness).map(|bound| (bound, Arc::default())),
+            count,
+        }))
+    }
+
+    /// Reports whether a session with this leader may ever read locally.
+    pub(crate) fn serves(&self, leader: &str) -> bool {
+        self.staleness.is_some() || self.replica.address() == leader
+    }
+
+    pub(super) fn floor(&self) -> Option<Arc<Floor>> {
+        self.staleness.as_ref().map(|(_, floor)| Arc::clone(floor))
+    }
+}
+
+/// The moment before a query was sent to the leader. Its answer raises the floor above all writes that were acknowledged by then.
+#[derive(Clone, Copy)]
+struct Question {
+    time: u64,
+    mark: u64,
+}
+
+pub(super) struct Local {
+    shared: Arc<LocalReads>,
+    reader: Option<Box<dyn Reader>>,
+    /// A connection that makes one query is not worth a reader, which has to read the schema again.
+    has_queried: bool,
+    openings: Attempts,
+    request: Vec<u8>,
+    asked: Option<Question>,
+    answered: Option<Question>,
+}
+
+impl Local {
+    pub(super) fn new(shared: Arc<LocalReads>) -> Box<Local> {
+        Box::new(Local {
+            shared,
+            reader: None,
+            has_queried: false,
+            openings: Attempts::default(),
+            request: Vec::new(),
+            asked: None,
+            answered: None,
+        })
+    }
+
+    fn opens_next(&self) -> bool {
+        self.reader.is_none() && self.has_queried && self.openings.is_due()
+    }
+
+    #[cold]
+    fn open(&mut self, statements: usize, call: &Call<'_>) {
+        if std::mem::replace(&mut self.has_queried, true) && self.openings.take() {
+            self.reader = (self.shared.replica).open(&self.shared.database, statements, call);
+            self.openings.note(self.reader.is_some());
+            // After a restart, the replica may be behind what the pool has read from it.
+            (self.asked, self.answered) = (None, None);
+        }
+    }
+}
+
+impl DqliteSession {
+    fn may_read_locally(&self, statement: &Statement<'_>) -> bool {
+        self.local.is_some()
+            && statement.id.is_some()
+            && statement.kind.facts.writes == Writes::Nothing
+            && !statement.kind.pragma
+            && self.channel.is_plain()
+            && !self.transaction.is_open()
+            && self.is_idle()
+    }
+
+    /// Reports whether [`read_locally`](Self::read_locally) might wait for another process.
+    pub(super) fn would_open_reader(&self, statement: &Statement<'_>) -> bool {
+        self.local.as_ref().is_some_and(|local| local.opens_next())
+            && self.may_read_locally(statement)
+    }
+
+    /// Reports whether the request is answered without being sent. It then counts as sent ahead.
+    #[inline]
+    pub(super) fn read_locally(
+        &mut self,
+        statement: &Statement<'_>,
+        request: &Request<'_>,
+        call: &Call<'_>,
+    ) -> bool {
+        let (Request::Query { stmt, .. }, true) = (request, self.may_read_locally(statement))
+        else {
+            return false;
+        };
+        let Some(local) = self.local.as_deref_mut() else {
+            return false;
+        };
+        if local.reader.is_none() {
+            local.open(self.statements.size(), call);
+        }
+        let Some(reader) = &mut local.reader else {
+            return false;
+        };
+        let mut sufficient_entry = None;
+        if let Some((bound, floor)) = &local.shared.staleness {
+            let (time, mark) = (reader.time(), floor.mark());
+            let is_recent = |last: &Question| u128::from(time - last.time) < bound.as_nanos();
+            sufficient_entry =
+                (local.answered.filter(is_recent)).and_then(|last| floor.since(last.mark));
+            local.asked = Some(Question { time, mark });
+        }
+        local.request.clear();
+        if request.encode(&mut local.request).is_err() || local.request.len() > LONGEST_REQUEST {
+            local.request = Vec::new();
+            return false;
+        }
+        let query = LocalQuery {
+            sql: statement.without_end(),
+            request: &local.request,
+            trusts_lease: local.shared.trusts_lease,
+            sufficient_entry,
+        };
+        match reader.read(&query, call) {
+            // The node would send the rows in smaller parts.
+            LocalAnswer::Rows(rows)
+                if rows.len() - Header::SIZE <= self.channel.max_message as usize =>
+            {
+                self.channel.stream.supply(rows);
+                local.asked = None;
+                local.shared.count.fetch_add(1, Ordering::Relaxed);
+                self.savepoints.expect(None);
+                self.ahead.note_submitted(*stmt, 0);
+                true
+            }
+            LocalAnswer::Rows(_) | LocalAnswer::AskNode => false,
+            LocalAnswer::Gone => {
+                local.reader = None;
+                false
+            }
+        }
+    }
+
+    /// Notes that the first response to a statement has been received.
+    #[inline]
+    pub(super) fn note_response(&mut self) {
+        if let Some(local) = &mut self.local
+            && let Some(asked) = local.asked.take()
+            && self.channel.is_rows()
+        {
+            local.answered = Some(asked);
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Reads the pages of a node on the thread of the program, in the node's process or in another. `README.md` in this folder is the
+//! design, and `patches/linked/reader.c` does the work.
+#![allow(unsafe_code)]
+
+use std::ffi::{CString, c_char, c_int, c_void};
+use std::num::NonZeroUsize;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::ptr::{self, NonNull};
+use std::sync::{Arc, Weak};
+
+use lru::LruCache;
+
+use crate::embedded::node::engine::library::Library;
+use crate::embedded::node::lifecycle::bounded::start_within;
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
+use crate::process::Own;
+
+// `enum read_result`.
+const ANSWERED: c_int = 0;
+const NOT_THIS: c_int = 2;
+const GONE: c_int = 3;
+
+/// `struct read`.
+#[repr(C)]
+struct RawRead<'a> {
+    statement: &'a mut *mut c_void,
+    sql: *const u8,
+    sql_size: usize,
+    request: *const u8,
+    request_size: usize,
+    sufficient_entry: u64,
+    trusts_lease: bool,
+    has_ended: extern "C" fn(&Call<'_>) -> bool,
+    call: &'a Call<'a>,
+    answer: *const u8,
+    answer_size: usize,
+}
+
+extern "C" fn has_ended(call: &Call<'_>) -> bool {
+    call.check().is_err()
+}
+
+/// The functions of `reader.c`, and SQLite's `finalize`.
+#[derive(Clone, Copy)]
+struct Functions {
+    open: unsafe extern "C" fn(c_int, *const c_char, &mut *mut c_void) -> c_int,
+    close: unsafe extern "C" fn(*mut c_void),
+    read: unsafe extern "C" fn(*mut c_void, &mut RawRead<'_>) -> c_int,
+    time: unsafe extern "C" fn() -> u64,
+    finalize: unsafe extern "C" fn(*mut c_void) -> c_int,
+}
+
+impl Functions {
+    /// Returns `None` if this process has no engine, or one of an earlier release.
+    fn get(call: &Call<'_>) -> Option<Functions> {
+        static FOUND: Mutex<Option<Option<Functions>>> = Mutex::new(None);
+        if let Some(found) = *FOUND.try_lock()? {
+            return found;
+        }
+        // On a thread of its own, because that of the program may have a small stack.
+        let load = || Ok(*FOUND.lock().get_or_insert_with(Functions::look_up));
+        start_within(call, load).ok()?
+    }
+
+    fn look_up() -> Option<Functions> {
+        let library = Library::open_for_reading()?;
+        // SAFETY: the types are those of `reader.c` and `sqlite3.h`, and the library is never unloaded.
+        unsafe {
+            Some(Functions {
+                open: *library.get(b"quorate_engine_reader_open\0").ok()?,
+                close: *library.get(b"quorate_engine_reader_close\0").ok()?,
+                read: *library.get(b"quorate_engine_read\0").ok()?,
+                time: *library.get(b"quorate_engine_time\0").ok()?,
+                finalize: *library.get(b"sqlite3_finalize\0").ok()?,
+            })
+        }
+    }
+}
+
+/// Returns the file with the pages of the node that runs now, if that shares them. Blocks until the call ends at the latest.
+type Fetch = dyn Fn(&Call<'_>) -> Option<OwnedFd> + Send + Sync;
+
+/// The replica of a node, through all its restarts.
+pub(crate) struct SharedPages {
+    address: Arc<str>,
+    fetch: Box<Fetch>,
+    /// All readers share one descriptor.
+    file: Mutex<Weak<Own<OwnedFd>>>,
+}
+
+impl SharedPages {
+    pub(crate) fn replica(
+        address: Arc<str>,
+        fetch: impl Fn(&Call<'_>) -> Option<OwnedFd> + Send + Sync + 'static,
+    ) -> Arc<dyn Replica> {
+        Arc::new(SharedPages {
+            address,
+            fetch: Box::new(fetch),
+            file: Mutex::default(),
+        })
+    }
+}
+
+impl Replica for SharedPages {
+    fn address(&self) -> &str {
+        &self.address
+    }
+
+    fn open(&self, database: &str, statements: usize, call: &Call<'_>) -> Option<Box<dyn Reader>> {
+        let (name, statements) = (CString::new(database).ok()?, NonZeroUsize::new(statements)?);
+        let known = self.file.try_lock()?.upgrade();
+        let file = match known.filter(|file| file.is_ours()) {
+            Some(file) => file,
+            None => Arc::new(Own::new((self.fetch)(call)?)),
+        };
+        let functions = Functions::get(call)?;
+        let mut handle = ptr::null_mut();
+        // SAFETY: the name ends with a NUL, and the reader keeps the file open.
+        let result = unsafe { (functions.open)(file.as_raw_fd(), name.as_ptr(), &mut handle) };
+        if let Some(mut known) = self.file.try_lock() {
+            *known = match result {
+                GONE => Weak::new(),
+                _ => Arc::downgrade(&file),
+            };
+        }
+        Some(Box::new(PageReader {
+            functions,
+            handle: NonNull::new(handle)?,
+            statements: LruCache::sparse(statements),
+            file,
+        }))
+    }
+}
+
+struct Statement {
+    /// Null while it is not prepared.
+    handle: *mut c_void,
+    attempts: Attempts,
+}
+
+struct PageReader {
+    functions: Functions,
+    handle: NonNull<c_void>,
+    statements: LruCache<Box<str>, Statement>,
+    file: Arc<Own<OwnedFd>>,
+}
+
+// SAFETY: the engine binds a reader and its statements to no thread, and `&mut self` keeps two threads from using them at once.
+unsafe impl Send for PageReader {}
+
+impl PageReader {
+    #[cold]
+    fn add(&mut self, sql: &str) -> Option<&mut Statement> {
+        let new = Statement {
+            handle: ptr::null_mut(),
+            attempts: Attempts::default(),
+        };
+        if let Some((_, old)) = self.statements.push(sql.into(), new) {
+            // SAFETY: the statement is null or one of this reader, and is not used again.
+            unsafe { (self.functions.finalize)(old.handle) };
+        }
+        self.statements.get_mut(sql)
+    }
+}
+
+impl Reader for PageReader {
+    fn read(&mut self, query: &LocalQuery<'_>, call: &Call<'_>) -> LocalAnswer<'_> {
+        let (function, reader) = (self.functions.read, self.handle.as_ptr());
+        let statement = match self.statements.get_mut(query.sql) {
+            Some(known) => Some(known),
+            None => self.add(query.sql),
+        };
+        let Some(statement) = statement else {
+            return LocalAnswer::AskNode;
+        };
+        if !statement.attempts.take() {
+            return LocalAnswer::AskNode;
+        }
+        let mut read = RawRead {
+            statement: &mut statement.handle,
+            sql: query.sql.as_ptr(),
+            sql_size: query.sql.len(),
+            request: query.request.as_ptr(),
+            request_size: query.request.len(),
+            sufficient_entry: query.sufficient_entry.unwrap_or(u64::MAX),
+            trusts_lease: query.trusts_lease,
+            has_ended,
+            call,
+            answer: ptr::null(),
+            answer_size: 0,
+        };
+        // SAFETY: the reader is open, the statement is null or one of it, and the other pointers outlive the call.
+        let result = unsafe { function(reader, &mut read) };
+        let (answer, size) = (read.answer, read.answer_size);
+        if matches!(result, ANSWERED | NOT_THIS) {
+            statement.attempts.note(result == ANSWERED);
+        }
+        match result {
+            // SAFETY: the answer stays until the next call, which the borrow of `self` rules out.
+            ANSWERED => LocalAnswer::Rows(unsafe { std::slice::from_raw_parts(answer, size) }),
+            GONE => LocalAnswer::Gone,
+            _ => LocalAnswer::AskNode,
+        }
+    }
+
+    fn time(&self) -> u64 {
+        // SAFETY: it takes no arguments, and any thread may call it.
+        unsafe { (self.functions.time)() }
+    }
+}
+
+impl Drop for PageReader {
+    fn drop(&mut self) {
+        // In a forked child, another thread of the parent may have been using it.
+        if !self.file.is_ours() {
+            return;
+        }
+        // SAFETY: the statements are null or those of this reader, and nothing uses either again.
+        unsafe {
+            for (_, statement) in &self.statements {
+                (self.functions.finalize)(statement.handle);
+            }
+            (self.functions.close)(self.handle.as_ptr());
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! What a session needs of the replica on its own machine, which it reads without a socket (`embedded/node/reader`).
+
+use crate::net::call::Call;
+
+/// The databases of the node that belongs to a pool.
+pub(crate) trait Replica: Send + Sync {
+    /// Returns the address under which its cluster knows the node.
+    fn address(&self) -> &str;
+
+    /// Returns a reader that keeps up to `statements` prepared, or `None` if the database cannot be read now. Blocks until the call
+    /// ends at the latest.
+    fn open(&self, database: &str, statements: usize, call: &Call<'_>) -> Option<Box<dyn Reader>>;
+}
+
+/// A connection to one database of a [`Replica`].
+pub(crate) trait Reader: Send {
+    /// Runs a query on this thread, for some milliseconds at most.
+    fn read(&mut self, query: &LocalQuery<'_>, call: &Call<'_>) -> LocalAnswer<'_>;
+
+    /// Returns nanoseconds, of a clock that also runs while the machine is suspended.
+    fn time(&self) -> u64;
+}
+
+pub(crate) struct LocalQuery<'a> {
+    pub(crate) sql: &'a str,
+    /// The QUERY that the node would get.
+    pub(crate) request: &'a [u8],
+    /// Whether the lease of a leader proves that it is current.
+    pub(crate) trusts_lease: bool,
+    /// A replica that has applied this entry of the log need not be current.
+    pub(crate) sufficient_entry: Option<u64>,
+}
+
+pub(crate) enum LocalAnswer<'a> {
+    /// The message that the node would send, with all rows.
+    Rows(&'a [u8]),
+    /// The node has to run the query.
+    AskNode,
+    /// The same, and the reader is of no more use.
+    Gone,
+}
+
+/// Spaces out attempts that fail, so that each failure in a row doubles the number of those that are left out.
+#[derive(Debug, Default)]
+pub(crate) struct Attempts {
+    left_out: u32,
+    next_pause: u32,
+}
+
+impl Attempts {
+    const LONGEST_PAUSE: u32 = 1023;
+
+    pub(crate) fn is_due(&self) -> bool {
+        self.left_out == 0
+    }
+
+    /// Reports whether to make this attempt, and counts it otherwise.
+    pub(crate) fn take(&mut self) -> bool {
+        let is_due = self.is_due();
+        self.left_out = self.left_out.saturating_sub(1);
+        is_due
+    }
+
+    pub(crate) fn note(&mut self, has_succeeded: bool) {
+        *self = match has_succeeded {
+            true => Attempts::default(),
+            false => Attempts {
+                left_out: self.next_pause,
+                next_pause: (2 * self.next_pause + 1).min(Self::LONGEST_PAUSE),
+            },
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_that_fail_become_rare_until_one_succeeds() {
+        let mut attempts = Attempts::default();
+        let mut fail = |_: &u32| attempts.take().then(|| attempts.note(false)).is_some();
+        let made: Vec<_> = (0..4000).filter(&mut fail).collect();
+        assert_eq!(made[..6], [0, 1, 3, 7, 15, 31]);
+        assert_eq!(made[made.len() - 2..], [2047, 3071]);
+        attempts.note(true);
+        assert!(attempts.take() && attempts.take());
+    }
+}
