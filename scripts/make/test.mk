@@ -26,7 +26,7 @@ test-online:
 	@$(RUN_STAGES) online
 
 # The long runs. Each is a target of its own, and a failure does not stop the others.
-NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness \
+NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
 	equivalence test-old-engine test-portable test-damage \
 	test-logins libraries suites check-released test-released
 test-nightly:
@@ -54,7 +54,8 @@ test-client: build
 test-long: export QUORATE_TEST_LONG = 1
 test-long: engine
 	@scripts/install-deps.sh rust
-	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program -- every_outcome every_write a_million_rows
+	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program --test nodes -- every_outcome every_write a_million_rows \
+		generated_queries generated_loads
 
 # With the system's libdqlite, which on Debian 12 is 1.11.1.
 test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0

@@ -8,7 +8,7 @@ SEED ?= 1
 # All unless set.
 DATABASE ?=
 
-.PHONY: faults faults-quick faults-clients faults-operator faults-liveness bench-cluster faults-judge faults-lint
+.PHONY: faults faults-quick faults-clients faults-operator faults-liveness faults-replicas bench-cluster faults-judge faults-lint
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
@@ -20,6 +20,14 @@ faults-operator: faults-judge
 	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
 
 LIVENESS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:tests/faults python3 tests/faults/liveness
+
+REPLICAS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:tests/faults:tests/faults/operations \
+	python3 tests/faults/replicas/run.py
+
+faults-replicas: faults-judge
+	$(DEBUG_BUILD)
+	$(REPLICAS) --seconds $(SECONDS) --seed $(SEED) --machines 1
+	$(REPLICAS) --seconds $(SECONDS) --seed $(SEED)
 
 faults-liveness:
 	@scripts/install-deps.sh faults
@@ -66,3 +74,5 @@ faults-lint:
 		go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
 	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/operations
 	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/liveness
+	MYPYPATH=bindings/python/src:tests/faults:tests/faults/operations $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini \
+		tests/faults/replicas

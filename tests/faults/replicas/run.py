@@ -1,0 +1,190 @@
+"""The campaign for local reads: processes on each machine read its directory, while nodes and readers are killed, stopped and cut off.
+
+Porcupine judges the reads with the defaults. Those with `max_staleness` are compared with the writes before them.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import history
+from ledger import Call
+from network import Network
+
+import quorate
+
+CLIENT = Path(__file__).with_name("client.py")
+# In nanoseconds.
+STALENESS = 300_000_000
+OPTIONS = "timeout=2s&network_latency=30ms&snapshot_params=64,128"
+SCHEMA = """CREATE TABLE debit (key, value, pad); CREATE TABLE credit (key, value, pad); CREATE TABLE churn (bytes);
+    CREATE INDEX debits ON debit (key); CREATE INDEX credits ON credit (key);
+    CREATE TRIGGER balance AFTER INSERT ON debit BEGIN INSERT INTO credit VALUES (new.key, new.value, new.pad); END;
+    CREATE TABLE ballast AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100) SELECT i FROM n"""
+# A checkpoint, two changes of the schema, and one that moves all pages.
+CHANGES = [
+    "REPLACE INTO churn (rowid, bytes) VALUES (1, randomblob(4200000))",
+    "CREATE INDEX IF NOT EXISTS extra ON credit (value)",
+    "DROP INDEX IF EXISTS extra",
+    "VACUUM",
+]
+
+
+def stale_faults(calls: Sequence[Call]) -> Iterator[str]:
+    """Compare each read with `max_staleness` with the writes of its key, and with the reads of its client before it."""
+    writes: dict[int, list[Call]] = defaultdict(list)
+    for call in calls:
+        if call.kind == "write":
+            writes[call.key].append(call)
+    seen: dict[tuple[str, int], set[str]] = defaultdict(set)
+    for read in sorted((call for call in calls if call.kind.startswith("stale")), key=lambda call: call.begin):
+        found = set(read.values)
+        missed = [write for write in writes[read.key] if write.outcome == "ok" and write.values[0] not in found]
+        if any(write.end < read.begin - STALENESS for write in missed):
+            yield "older than the bound"
+        if any(write.client == read.client and write.end < read.begin for write in missed):
+            yield "without its own write"
+        if not seen[read.client, read.key] <= found:
+            yield "back in time"
+        if found - {write.values[0] for write in writes[read.key] if write.outcome != "refused" and write.begin < read.end}:
+            yield "with a write that was never made"
+        seen[read.client, read.key] = found
+
+
+class Campaign:
+    def __init__(self, network: Network, folder: Path, machines: int, seed: int) -> None:
+        self.network, self.folder, self.machines, self.chance = network, folder, machines, random.Random(seed)
+        self.clients: dict[tuple[int, str], subprocess.Popen[bytes]] = {}
+        self.started = 0
+        self.url = f"dqlite://{','.join(map(self.address, range(machines)))}/main?timeout=3s"
+
+    def address(self, machine: int) -> str:
+        return f"{self.network.host(machine)}:9001"
+
+    def start(self, machine: int, kind: str) -> None:
+        self.started += 1
+        url = f"dqlite://{self.folder}/{machine}/main?{OPTIONS}&address={self.address(machine)}"
+        url += f"&join={self.address(0)}" * (machine > 0) + f"&max_staleness={STALENESS}ns" * (kind == "stale")
+        command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind}{self.started}", kind, url]
+        with (self.folder / "errors").open("ab") as errors:
+            client = subprocess.Popen([*command, self.folder / "journal"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
+        self.clients[machine, kind] = client
+        if client.stdout is None or not client.stdout.readline():
+            raise SystemExit(f"a client has not opened {url}: see {self.folder}/errors")
+
+    def signal_node(self, machine: int, number: int) -> None:
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                words = (process / "cmdline").read_text().split("\0")
+                if words[:2] == ["quorate", "host"] and words[-2] == f"{self.folder}/{machine}":
+                    os.kill(int(process.name), number)
+
+    def fault(self, name: str, cluster: quorate.Cluster, pool: quorate.Pool) -> None:
+        leader = [self.address(machine) for machine in range(self.machines)].index(cluster.leader())
+        other, pause = (leader + 1) % self.machines, self.chance.uniform(1.5, 2.5)
+        reader = self.clients[leader, "read"]
+        if name in ("cut off the leader", "cut off a follower"):
+            self.network.isolate(leader if name == "cut off the leader" else other, True)
+            time.sleep(pause)
+            self.network.isolate(leader if name == "cut off the leader" else other, False)
+        elif name in ("stop the leader", "stop a follower"):
+            self.signal_node(leader if name == "stop the leader" else other, signal.SIGSTOP)
+            time.sleep(pause)
+            self.signal_node(leader if name == "stop the leader" else other, signal.SIGCONT)
+        elif name == "kill a node":
+            self.signal_node(self.chance.choice([leader, other]), signal.SIGKILL)
+            time.sleep(pause)
+        elif name == "transfer":
+            cluster.transfer(next(node.id for node in cluster.nodes() if node.address == self.address(other)))
+        elif name == "kill a reader":
+            reader.kill()
+            reader.communicate()
+            self.start(leader, "read")
+        elif name == "stop a reader":
+            reader.send_signal(signal.SIGSTOP)
+            try:
+                for change in CHANGES:
+                    pool.exec(change)
+            finally:
+                reader.send_signal(signal.SIGCONT)
+        else:
+            pool.exec(self.chance.choice(CHANGES))
+
+    def run(self, seconds: float) -> Counter[str]:
+        for machine in range(self.machines):
+            self.start(machine, "write")
+        names = ["kill a node", "kill a reader", "stop a reader", "change", "stop the leader"]
+        names += ["cut off the leader", "cut off a follower", "stop a follower", "transfer"] * (self.machines > 1)
+        faults: Counter[str] = Counter()
+        with quorate.Pool(self.url) as pool, quorate.Cluster(self.url) as cluster:
+            pool.exec(SCHEMA, timeout=30)
+            for machine in range(self.machines):
+                for kind in ["read", "stale"]:
+                    self.start(machine, kind)
+            end = time.monotonic() + seconds
+            while time.monotonic() < end:
+                for name in self.chance.sample(names, len(names)):
+                    time.sleep(0.7)
+                    try:
+                        self.fault(name, cluster, pool)
+                        faults[name] += 1
+                    except quorate.Error as error:
+                        print(f"not done: {name}: {error}")
+        return faults
+
+    def end(self) -> None:
+        for client in self.clients.values():
+            client.kill()
+            client.communicate()
+        for machine in range(self.machines):
+            self.signal_node(machine, signal.SIGKILL)
+
+
+def judge(folder: Path) -> Counter[str]:
+    journal = [Call(*json.loads(line)) for line in (folder / "journal").read_text().splitlines()]
+    # A write has a line before its call, and one after it.
+    calls = [call for call in journal if call.kind != "write"]
+    calls += {call.values[0]: call for call in journal if call.kind == "write"}.values()
+    kinds = Counter(call.kind for call in calls if call.outcome == "ok")
+    print("calls:", dict(sorted(kinds.items())))
+    failures = Counter(stale_faults(calls))
+    failures.update("a part of a commit" for call in calls if call.outcome == "torn")
+    failures.update(f"no call of the kind {kind}" for kind in ("write", "read-local", "stale-local") if not kinds[kind])
+    current = [call for call in calls if not call.kind.startswith("stale")]
+    failures.update(f"Porcupine: {failure.kind}" for _, failure in history.judge(current, [], folder))
+    return failures
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seconds", type=float, default=60, help="after so many, no further round of all faults begins")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--machines", type=int, choices=[1, 3], default=3)
+    asked = parser.parse_args()
+    folder = Path(tempfile.mkdtemp(prefix="quorate-replicas-")).resolve()
+    campaign = Campaign(Network(asked.machines), folder, asked.machines, asked.seed)
+    try:
+        print("faults:", dict(campaign.run(asked.seconds)))
+    finally:
+        campaign.end()
+    if failures := judge(folder):
+        raise SystemExit(f"FAILED: {dict(failures)}; the journal is in {folder}")
+    shutil.rmtree(folder)
+    print("no read was stale")
+
+
+if __name__ == "__main__":
+    main()
