@@ -78,6 +78,8 @@ pub(crate) struct Channel {
     broken: bool,
     /// Only for the node of a directory.
     watch: Option<Box<dyn NodeWatch>>,
+    /// One look at its files holds for all answers that had been received by then.
+    checked_reads: u64,
     /// The beginning of the last statement, if there is a `watch`, and the number of statements that were sent with it.
     statement: (String, usize),
 }
@@ -105,6 +107,7 @@ impl Channel {
             floor: None,
             broken: false,
             watch,
+            checked_reads: 0,
             statement: Default::default(),
         }
     }
@@ -291,8 +294,10 @@ impl Channel {
         }
         if matches!(header.kind, RESPONSE_RESULT | RESPONSE_FAILURE)
             && let Some(watch) = &self.watch
+            && self.checked_reads != self.stream.reads()
         {
             watch.check_files()?;
+            self.checked_reads = self.stream.reads();
         }
         self.stream.consume(Header::SIZE + body_len);
         self.header = header;

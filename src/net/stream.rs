@@ -92,6 +92,8 @@ pub(crate) struct Stream {
     part_reads: u32,
     /// Whether nothing was received since the connection was last found to be idle.
     is_silent: bool,
+    /// The number of reads that have received something.
+    reads: u64,
     /// The error of a read in [`submit`](Stream::submit), which the next read returns.
     early_error: Option<Error>,
     /// When a read calls the interrupt function of its call, although no wait was interrupted.
@@ -125,6 +127,7 @@ impl Stream {
             answers: ResponsePattern::One,
             part_reads: 0,
             is_silent: false,
+            reads: 0,
             early_error: None,
             next_ask: next_ask(),
         }
@@ -410,12 +413,18 @@ impl Stream {
             Ok(0) => Err(disconnected(&io::ErrorKind::UnexpectedEof.into())),
             Ok(received) => {
                 self.is_silent = false;
+                self.reads += 1;
                 self.end += received;
                 Ok(true)
             }
             Err(error) if is_pause(&error) => Ok(false),
             Err(error) => Err(disconnected(&error)),
         }
+    }
+
+    /// Returns a number that changes whenever something is received.
+    pub(crate) fn reads(&self) -> u64 {
+        self.reads
     }
 
     /// Reports whether nothing was received since the last call of [`taken`](Stream::taken).
