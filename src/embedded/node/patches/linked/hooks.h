@@ -33,6 +33,11 @@ void quorate_restore_begin(struct registry *registry);
 void quorate_restore_keep(struct registry *registry, const char *name);
 int quorate_restore_end(struct registry *registry);
 
+/* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
+struct sqlite3_vfs;
+struct vfsTransaction;
+bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
+
 /* tables.c. A table may be NULL, and pages then come from the heap. `name` must outlive it. */
 struct page_table *quorate_table_open(const void *configuration, const char *name);
 void quorate_table_close(struct page_table *table);
