@@ -10,6 +10,8 @@ from servers import ROOT
 HERE = Path(__file__).resolve().parent
 TARGET = ROOT / "target"
 PREFIX = TARGET / "prefix"
+# The libraries of the crate have no hash in their names, so another workspace would replace those that `make install` packs.
+RUST_TARGET = TARGET / "peers/rust"
 # Where programs find the library, and Python its package.
 ENVIRONMENT = {
     "PKG_CONFIG_PATH": str(PREFIX / "lib/pkgconfig"),
@@ -33,8 +35,12 @@ def build_library():
     One command builds all three, so that the driver and its dependencies are compiled only once.
     """
     packages = ["--package", "quorate", "--package", "quorate-peers"]
-    run("cargo", "build", "--release", "--quiet", "--target-dir", TARGET, *packages, cwd=HERE / "rust")
-    run("sh", "scripts/install.sh", cwd=ROOT, env={**os.environ, "PREFIX": str(PREFIX), "DESTDIR": ""})
+    run("cargo", "build", "--release", "--quiet", "--target-dir", RUST_TARGET, *packages, cwd=HERE / "rust")
+    engine = RUST_TARGET / "release/engine"
+    if not engine.is_symlink():
+        engine.symlink_to(TARGET / "engine")
+    places = {"TARGET_DIR": str(RUST_TARGET), "PREFIX": str(PREFIX), "DESTDIR": ""}
+    run("sh", "scripts/install.sh", cwd=ROOT, env={**os.environ, **places})
 
 
 def build_go(wait_for_library):
@@ -59,7 +65,7 @@ def build_python(_):
 
 def build_rust(wait_for_library):
     wait_for_library()
-    return [TARGET / "release/quorate-peers"]
+    return [RUST_TARGET / "release/quorate-peers"]
 
 
 def build_topology():

@@ -18,14 +18,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Any, NamedTuple
 
-from build import ENVIRONMENT, HERE, TARGET, run
+from build import ENVIRONMENT, HERE, RUST_TARGET, TARGET, run
 from servers import running_servers
 
 CONNECTIONS = 8
 TURNS = 3
 PROGRAMS = {
     "go": [TARGET / "peers/go", "--loads"],
-    "rust": [TARGET / "release/quorate-peers", "--loads"],
+    "rust": [RUST_TARGET / "release/quorate-peers", "--loads"],
     "python": [TARGET / "peers/python/bin/python", HERE / "python/loads.py"],
 }
 ITEMS = """CREATE TABLE item (id bigint PRIMARY KEY, price double precision NOT NULL, name text NOT NULL);

@@ -2,7 +2,7 @@
 .PHONY: bench-peers
 
 # QUICK=1 takes a rough look.
-bench-peers:
+bench-peers: engine
 	@scripts/install-deps.sh peers
 	python3 benches/peers/run.py
 

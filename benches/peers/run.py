@@ -33,14 +33,12 @@ from servers import running
 from table import compare, show
 
 ALONE, CALLERS = "alone", "callers"
-# Whole-program optimisation takes most of a build, and makes reading rows a fifth cheaper. The C code is SQLite's,
-# which no driver of a server runs.
+# Whole-program optimisation takes most of a build, and makes reading rows a fifth cheaper.
 QUICKLY_BUILT = {
     "CARGO_PROFILE_RELEASE_LTO": "off",
     "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
     "CARGO_PROFILE_RELEASE_DEBUG": "0",
     "CARGO_PROFILE_RELEASE_OPT_LEVEL": "2",
-    "CFLAGS": "-O0",
 }
 
 

@@ -52,7 +52,22 @@ class PostgresWithTls(Postgres):
     offers_tls = True
 
 
-KINDS = {"dqlite": DqliteNodes, "postgres": Postgres, "postgres with TLS": PostgresWithTls, "picodata": PicodataServers}
+class SystemNodes(DqliteNodes):
+    """Nodes on the system's libdqlite, which on Debian 12 is 1.11.1."""
+
+    first_port = 9201
+
+    def prefix(self, index):
+        return ["env", "QUORATE_LIBDQLITE=libdqlite.so.0"]
+
+
+KINDS = {
+    "dqlite": DqliteNodes,
+    "system's dqlite": SystemNodes,
+    "postgres": Postgres,
+    "postgres with TLS": PostgresWithTls,
+    "picodata": PicodataServers,
+}
 
 
 @contextlib.contextmanager
@@ -61,7 +76,7 @@ def running_servers(kind, count):
     directory = Path(tempfile.mkdtemp(prefix="quorate-peers-"))
     # PostgreSQL runs as another user if this one is root.
     directory.chmod(0o755)
-    os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/release/quorate"))
+    os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/prefix/bin/quorate"))
     servers = KINDS[kind](directory, loopback(), count)
     try:
         servers.start()

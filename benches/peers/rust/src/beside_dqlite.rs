@@ -12,7 +12,12 @@ use crate::ours::{Ours, Statements};
 use crate::tables::{self, for_sqlite};
 use crate::work::{BATCH, BLOB, Driver, Sizes, Work, bulk_rows, id};
 
-pub(crate) fn run(url: &str, sizes: Sizes, mut measure: impl FnMut(Work, &[Contender<'_>])) {
+pub(crate) fn run(
+    url: &str,
+    has_port: bool,
+    sizes: Sizes,
+    mut measure: impl FnMut(Work, &[Contender<'_>]),
+) {
     let ours = Pool::open(url).unwrap();
     for statement in tables::statements(false, sizes) {
         ours.exec(statement, ()).unwrap();
@@ -29,7 +34,10 @@ pub(crate) fn run(url: &str, sizes: Sizes, mut measure: impl FnMut(Work, &[Conte
             name: "raw socket loop".into(),
             is_ours: false,
             open: Box::new(|| Box::new(Raw::new(url, sizes))),
-            works: &[Work::Held, Work::Insert, Work::Batch, Work::Scan],
+            works: match has_port {
+                true => &[Work::Held, Work::Insert, Work::Batch, Work::Scan],
+                false => &[],
+            },
             is_shared: false,
         },
         Contender {

@@ -1,7 +1,7 @@
 //! Compares the driver with others for the same servers: on PostgreSQL with libpq, and with `postgres` with
 //! `r2d2_postgres`; on dqlite with a loop over a socket, and with SQLite on a local file as a lower bound.
 //!
-//! `quorate-peers --postgres URL --dqlite URL [--quick] [--only WORD]` prints one JSON object per line, for each
+//! `quorate-peers --postgres URL --dqlite URL --embedded URL [--quick] [--only WORD]` prints one JSON object per line, for each
 //! round and driver. `--idle DRIVER` and `--growth all` measure what has no rounds: see `idle` and `growth`.
 //! `--loads` is for `benches/peers/callers.py`.
 //! `benches/peers/run.py` starts the program.
@@ -52,6 +52,7 @@ use work::{Sizes, Work};
 struct Arguments {
     postgres: Option<String>,
     dqlite: Option<String>,
+    embedded: Option<String>,
     quick: bool,
     loads: bool,
     only: String,
@@ -69,6 +70,7 @@ impl Arguments {
             match &*word {
                 "--postgres" => found.postgres = words.next(),
                 "--dqlite" => found.dqlite = words.next(),
+                "--embedded" => found.embedded = words.next(),
                 "--quick" => found.quick = true,
                 "--loads" => found.loads = true,
                 "--only" => found.only = words.next().unwrap_or_default(),
@@ -96,6 +98,7 @@ fn main() {
     let servers = [
         ("postgres", &arguments.postgres),
         ("dqlite", &arguments.dqlite),
+        ("embedded", &arguments.embedded),
     ];
     for (database, url) in servers {
         let Some(url) = url else { continue };
@@ -119,7 +122,7 @@ fn main() {
             };
             match database {
                 "postgres" => beside_postgres::run(url, sizes, measure),
-                _ => beside_dqlite::run(url, sizes, measure),
+                _ => beside_dqlite::run(url, database == "dqlite", sizes, measure),
             }
         }
     }
