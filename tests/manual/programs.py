@@ -23,6 +23,8 @@ from pages import ROOT
 DEBUG = ROOT / "target/debug"
 MARK = "// The next examples go here.\n"
 URL = '"dqlite://./fruit/shop"'
+# A program with this connection string runs only on PostgreSQL.
+POSTGRES_URL = '"postgres://app@localhost/shop"'
 GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
 
 
@@ -42,7 +44,16 @@ PAGES = [
     Page("docs/go.md", "go", "connected\n" + GUIDE, also_postgres=True),
     Page("docs/python.md", "python", GUIDE, also_postgres=True),
     Page("docs/c.md", "c", GUIDE, also_postgres=True),
+    Page("docs/tutorial.md", "python", "sales: 1\n"),
     Page("docs/failover.md", "python", "written\n"),
+    Page("docs/exactly-once.md", "python", "written\n"),
+    Page("docs/group-commit.md", "python", r"100 rows\n\d+ of them shared a commit\n"),
+    Page("docs/multiplexing.md", "python", r"sum: 39800\n\d+ statements shared a connection\n"),
+    Page("docs/many-rows.md", "python", "3 rows\n"),
+    Page("docs/logins.md", "python", "connected\n"),
+    Page("docs/copy.md", "python", "apple,3\npear,5\n"),
+    Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
+    Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
     Page("docs/python-porting.md", "python", "apple\n", blocks=1),
 ]
 
@@ -68,7 +79,7 @@ def assemble(page: Page) -> str:
         program = first.replace(MARK, re.sub(r"(?m)^import .*\n", "", body))
         program = program.replace("int main(", "".join(functions) + "int main(")
         program = program.replace("package main\n", 'package main\nimport "os"\n' + "".join(imports))
-    return program.replace(URL, FROM_ENVIRONMENT[page.language])
+    return program.replace(URL, FROM_ENVIRONMENT[page.language]).replace(POSTGRES_URL, FROM_ENVIRONMENT[page.language])
 
 
 def build(page: Page, folder: Path, go: list[str]) -> list[str]:
@@ -103,6 +114,8 @@ def run(page: Page, command: list[str], folder: Path, url: str) -> bool:
     environment = {
         **os.environ,
         "URL": url,
+        # The tutorial reads it, and must not find a database of the developer there.
+        "DATABASE_URL": url,
         "PYTHONPATH": str(ROOT / "bindings/python/src"),
         "QUORATE_LIBRARY": str(DEBUG / "libquorate.so"),
         "QUORATE_PROGRAM": str(DEBUG / "quorate"),
@@ -131,8 +144,10 @@ def main() -> int:
             with tempfile.TemporaryDirectory() as name:
                 folder = Path(name)
                 command = build(page, folder, asked.go)
-                results.append(run(page, command, folder, URL.strip('"')))
-                if page.also_postgres:
+                only_postgres = POSTGRES_URL in (ROOT / page.path).read_text("utf-8")
+                if not only_postgres:
+                    results.append(run(page, command, folder, URL.strip('"')))
+                if only_postgres or page.also_postgres:
                     subprocess.check_output([DEBUG / "quorate", "sql", server, "DROP TABLE IF EXISTS fruit"])
                     options = "" if page.language == "python" else "?placeholders=question"
                     results.append(run(page, command, folder, server + options))
