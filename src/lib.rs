@@ -61,7 +61,7 @@
 //!
 //! # Features
 //!
-//! - `cli`, on by default: the program `quorate`. A program that depends on this crate turns it off
+//! - `cli`, on by default: the CLI `quorate`. A program that depends on this crate turns it off
 //!   (`default-features = false`).
 //! - `sqlite-store`, on by default: keeps the list of dqlite's nodes in an SQLite file. It compiles SQLite, of which
 //!   a program can contain only one version: a program with another version of rusqlite than this crate's (0.40) must

@@ -27,7 +27,7 @@ It reports nodes that do not respond, a cluster without a majority or a leader,
 nodes that lag behind, differing versions and clocks, certificates that have
 expired or soon will, a wrong password, a password file that is ignored, missing
 privileges, and Picodata instances that are not online. Of dqlite, it reports
-copies that differ, two clusters, ports without TLS, nodes that have not joined
+replicas that differ, two clusters, ports without TLS, nodes that have not joined
 and, for nodes on this machine, damaged files and full disks. What it cannot see
 from here, it lists as skipped.
 
@@ -56,7 +56,7 @@ pub(crate) struct Options {
     /// Also try a write to dqlite, which finds a full disk on another machine. It goes to the database quorate-check
     #[arg(long)]
     write: bool,
-    /// Do not compare the copies of dqlite's databases, for which each node reads all its data
+    /// Do not compare the replicas of dqlite's databases, for which each node reads all its data
     #[arg(long)]
     no_compare: bool,
 }

@@ -48,15 +48,15 @@ Picodata or PostgreSQL is better kept in PGPASSWORD or ~/.pgpass.";
 // The lines of lists are short enough for the margin of the manual page.
 const NOTES: &str = "\
 Formats:
-  table     aligned columns; long texts are cut, and control characters
+  table     aligned columns; long strings are cut, and control characters
             are shown as \\n or \\x1b
   expanded  one line per value
   csv       RFC 4180, but lines end in LF; NULL is an empty field, and
-            an empty text is \"\"
+            an empty string is \"\"
   json      one object per line; blobs are hexadecimal strings
   list      one row per line, with | between the values
 
-Except in json, a blob is written as x'0aff', and so is a text that is not
+Except in json, a blob is written as x'0aff', and so is a string that is not
 UTF-8. NULL is written as NULL in table, expanded and list. On a terminal,
 control characters are escaped in every format.
 
