@@ -27,9 +27,9 @@ It reports nodes that do not respond, a cluster without a majority or a leader,
 nodes that lag behind, differing versions and clocks, certificates that have
 expired or soon will, a wrong password, a password file that is ignored, missing
 privileges, and Picodata instances that are not online. Of dqlite, it reports
-replicas that differ, two clusters, ports without TLS, nodes that have not joined
-and, for nodes on this machine, damaged files and full disks. What it cannot see
-from here, it lists as skipped.
+replicas that differ, two clusters, ports without TLS, nodes that have not
+joined and, for nodes on this machine, damaged files and full disks. What it
+cannot see from here, it lists as skipped.
 
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
 arguments are wrong. Warnings do not count as problems.";

@@ -48,8 +48,8 @@ Picodata or PostgreSQL is better kept in PGPASSWORD or ~/.pgpass.";
 // The lines of lists are short enough for the margin of the manual page.
 const NOTES: &str = "\
 Formats:
-  table     aligned columns; long strings are cut, and control characters
-            are shown as \\n or \\x1b
+  table     aligned columns; long strings are cut, and control
+            characters are shown as \\n or \\x1b
   expanded  one line per value
   csv       RFC 4180, but lines end in LF; NULL is an empty field, and
             an empty string is \"\"
