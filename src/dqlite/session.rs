@@ -59,7 +59,7 @@ use crate::dqlite::session::savepoint_state::Savepoints;
 use crate::dqlite::session::setup::Setup;
 use crate::dqlite::session::statements::{Prepared, one_statement};
 use crate::dqlite::session::transaction::Transaction;
-use crate::dqlite::wire::extensions::WANTS_STATE;
+use crate::dqlite::wire::extensions::{WANTS_FLOOR, WANTS_STATE};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Result};
@@ -129,7 +129,7 @@ impl DqliteSession {
         let mut lower_half = u64::from(std::process::id());
         if let Some(local) = local {
             channel.follow_state(local.floor());
-            lower_half = WANTS_STATE;
+            lower_half = local.floor().map_or(WANTS_STATE, |_| WANTS_FLOOR);
         }
         let client = Request::Client {
             id: ReadProof::upper_half_of_id(confirmations) | lower_half,

@@ -157,7 +157,9 @@ fn expression(chance: &mut Rng, depth: u32) -> String {
 fn query(chance: &mut Rng) -> String {
     let [x, y] = [(); 2].map(|()| expression(chance, 2));
     let table = pick(chance, &["item", "pair", "joined"]);
-    match chance.u32(..12) {
+    let end = pick(chance, &["", ";", " -- note", " /* note */ ;\n"]);
+    match chance.u32(..13) {
+        8 => format!("SELECT ?1, (SELECT count(*) FROM {table}){end}"),
         0 => "SELECT rowid, highlight(words, 0, '<', '>'), ?1 FROM words WHERE words MATCH 'one OR two' ORDER BY rank, 1".into(),
         1 => "SELECT docid, snippet(old_words), ?1 FROM old_words WHERE old_words MATCH 'one OR two' ORDER BY 1".into(),
         2 => "SELECT * FROM box WHERE high > ?1 ORDER BY id".into(),

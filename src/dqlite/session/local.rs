@@ -150,7 +150,8 @@ impl DqliteSession {
             return false;
         }
         let query = LocalQuery {
-            sql: statement.without_end(),
+            // A comment at the end can be a part of the name of a column.
+            sql: &statement.sql,
             request: &local.request,
             trusts_lease: local.shared.trusts_lease,
             sufficient_entry,

@@ -25,6 +25,7 @@ from_header! {
     ENDS_STATEMENTS: u64,
     WANTS_PROOF: u64,
     WANTS_STATE: u64,
+    WANTS_FLOOR: u64,
     HAS_STATE: u16,
     STATE_IS_PLAIN: u64,
     REQUEST_COPY: u8,

@@ -15,6 +15,8 @@
  * the next answer has the bit HAS_STATE in `extra`, and the state as the first word of its body. */
 #define WANTS_STATE 0x53544154
 #define HAS_STATE 1
+/* "FLOR" in its place also asks the leader to tell the followers at once of the commits that the client has seen. */
+#define WANTS_FLOOR 0x464c4f52
 /* This bit says that a query has the same result as on a new connection. The others are an entry of the log: the answer has seen no
  * later one. */
 #define STATE_IS_PLAIN 1

@@ -15,7 +15,9 @@
 #include "src/protocol.h"
 #include "src/raft/configuration.h"
 #include "src/raft/log.h"
+#include "src/raft/progress.h"
 #include "src/raft/recv.h"
+#include "src/raft/replication.h"
 #include "src/raft/tick.h"
 
 #define MILLISECOND UINT64_C(1000000)
@@ -31,6 +33,8 @@ EXPORTED bool quorate_engine_is_asked_to_vote(struct patches *patches);
 struct voter {
 	raft_id id;
 	uint64_t asked, confirmed;
+	/* The commit that it was last told of outside of its turn. Stand-bys have only this. */
+	raft_index announced;
 };
 
 struct held_request {
@@ -194,6 +198,24 @@ bool quorate_lease_is_fresh(const struct client *client)
 	return lease->until == UINT64_MAX || (client->gateway->client_id >> 32 != WANTS_PROOF && quorate_boot_time() < lease->renewal);
 }
 
+void quorate_announce_commit(struct patches *patches)
+{
+	struct lease *lease = &patches->lease;
+	struct raft *raft = &patches->node->raft;
+	for (unsigned i = 0; lease->awaited > 0 && leads(lease, raft) && raft->leader_state.progress != NULL && i < raft->configuration.n; i++) {
+		struct raft_progress *progress = &raft->leader_state.progress[i];
+		bool has_all = raft->configuration.servers[i].id != raft->id && progress->state == PROGRESS__PIPELINE &&
+			       progress->match_index == logLastIndex(raft->log);
+		struct voter *follower = has_all ? find_or_add(lease, raft->configuration.servers[i].id) : NULL;
+		if (follower != NULL && follower->announced < lease->awaited) {
+			follower->announced = raft->commit_index;
+			/* That makes a heartbeat due. If it fails, the next tick sends one. */
+			progress->last_send = raft->io->time(raft->io) - raft->heartbeat_timeout;
+			replicationProgress(raft, i);
+		}
+	}
+}
+
 /* Before its time, a lease ends only by a message of its own node: a transfer, a change of the voters, or a vote. */
 static int send_after_publishing(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message, raft_io_send_cb sent)
 {
@@ -352,6 +374,7 @@ void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 		__real_recvCb(io, message);
 	}
 	quorate_lease_publish(patches);
+	quorate_announce_commit(patches);
 	release(lease, raft, false);
 }
 

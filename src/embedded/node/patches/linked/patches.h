@@ -103,6 +103,8 @@ struct lease {
 	_Atomic uint64_t until, renewal;
 	/* For other threads: no statement has seen a later entry. */
 	_Atomic uint64_t visible;
+	/* Set by other threads: a client reads on a follower once that has applied this entry. */
+	_Atomic uint64_t awaited;
 	/* The functions of raft that were replaced. */
 	__typeof__(((struct raft_io *)0)->send) send;
 	__typeof__(((struct raft_fsm *)0)->apply) apply;
@@ -272,6 +274,8 @@ void quorate_note_heard(struct raft *raft);
 bool quorate_lease_is_fresh(const struct client *client);
 /* Tells other threads and processes what holds now. */
 void quorate_lease_publish(struct patches *patches);
+/* Followers would learn of the last commit only with the next heartbeat. */
+void quorate_announce_commit(struct patches *patches);
 /* Nanoseconds. This clock also runs while the machine is suspended. */
 uint64_t quorate_boot_time(void);
 void quorate_lease_begin(struct patches *patches);

@@ -3,17 +3,25 @@
 
 #include <string.h>
 
+#include "src/protocol.h"
+
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway)
 {
-	if ((uint32_t)gateway->client_id != WANTS_STATE) {
+	uint32_t wish = (uint32_t)gateway->client_id;
+	if (wish != WANTS_STATE && wish != WANTS_FLOOR) {
 		return false;
+	}
+	struct lease *lease = &client->patches->lease;
+	uint64_t entry = lease->visible;
+	if (wish == WANTS_FLOOR) {
+		lease->awaited = entry;
 	}
 	sqlite3 *db = client->db;
 	/* The first two databases are main and temp. */
 	bool is_plain = !client->has_own_state && sqlite3_get_autocommit(db) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE &&
 			sqlite3_db_name(db, 2) == NULL;
 	uint64_t before = client->told_state;
-	client->told_state = client->patches->lease.visible << 1 | (is_plain ? STATE_IS_PLAIN : 0);
+	client->told_state = entry << 1 | (is_plain ? STATE_IS_PLAIN : 0);
 	return client->told_state != before;
 }
 
@@ -23,6 +31,10 @@ bool quorate_add_state(struct conn *connection, uv_buf_t *answer)
 	struct message *header = &connection->response;
 	if (client == NULL || !quorate_has_new_state(client, &connection->gateway)) {
 		return true;
+	}
+	/* A leader that steps down fails its requests after it has freed what it knows of its followers. */
+	if (header->type != DQLITE_RESPONSE_FAILURE) {
+		quorate_announce_commit(client->patches);
 	}
 	if (buffer__advance(&connection->write, sizeof client->told_state) == NULL) {
 		return false;
