@@ -320,6 +320,8 @@ backup)
     ;;
 peers)
     need_go
+    pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
+    need_libdqlite
     need_libpq
     need_venv
     # Measures the peak memory of a program.

@@ -1,6 +1,6 @@
 """Measure the tables of docs/performance.md, and write each between its marks, with the command and the machine.
 
-It needs the library in target/prefix, and a machine that does nothing else. Only `instructions` does not depend on that.
+It builds the library into target/prefix. All parts but `instructions` need a machine that does nothing else.
 """
 
 from __future__ import annotations
@@ -19,10 +19,12 @@ from typing import Any
 
 import callers
 import writers
-from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX
+from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX, build_library
 from run import Clock, machine
 from servers import ROOT, running
 from table import compare
+
+import embedded
 
 WORKS = ["point SELECT", "INSERT", "transaction of two UPDATEs", "COPY FROM, a row"]
 GO_WORKS = [*WORKS, "bulk INSERT, a row", "scan, a row of 3 columns"]
@@ -68,6 +70,17 @@ def many_writers(page: Path, quick: bool) -> str:
     for one in figures:
         cells.append((str(one.writers), writers.NAMES.get(one.driver, one.driver), f"{one.rate:,.0f} ({one.p99_ms:,.0f} ms)"))
     return table("writers", cells)
+
+
+def beside_sqlite(page: Path, quick: bool) -> str:
+    figures = list(embedded.measure(list(embedded.PARTS), quick))
+    page.with_name("reads.svg").write_text(embedded.chart(figures))
+    cells = []
+    for one in figures:
+        row = f"{one.work}, beside {one.peer}"
+        cells += [(row, "quorate", embedded.duration(one.ours)), (row, "the other", embedded.duration(one.theirs))]
+        cells.append((row, "ratio", f"{one.ratio:.2f}"))
+    return table("work", cells)
 
 
 def beside_peers(language: str, works: list[str], databases: list[str], quick: bool) -> str:
@@ -123,6 +136,7 @@ def failover(_: Path, quick: bool) -> str:
 
 
 PARTS: dict[str, Callable[[Path, bool], str]] = {
+    "embedded": beside_sqlite,
     "writers": many_writers,
     "callers": many_callers,
     "go": lambda _, quick: beside_peers("go", GO_WORKS, ["dqlite", "postgres"], quick),
@@ -154,7 +168,8 @@ def main() -> None:
         around(page, part)
     os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
     # Everything is built before anything is measured.
-    needs = {"writers": ["go"], "callers": list(LANGUAGES)}
+    build_library()
+    needs = {"embedded": list(LANGUAGES), "writers": ["go"], "callers": list(LANGUAGES)}
     for language in {one for part in parts for one in needs.get(part, [part])} & set(LANGUAGES):
         program(language)
     clock = Clock()

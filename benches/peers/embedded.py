@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX, TARGET, run
+from chart import picture
 from servers import loopback, running, running_servers
 from table import compare
 
@@ -124,7 +125,8 @@ class Bench:
                     break
                 time.sleep(0.3)
             names = [f"dqlite://{self.folder}/2/main?max_staleness=1s", self.file]
-            yield Figure.of("point read on a follower, `max_staleness=1s`", "SQLite", *self.from_c(names, "read {} 20000", is_local=True))
+            times = self.from_c(names, "read {} 20000", is_local=True)
+        yield Figure.of("point read on a follower, `max_staleness=1s`", "SQLite", *times)
 
     def remote(self) -> Iterator[Figure]:
         with self.cluster(1) as ours, self.cluster(1, OLD) as old, running("postgres") as postgres:
@@ -136,7 +138,8 @@ class Bench:
         with self.cluster(3) as ours, self.cluster(3, OLD) as old:
             yield Figure.of("INSERT on three nodes, 1 writer", "dqlite 1.11.1", *self.from_c([ours, old], "write {} 100 1"))
             yield Figure.of("INSERT on three nodes, 32 writers", "dqlite 1.11.1", *self.from_c([ours, old], "write {} 30 32"))
-            yield Figure.of("`executemany` on three nodes, a row", "dqlite 1.11.1", *self.from_python("many:20000", 5, ours, old))
+            times = self.from_python("many:20000", 5, ours, old)
+        yield Figure.of("`executemany` on three nodes, a row", "dqlite 1.11.1", *times)
 
     def loads(self) -> Iterator[Figure]:
         both = [self.directory, self.file]
@@ -155,7 +158,8 @@ class Bench:
                     yield Figure(title, row["peer"].removesuffix(" (file)"), ours, ours / ratio, ratio)
 
     def rust(self) -> Iterator[Figure]:
-        return self.language("rust", {"point SELECT": "point read from Rust", "bulk INSERT, a row": "`exec_many` from Rust, a row"})
+        works = {"point SELECT": "point read from Rust", "bulk INSERT, a row": "`exec_many` from Rust, a row"}
+        return self.language("rust", works)
 
     def go(self) -> Iterator[Figure]:
         return self.language("go", {"point SELECT, prepared": "point read from Go, prepared"})
@@ -174,20 +178,27 @@ def measure(parts: Sequence[str], quick: bool) -> Iterator[Figure]:
         bench = Bench(stack, quick)
         for part in parts:
             for one in PARTS[part](bench):
-                print(f"{one.work}: {duration(one.ours)}, {one.ratio:.2f} times {one.peer} ({duration(one.theirs)})", flush=True)
+                print(f"{one.work}: {duration(one.ours)}, {one.ratio:.2f} times {one.peer}", flush=True)
                 yield one
 
 
-def bars(figures: Sequence[Figure]) -> list[tuple[str, float]]:
-    """Return the name and the time of each way to read a row from C."""
+def chart(figures: Sequence[Figure]) -> str:
+    """Return a bar for each way to read a row from C, as SVG."""
     found = {(one.work, one.peer): one for one in figures}
     local, remote = found["point read from C", "SQLite"], found["point read over TCP", "PostgreSQL"]
-    return [
-        ("SQLite file, WAL", local.theirs),
-        ("quorate, embedded", local.ours),
-        ("quorate, over TCP", remote.ours),
-        ("PostgreSQL, over TCP", remote.theirs),
+    bars = [
+        ("SQLite file, WAL", 0, local.theirs),
+        ("quorate, embedded", 1, local.ours),
+        ("quorate, over TCP", 3, remote.ours),
+        ("PostgreSQL, over TCP", 0, remote.theirs),
     ]
+    scale, parts = 480 / max(time for _, _, time in bars), []
+    for index, (name, colour, nanoseconds) in enumerate(bars):
+        top, width = 44 + index * 24, nanoseconds * scale
+        parts.append(f'<text x="176" y="{top + 13}" text-anchor="end">{name}</text>')
+        parts.append(f'<rect class="bar{colour}" x="184" y="{top}" width="{width:.0f}" height="17"/>')
+        parts.append(f'<text class="strong" x="{190 + width:.0f}" y="{top + 13}">{duration(nanoseconds)}</text>')
+    return picture("Time of one read by primary key, from C, on one machine", parts, 152)
 
 
 def main() -> None:

@@ -14,7 +14,7 @@ bench-many-rows: bindings-prefix
 
 # Writes the tables of docs/performance.md. PARTS chooses among them, and ARGUMENTS are those of document.py.
 .PHONY: bench-docs
-bench-docs: engine bindings-prefix
+bench-docs: engine
 	@scripts/install-deps.sh peers
 	@scripts/install-deps.sh ffi
 	python3 benches/peers/document.py $(PARTS) $(ARGUMENTS)

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from build import ENVIRONMENT, TARGET
+from chart import picture
 from servers import running_servers
 
 # What the chart calls each configuration. database/sql holds its connections, so with the defaults they share no commit.
@@ -80,19 +81,7 @@ def chart(figures: list[Figure]) -> str:
         parts.append(f'<text x="276" y="{top + 12}" text-anchor="end">{names[one.driver]}</text>')
         parts.append(f'<rect class="bar{kind}" x="284" y="{top}" width="{one.rate * scale:.0f}" height="15"/>')
         parts.append(f'<text class="strong" x="{290 + one.rate * scale:.0f}" y="{top + 12}">{one.rate:,.0f}</text>')
-    title, body = "INSERTs a second on three dqlite nodes, through Go's database/sql", "\n  ".join(parts)
-    return f"""<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 294" width="760" height="294" role="img">
-  <title>{title}</title>
-  <style>
-    .page {{ fill: #ffffff }} .bar0 {{ fill: #818b98 }} .bar1, .bar2 {{ fill: #0969da }} .bar3 {{ fill: #54aeff }}
-    text {{ font: 13px system-ui, sans-serif; fill: #59636e }} .strong {{ fill: #1f2328 }}
-    @media (prefers-color-scheme: dark) {{ .page {{ fill: #0d1117 }} text {{ fill: #9198a1 }} .strong {{ fill: #f0f6fc }} }}
-  </style>
-  <rect class="page" width="760" height="294" rx="6"/>
-  <text class="strong" x="16" y="26" style="font-weight: 600; font-size: 15px">{title}</text>
-  {body}
-</svg>
-"""
+    return picture("INSERTs a second on three dqlite nodes, through Go's database/sql", parts, 294)
 
 
 def main() -> None:

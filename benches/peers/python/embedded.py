@@ -1,6 +1,6 @@
 """The Python side of ../embedded.py: embedded.py WORK ROUNDS NAME...
 
-A name is a connection string, or the path of an SQLite file. It prints a JSON list: for each name, the nanoseconds of each round.
+A name is a connection string, or the path of an SQLite file. It prints the nanoseconds of each round for each name, as JSON.
 With the work `write`, it commits to both, in turns and at a steady rate, until its input ends.
 """
 
@@ -52,7 +52,8 @@ def pages(names: list[str]) -> list[Callable[[], float]]:
     from django.db import models
 
     engines = {name: "quorate.django" if "://" in name else "django.db.backends.sqlite3" for name in names}
-    settings.configure(DATABASES={"default": {}, **{name: {"ENGINE": engine, "NAME": name} for name, engine in engines.items()}})
+    databases = {name: {"ENGINE": engine, "NAME": name} for name, engine in engines.items()}
+    settings.configure(DATABASES={"default": {}, **databases})
     django.setup()
 
     class Row(models.Model):
@@ -85,7 +86,8 @@ def write(names: list[str]) -> None:
 def main() -> None:
     work, rounds, *names = sys.argv[1:]
     if work == "write":
-        return write(names)
+        write(names)
+        return
     way, _, count = work.partition(":")
     turns = pages(names) if work == "django" else [loader(name, int(count), way == "many") for name in names]
     times = [[turn() for turn in turns] for _ in range(int(rounds) + 1)]

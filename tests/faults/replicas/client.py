@@ -1,7 +1,7 @@
 """A process that has a node's directory open: client.py NAME KIND URL JOURNAL. It works until its input ends.
 
-KIND is `write`, `read` or `stale`; the last does both, on a pool with `max_staleness`. The journal gets the fields of a `ledger.Call`
-for each write, and for the first and the last read of each run of equal results. The others could only confirm those.
+KIND is `write`, `read` or `stale`; the last does both, on a pool with `max_staleness`. The journal gets the fields of a
+`ledger.Call` for each write, and for the first and the last read of each run of equal results. The others would confirm those.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The campaign for local reads: processes on each machine read its directory, while nodes and readers are killed, stopped and cut off.
+"""The campaign for local reads: processes read the directory of their machine, while they and the nodes suffer faults.
 
 Porcupine judges the reads with the defaults. Those with `max_staleness` are compared with the writes before them.
 """
@@ -21,15 +21,14 @@ from contextlib import suppress
 from pathlib import Path
 
 import history
+import quorate
 from ledger import Call
 from network import Network
-
-import quorate
 
 CLIENT = Path(__file__).with_name("client.py")
 # In nanoseconds.
 STALENESS = 300_000_000
-OPTIONS = "timeout=2s&network_latency=30ms&snapshot_params=64,128"
+OPTIONS = "timeout=1s&network_latency=30ms&snapshot_params=64,128"
 SCHEMA = """CREATE TABLE debit (key, value, pad); CREATE TABLE credit (key, value, pad); CREATE TABLE churn (bytes);
     CREATE INDEX debits ON debit (key); CREATE INDEX credits ON credit (key);
     CREATE TRIGGER balance AFTER INSERT ON debit BEGIN INSERT INTO credit VALUES (new.key, new.value, new.pad); END;
@@ -79,8 +78,9 @@ class Campaign:
         url = f"dqlite://{self.folder}/{machine}/main?{OPTIONS}&address={self.address(machine)}"
         url += f"&join={self.address(0)}" * (machine > 0) + f"&max_staleness={STALENESS}ns" * (kind == "stale")
         command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind}{self.started}", kind, url]
+        command.append(str(self.folder / "journal"))
         with (self.folder / "errors").open("ab") as errors:
-            client = subprocess.Popen([*command, self.folder / "journal"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
+            client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
         self.clients[machine, kind] = client
         if client.stdout is None or not client.stdout.readline():
             raise SystemExit(f"a client has not opened {url}: see {self.folder}/errors")
@@ -94,7 +94,8 @@ class Campaign:
 
     def fault(self, name: str, cluster: quorate.Cluster, pool: quorate.Pool) -> None:
         leader = [self.address(machine) for machine in range(self.machines)].index(cluster.leader())
-        other, pause = (leader + 1) % self.machines, self.chance.uniform(1.5, 2.5)
+        # Long enough for the writers to give up their calls, and to write to the next leader.
+        other, pause = (leader + 1) % self.machines, self.chance.uniform(3, 4)
         reader = self.clients[leader, "read"]
         if name in ("cut off the leader", "cut off a follower"):
             self.network.isolate(leader if name == "cut off the leader" else other, True)
