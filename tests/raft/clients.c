@@ -83,6 +83,12 @@ static void on_written(struct raft_apply *request, int status)
 	if (status == 0 && process->state.writes > acknowledged) {
 		acknowledged = process->state.writes;
 		counts->writes++;
+		EACH(other)
+		{
+			if (runs(other) && quorate_boot_time() < other->process->patches.lease.until && other->process->state.writes < acknowledged) {
+				violated("a local read would lack an acknowledged write");
+			}
+		}
 	}
 }
 

@@ -198,11 +198,10 @@ bool quorate_lease_is_fresh(const struct client *client)
 	return lease->until == UINT64_MAX || (client->gateway->client_id >> 32 != WANTS_PROOF && quorate_boot_time() < lease->renewal);
 }
 
-void quorate_announce_commit(struct patches *patches)
+/* Followers would learn of the last commit only with the next heartbeat. */
+static void announce_commit(struct lease *lease, struct raft *raft)
 {
-	struct lease *lease = &patches->lease;
-	struct raft *raft = &patches->node->raft;
-	for (unsigned i = 0; lease->awaited > 0 && leads(lease, raft) && raft->leader_state.progress != NULL && i < raft->configuration.n; i++) {
+	for (unsigned i = 0; lease->awaited > 0 && leads(lease, raft) && i < raft->configuration.n; i++) {
 		struct raft_progress *progress = &raft->leader_state.progress[i];
 		bool has_all = raft->configuration.servers[i].id != raft->id && progress->state == PROGRESS__PIPELINE &&
 			       progress->match_index == logLastIndex(raft->log);
@@ -374,7 +373,7 @@ void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 		__real_recvCb(io, message);
 	}
 	quorate_lease_publish(patches);
-	quorate_announce_commit(patches);
+	announce_commit(lease, raft);
 	release(lease, raft, false);
 }
 

@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include "src/protocol.h"
-
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway)
 {
 	uint32_t wish = (uint32_t)gateway->client_id;
@@ -31,10 +29,6 @@ bool quorate_add_state(struct conn *connection, uv_buf_t *answer)
 	struct message *header = &connection->response;
 	if (client == NULL || !quorate_has_new_state(client, &connection->gateway)) {
 		return true;
-	}
-	/* A leader that steps down fails its requests after it has freed what it knows of its followers. */
-	if (header->type != DQLITE_RESPONSE_FAILURE) {
-		quorate_announce_commit(client->patches);
 	}
 	if (buffer__advance(&connection->write, sizeof client->told_state) == NULL) {
 		return false;
