@@ -88,10 +88,12 @@ WITH_DEBUG_LIBRARY := CGO_CFLAGS='-I$(CURDIR)/include' PKG_CONFIG_PATH='$(DEBUG_
 debug-library: $(DEBUG_LIBRARY)/quorate.pc
 	$(DEBUG_BUILD)
 
-$(DEBUG_LIBRARY)/quorate.pc: scripts/quorate.pc.in
+# The folder holds nothing else: Go inspects every object file below a -L, and fails on one that cargo is still writing.
+$(DEBUG_LIBRARY)/quorate.pc: scripts/quorate.pc.in scripts/make/bindings.mk
 	@mkdir -p '$(@D)'
+	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so'
 	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so.0'
-	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(CURDIR)/target/debug|' -e 's|@VERSION@|0|' $< >'$@'
+	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(@D)|' -e 's|@VERSION@|0|' $< >'$@'
 
 go-check: debug-library
 	@scripts/install-deps.sh go
