@@ -6,7 +6,7 @@ use crate::config::Config;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::leader::Lookup;
 use crate::dqlite::probe::Prober;
-use crate::dqlite::session::local::LocalReads;
+use crate::dqlite::session::local_state::LocalReads;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::logging::Event;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::Confirmations;
-use crate::dqlite::session::local::LocalReads;
+use crate::dqlite::session::local_state::LocalReads;
 use crate::dqlite::session::{DqliteSession, Reads};
 use crate::dqlite::wire::VERSION;
 use crate::error::{Error, ErrorKind, Result};

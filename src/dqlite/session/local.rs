@@ -3,100 +3,19 @@
 //! The reader gives the message that the node would send, and the session receives it like any other. Whenever it gives none, the
 //! request is sent.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
-use crate::config::{Config, Consistency};
-use crate::dqlite::floor::Floor;
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::local_state::Question;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::net::call::Call;
-use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
+use crate::net::replica::{LocalAnswer, LocalQuery};
 use crate::sql::Writes;
 
 /// The most bytes of a request that is tried locally.
 const LONGEST_REQUEST: usize = 256 * 1024;
-
-/// What the sessions of a pool share.
-pub(crate) struct LocalReads {
-    replica: Arc<dyn Replica>,
-    database: String,
-    trusts_lease: bool,
-    /// For `max_staleness`.
-    staleness: Option<(Duration, Arc<Floor>)>,
-    count: Arc<AtomicU64>,
-}
-
-impl LocalReads {
-    /// Returns `None` for a pool that has no node of its own.
-    pub(crate) fn new(config: &Config, count: Arc<AtomicU64>) -> Option<Arc<LocalReads>> {
-        Some(Arc::new(LocalReads {
-            replica: config.replica.clone()?,
-            database: config.name.clone(),
-            trusts_lease: config.dqlite.consistency != Consistency::Linearizable,
-            staleness: (config.dqlite.max_staleness).map(|bound| (bound, Arc::default())),
-            count,
-        }))
-    }
-
-    /// Reports whether a session with this leader may ever read locally.
-    pub(crate) fn serves(&self, leader: &str) -> bool {
-        self.staleness.is_some() || self.replica.address() == leader
-    }
-
-    pub(super) fn floor(&self) -> Option<Arc<Floor>> {
-        self.staleness.as_ref().map(|(_, floor)| Arc::clone(floor))
-    }
-}
-
-/// The moment before a query was sent to the leader. Its answer raises the floor above all writes that were acknowledged by then.
-#[derive(Clone, Copy)]
-struct Question {
-    time: u64,
-    mark: u64,
-}
-
-pub(super) struct Local {
-    shared: Arc<LocalReads>,
-    reader: Option<Box<dyn Reader>>,
-    /// A connection that makes one query is not worth a reader, which has to read the schema again.
-    has_queried: bool,
-    openings: Attempts,
-    request: Vec<u8>,
-    asked: Option<Question>,
-    answered: Option<Question>,
-}
-
-impl Local {
-    pub(super) fn new(shared: Arc<LocalReads>) -> Box<Local> {
-        Box::new(Local {
-            shared,
-            reader: None,
-            has_queried: false,
-            openings: Attempts::default(),
-            request: Vec::new(),
-            asked: None,
-            answered: None,
-        })
-    }
-
-    fn opens_next(&self) -> bool {
-        self.reader.is_none() && self.has_queried && self.openings.is_due()
-    }
-
-    #[cold]
-    fn open(&mut self, statements: usize, call: &Call<'_>) {
-        if std::mem::replace(&mut self.has_queried, true) && self.openings.take() {
-            self.reader = (self.shared.replica).open(&self.shared.database, statements, call);
-            self.openings.note(self.reader.is_some());
-            // After a restart, the replica may be behind what the pool has read from it.
-            (self.asked, self.answered) = (None, None);
-        }
-    }
-}
 
 impl DqliteSession {
     fn may_read_locally(&self, statement: &Statement<'_>) -> bool {
