@@ -53,11 +53,12 @@ fn change_memory(process: u32, old: &[u8], new: &[u8]) -> usize {
         let (range, rest) = line.split_once(' ').unwrap();
         let (start, end) = range.split_once('-').unwrap();
         let [start, end] = [start, end].map(|number| u64::from_str_radix(number, 16).unwrap());
-        if !rest.starts_with("rw-p") {
+        // The engine keeps its pages in a shared file, whose mapping reaches past its end.
+        if !rest.starts_with("rw-p") && !rest.contains("memfd:quorate-pages") {
             continue;
         }
         let mut bytes = vec![0; (end - start) as usize];
-        if memory.read_exact_at(&mut bytes, start).is_err() {
+        if memory.read_at(&mut bytes, start).is_err() {
             continue;
         }
         // Most of it is stacks that were never used. The text is long enough to be found within one block.
