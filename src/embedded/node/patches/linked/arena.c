@@ -3,6 +3,7 @@
  * If the file cannot be had or cannot grow, pages come from the heap, and reads of them go through the node. */
 #include "patches.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -103,8 +104,13 @@ static bool give_memory(struct arena *arena, uint32_t block)
 {
 	off_t offset = (off_t)block * (off_t)BLOCK_SIZE;
 	struct rlimit limit;
-	if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur < (rlim_t)offset + BLOCK_SIZE || fallocate(arena->file, 0, offset, BLOCK_SIZE) != 0) {
+	if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur < (rlim_t)offset + BLOCK_SIZE) {
 		return false;
+	}
+	while (fallocate(arena->file, 0, offset, BLOCK_SIZE) != 0) {
+		if (errno != EINTR) {
+			return false;
+		}
 	}
 	/* This only saves a fault for each page. */
 	madvise(quorate_arena_at(arena, block * BLOCK_SLOTS), BLOCK_SIZE, POPULATE_WRITE);
