@@ -47,8 +47,8 @@ static void look_at_pool(struct pool *pool)
     CHECK(WORKS(quorate_pool_stat, clone, QUORATE_STAT_IN_USE, &value));
     DEMAND(!pool->own || value == (uint64_t)pool->in_use || (pool->lossy && value <= (uint64_t)pool->max),
            "%d connections are in use, not %d", (int)value, pool->in_use);
-    int32_t stat = (int32_t)below(30) - 1;
-    if (stat < 0 || stat > QUORATE_STAT_MULTIPLEXED) must(S(MISUSE));
+    int32_t stat = (int32_t)below(QUORATE_STAT_LOCAL_READS + 4) - 1;
+    if (stat < 0 || stat > QUORATE_STAT_LOCAL_READS) must(S(MISUSE));
     TRY(quorate_pool_stat, clone, stat, &value);
     CHECK(WORKS(quorate_pool_endpoints, clone, &endpoints));
     size_t length = ASK(quorate_endpoints_len, endpoints);
