@@ -40,7 +40,7 @@ fn answer(connection: &mut Connection, sql: &str, values: &[Value]) -> String {
         let rows = connection.query(sql, values)?;
         let names: Vec<_> = rows.columns().names().map(str::to_owned).collect();
         let cells = |row: &quorate::Row<'_>| (0..row.len()).map(|index| row.get(index)).collect();
-        let rows: quorate::Result<Vec<Vec<Value>>> = rows.mapped(|row| cells(&row)).collect();
+        let rows: quorate::Result<Vec<Vec<Value>>> = rows.mapped(cells).collect();
         Ok(format!("{names:?} {:?}", rows?))
     };
     run().unwrap_or_else(|error: quorate::Error| format!("{:?} {error}", error.code()))
