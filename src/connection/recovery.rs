@@ -1,5 +1,5 @@
 //! The session of a connection: opened when it is needed, and replaced when it breaks. A statement is retried
-//! here on another session. ARCHITECTURE.md lists the other loops that retry.
+//! here on another session. src/RETRIES.md lists the other loops that retry.
 //!
 //! - A statement is retried only if it cannot have been applied: either the server has said "not leader", which it
 //!   does before it runs anything, or the last byte of the request has not left this process, which the stream knows

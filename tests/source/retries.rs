@@ -1,4 +1,4 @@
-//! ARCHITECTURE.md lists every loop that retries.
+//! src/RETRIES.md lists every loop that retries.
 
 use std::fs;
 use std::path::Path;
@@ -19,9 +19,8 @@ const FOLDERS: [&str; 7] = [
 #[test]
 fn each_file_that_pauses_is_listed_and_each_listed_file_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("ARCHITECTURE.md")).unwrap();
-    let (_, section) = page.split_once("\n## Retries\n").unwrap();
-    let first_cells = section.lines().filter_map(|line| line.split('|').nth(1));
+    let page = fs::read_to_string(root.join("src/RETRIES.md")).unwrap();
+    let first_cells = page.lines().filter_map(|line| line.split('|').nth(1));
     let listed: Vec<_> = first_cells
         .flat_map(|cell| cell.split('`').skip(1).step_by(2))
         .collect();
@@ -43,7 +42,7 @@ fn each_file_that_pauses_is_listed_and_each_listed_file_exists() {
         let name = file.strip_prefix(&source).unwrap().with_extension("");
         assert!(
             listed.contains(&name.to_str().unwrap()),
-            "{} retries: list it in ARCHITECTURE.md",
+            "{} retries: list it in src/RETRIES.md",
             file.display()
         );
     }
