@@ -87,6 +87,8 @@ impl Load<'_> {
                 return exec(channel, "ROLLBACK", call).map(|()| true);
             }
             if found != self.version {
+                // The end of the connection would free the lock only some time after the call has returned.
+                exec(channel, "ROLLBACK", call)?;
                 let message = format!(
                     "another client has changed the database {} during the restore: stop that one first",
                     self.name
@@ -98,7 +100,8 @@ impl Load<'_> {
             if !channel.has_own_engine() || !Pages::default().send(channel, call)? {
                 return exec(channel, "ROLLBACK", call).map(|()| false);
             }
-            if attempts.replace(attempts.get() + 1) == ATTEMPTS {
+            if attempts.replace(attempts.get() + 1) >= ATTEMPTS {
+                exec(channel, "ROLLBACK", call)?;
                 let message = "the leader was lost at each attempt of a restore: see the messages of the nodes, and their free space";
                 return Err(Error::new(ErrorKind::Node, message));
             }
