@@ -378,19 +378,22 @@ fn a_close_leaves_no_descriptor_and_no_thread() {
         "dqlite://{}/test?pool_max_conns=8&pool_min_conns=2",
         cluster.addresses().join(",")
     );
-    // The calling thread opens a descriptor to wait with on its first call, and keeps it.
-    drop(Pool::open(&url).unwrap());
-    wait_for("the first pool is gone", SOON, || {
+    // A thread keeps the descriptor that it opens when it first has to wait, so each call gets a thread that ends.
+    fn elsewhere<T: Send>(call: impl FnOnce() -> T + Send) -> T {
+        thread::scope(|scope| scope.spawn(call).join().unwrap())
+    }
+    wait_for("the set-up has left no thread", SOON, || {
         threads().is_empty().then_some(())
     });
+    // A thread of the set-up that has no name yet may still hold some of these.
     let before = descriptors();
     let settled = || {
         wait_for("all is given back", SOON, || {
-            (descriptors() == before && threads().is_empty()).then_some(())
+            (descriptors() <= before && threads().is_empty()).then_some(())
         });
     };
     for close in [true, false] {
-        let pool = Pool::open(&url).unwrap();
+        let pool = elsewhere(|| Pool::open(&url).unwrap());
         thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(|| pool.query_row::<(i64,)>("SELECT 1", ()).unwrap());
@@ -399,10 +402,10 @@ fn a_close_leaves_no_descriptor_and_no_thread() {
         assert!(descriptors() > before && !threads().is_empty());
         if close {
             // The handle still exists after the close, but holds no resources.
-            pool.within(SOON).close().unwrap();
+            elsewhere(|| pool.within(SOON).close().unwrap());
             settled();
         }
-        drop(pool);
+        elsewhere(|| drop(pool));
         settled();
     }
 }
