@@ -12,7 +12,7 @@ use crate::connection::copy::statement_for_rows;
 use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction::Transaction;
-use crate::connection::{Connection, group};
+use crate::connection::{Connection, dispatch};
 use crate::embedded::home;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
@@ -166,13 +166,8 @@ impl Pool {
         self.acquire_for_call_within(hint, self.deadline, self.cancel.as_ref())
     }
 
-    fn acquire_for_query(
-        &self,
-        sql: &str,
-        params: ParamsRef<'_>,
-        wanted: Wanted,
-    ) -> Result<Connection> {
-        Connection::for_query(
+    fn start_query(&self, sql: &str, params: ParamsRef<'_>, wanted: Wanted) -> Result<Connection> {
+        dispatch::query(
             self.inner(),
             (sql, params),
             wanted,
@@ -196,7 +191,8 @@ impl Pool {
     pub fn exec(&self, sql: impl AsRef<str>, params: impl Params) -> Result<ExecResult> {
         let sql = sql.as_ref();
         let cancel = self.cancel.as_ref();
-        params.with_values(|params| group::exec(self.inner(), sql, params, self.deadline, cancel))
+        params
+            .with_values(|params| dispatch::exec(self.inner(), sql, params, self.deadline, cancel))
     }
 
     /// Runs statements that return no rows, like [`exec`](Pool::exec), and returns only the number of changed rows.
@@ -218,8 +214,7 @@ impl Pool {
     pub fn query(&self, sql: impl AsRef<str>, params: impl Params) -> Result<Rows<'static>> {
         let sql = sql.as_ref();
         params.with_values(|params| {
-            let mut connection = self.acquire_for_query(sql, params, Wanted::Rows)?;
-            connection.start_query(sql, params)?;
+            let connection = self.start_query(sql, params, Wanted::Rows)?;
             Ok(Rows::new(Held::Owned(Box::new(connection))))
         })
     }
@@ -267,8 +262,8 @@ impl Pool {
     {
         let sql = sql.as_ref();
         params.with_values(|params| {
-            let mut connection = self.acquire_for_query(sql, params, Wanted::FirstRow)?;
-            connection.query_row(sql, params)
+            let mut connection = self.start_query(sql, params, Wanted::FirstRow)?;
+            connection.first()?.read()
         })
     }
 

@@ -7,8 +7,9 @@ use crate::connection::Reads;
 use crate::connection::rows::Held;
 use crate::connection::skipped::Skipped;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::pool::answer::Answer;
 use crate::pool::capabilities::without_postgres_protocol;
-use crate::pool::driver::{BatchStep, ExecResult, Session};
+use crate::pool::driver::{BatchStep, ExecResult, Results};
 use crate::pool::node_pool::Lease;
 use crate::sql::Text;
 use crate::value::convert::FromRow;
@@ -201,8 +202,8 @@ impl BatchProgress {
                 let mut result = ExecResult::default();
                 if connection
                     .session
-                    .peek()
-                    .is_some_and(Session::rows_are_changed_rows)
+                    .results()
+                    .is_some_and(Results::rows_are_changed_rows)
                 {
                     while self.advance(connection)? {
                         result.rows_affected += 1;
@@ -522,7 +523,10 @@ impl Connection {
     /// Returns the command tag of the statement that has ended last. It is empty if the session was lost.
     pub(crate) fn command_tag(&mut self) -> Result<&[u8]> {
         let Some(lease) = self.session.lease.as_mut() else {
-            return Ok(&[]);
+            let tag = self.session.answer.as_deref().map(Answer::command_tag);
+            return tag
+                .unwrap_or(Some(&[]))
+                .ok_or_else(without_postgres_protocol);
         };
         let protocol = lease.session()?.postgres_protocol();
         Ok(protocol

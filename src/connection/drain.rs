@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
-use crate::error::{Outcome, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, Session};
@@ -49,23 +49,28 @@ impl Connection {
         }
     }
 
-    /// Runs `clean_up` after reading, for a short time, and closes the connection if that fails. A transaction that is
-    /// open on it is then lost.
-    pub(crate) fn clean_up(
-        &mut self,
-        clean_up: impl FnOnce(&mut dyn Session, &Call<'_>) -> Result<()>,
-    ) {
-        let end = self.reading.or(self.deadline);
+    /// Closes rows for a short time, and the connection if that fails. A transaction that is open on it is then lost.
+    pub(crate) fn clean_up(&mut self) -> Option<Error> {
+        if self.session.answer.is_some() {
+            return self.close_rows().err();
+        }
+        let (end, mut failure) = (self.reading.or(self.deadline), None);
         self.clean_up_until(end, |session, call, recovering| {
-            let cleaned = clean_up(session, call);
-            recovering.report_rows_end(cleaned.as_ref().map(|()| false));
-            cleaned
+            let closed = session.close_rows(call);
+            recovering.report_rows_end(closed.as_ref().map(|()| false));
+            closed.inspect_err(|error| failure = Some(error.copy()))
         });
+        failure
     }
 
     /// Closes rows that were dropped, within the limits of [`clean_up`](Connection::clean_up). No caller can get their
     /// error, so it is logged.
     pub(super) fn drop_rows(&mut self) {
+        if self.session.answer.is_some()
+            && let Err(error) = self.close_rows()
+        {
+            self.session.log_dropped(&error);
+        }
         let end = self.reading.or(self.deadline);
         self.clean_up_until(end, |session, call, recovering| {
             let was_in_transaction = session.in_transaction();
@@ -74,10 +79,7 @@ impl Connection {
             let Err(error) = closed else {
                 return Ok(());
             };
-            let logger = &recovering.pool.config.logger;
-            logger.info(format_args!(
-                "a query whose rows were dropped has failed: {error}"
-            ));
+            recovering.log_dropped(&error);
             match was_in_transaction || session.is_broken() || error.outcome() == Outcome::Unknown {
                 true => Err(error),
                 false => Ok(()),
@@ -192,6 +194,14 @@ impl Connection {
         for (sql, facts) in undo_statements(depth) {
             self.undo_until(Some(end), &Text::known(&sql, facts));
         }
+    }
+}
+
+impl RecoveringSession {
+    fn log_dropped(&self, error: &Error) {
+        (self.pool.config.logger).info(format_args!(
+            "a query whose rows were dropped has failed: {error}"
+        ));
     }
 }
 

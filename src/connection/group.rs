@@ -4,16 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::GroupCommit;
-use crate::connection::Connection;
-use crate::connection::last_group::LastGroup;
-use crate::connection::reporter::{self, Reporter};
+use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::TransactionState;
+use crate::connection::{Connection, Found};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
-use crate::pool::capabilities::{Shared, SingleWriter, Wanted};
-use crate::pool::driver::{ExecResult, RoutingHint, Session, read_rows, schema_version};
+use crate::pool::answer::Answer;
+use crate::pool::capabilities::{Shared, SingleWriter};
+use crate::pool::driver::{RoutingHint, Session, read_rows, schema_version};
 use crate::pool::groups::{Alone, Runner};
 use crate::pool::inner::PoolInner;
 use crate::sql::{Dialect, Keyword, LONG_TEXT, Tables, Text};
@@ -40,62 +39,14 @@ pub(crate) const DEFINITIONS: &str = "SELECT tbl_name, sql FROM sqlite_master WH
 
 /// How a write goes on.
 pub(super) enum Turn {
-    Done(Result<ExecResult>),
+    Done(Box<Answer>),
     /// It runs on a connection of its own, after it has waited so long for a group.
     Alone(Option<Alone>, Duration),
 }
 
-/// Runs a text for a caller who is promised no particular connection.
-pub(crate) fn exec(
-    pool: &Arc<PoolInner>,
-    sql: &str,
-    params: ParamsRef<'_>,
-    mut deadline: Option<Deadline>,
-    cancel: Option<&CancelHandle>,
-) -> Result<ExecResult> {
-    let mut waited = Duration::ZERO;
-    let (hint, mut reporter) = (
-        RoutingHint::Statement(sql, params),
-        Reporter::of(pool, cancel),
-    );
-    let sql = &Text::new(sql);
-    let may_join = pool.config.group_commit() != GroupCommit::Off && takes_turns(pool, sql);
-    let may_join = may_join && pool.check_open().is_ok();
-    // Most writes meet no other one, and need no deadline before their checkout.
-    let mut turn = may_join.then(|| pool.groups.try_alone()).flatten();
-    if may_join && turn.is_none() {
-        let _running = cancel.and_then(CancelHandle::enter);
-        let call = Call::within(*deadline.insert(pool.begin(deadline, None).0), cancel);
-        match join(pool, sql, params, &call, &mut reporter, || {}) {
-            Turn::Done(result) => {
-                if let Some(reporter) = &mut reporter {
-                    reporter.report_alone(hint, reporter::changed(&result));
-                }
-                return result;
-            }
-            Turn::Alone(alone, time) => (turn, waited) = (alone, time),
-        }
-    }
-    let mut connection = Connection::check_out_with(
-        pool,
-        (hint, Some(Wanted::Count)),
-        deadline,
-        cancel,
-        reporter,
-    )?;
-    connection.session.group = LastGroup::has_left(waited);
-    let result = connection.reported(sql, Some(params), |connection| {
-        connection.run(sql, |session, call| session.exec(sql, params, call))
-    });
-    // The next write finds the session in the pool.
-    drop(connection);
-    drop(turn);
-    result
-}
-
 /// Reports whether a text begins with INSERT, UPDATE, DELETE or REPLACE. One that begins with WITH may never end, and
 /// would keep the others waiting.
-fn takes_turns(pool: &PoolInner, sql: &Text<'_>) -> bool {
+pub(super) fn takes_turns(pool: &PoolInner, sql: &Text<'_>) -> bool {
     let first = match sql.len() < LONG_TEXT {
         true => pool.backend.texts().facts(sql).keyword,
         // Only its session remembers such a text.
@@ -119,28 +70,21 @@ impl Connection {
 
     /// Runs a write in a group, if others are under way. Its session returns to the pool meanwhile, since the runner may
     /// need it.
-    pub(super) fn join_group(&mut self, sql: &str, params: ParamsRef<'_>) -> Turn {
-        let deadline = match self.begin_run() {
-            Ok((deadline, _)) => deadline,
-            Err(error) => return Turn::Done(Err(error)),
-        };
+    pub(super) fn join_group(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<Turn> {
+        let (deadline, _) = self.begin_run()?;
         let (_running, call) = self.cancel.enter(deadline);
         let session = &mut self.session;
         let (reporter, leave) = (&mut session.reporter, || session.lease = None);
         let turn = join(&session.pool, sql, params, &call, reporter, leave);
-        match &turn {
-            Turn::Done(result) => session.group = LastGroup::has_run(result.as_ref().ok().copied()),
-            Turn::Alone(_, waited) => {
-                session.group = LastGroup::has_left(*waited);
-                self.next_call = Some(deadline);
-            }
+        if let Turn::Alone(_, waited) = &turn {
+            (session.waited, self.next_call) = (*waited, Some(deadline));
         }
-        turn
+        Ok(turn)
     }
 }
 
 /// Lets a write run alone if it meets no other one or cannot share, and otherwise waits for its group.
-fn join(
+pub(super) fn join(
     pool: &Arc<PoolInner>,
     sql: &str,
     params: ParamsRef<'_>,
@@ -210,8 +154,10 @@ fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
     while last.size > 1 || pool.groups.goes_on(runner) {
         let deadline = Some(Deadline::after(MAX_WAIT));
         // Each write is reported by its own caller.
-        let mut connection =
-            Connection::check_out_with(pool, (RoutingHint::Any, None), deadline, None, None)?;
+        let (hint, lease) = (RoutingHint::Any, |call: &Call<'_>, now| {
+            pool.lease(RoutingHint::Any, call, now).map(Found::Lease)
+        });
+        let mut connection = Connection::check_out_by(pool, hint, deadline, None, None, lease)?;
         // By this text the runner takes its turn among the calls that wait for the write lock.
         last = connection.run(&Text::begin_immediate(), |session, _| {
             let Ran { size, waiting } = std::mem::take(&mut last);

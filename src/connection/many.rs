@@ -12,7 +12,7 @@ use crate::connection::trip::Trip;
 use crate::error::{Error, ErrorKind, Outcome, Result, RowOutcome, RowOutcomes};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{BatchStep, ExecResult, Session};
+use crate::pool::driver::{BatchStep, ExecResult, Results};
 use crate::sql::{Dialect, Text, TransactionMode};
 use crate::value::ValueRef;
 use crate::value::params::{Params, ParamsRef};
@@ -254,8 +254,8 @@ impl Many {
                 (&mut self.result.rows_affected, result.rows_affected)
             }
             BatchStep::Rows => {
-                let session = connection.session.peek();
-                let total = match session.is_some_and(Session::rows_are_changed_rows) {
+                let session = connection.session.results();
+                let total = match session.is_some_and(Results::rows_are_changed_rows) {
                     true => &mut self.result.rows_affected,
                     false => &mut self.returned,
                 };

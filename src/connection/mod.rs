@@ -8,7 +8,8 @@
 //! | `retry` | whether a whole transaction is retried, and when |
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
-//! | `group` | writes of several callers that share a commit; `last_group`: what a connection keeps of one |
+//! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
+//! | `group` | writes of several callers that share a commit |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `scan` | the rows of a Picodata table, page by page |
@@ -21,10 +22,10 @@ pub(crate) mod batch;
 mod bounds;
 pub(crate) mod copy;
 pub(crate) mod copy_streams;
+pub(crate) mod dispatch;
 mod drain;
 mod gather;
 pub(crate) mod group;
-mod last_group;
 pub(crate) mod many;
 pub(crate) mod notifications;
 mod recovery;
@@ -46,18 +47,17 @@ use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter::Reporter;
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction_state::{Begun, TransactionState};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::cancel::{CancelHandle, Running};
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Socket;
 use crate::net::stream::Submission;
-use crate::pool::capabilities::Wanted;
+use crate::pool::answer::Answer;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
 use crate::sql::{Dialect, Text};
-use crate::system;
 use crate::value::convert::FromRow;
 use crate::value::params::{Params, ParamsRef};
 
@@ -86,7 +86,15 @@ pub struct Connection {
     scan: Option<Box<scan::Scan>>,
 }
 
+/// What a call has got from its pool.
+enum Found {
+    Lease(Lease),
+    /// Its statement has shared a connection.
+    Answer(Box<Answer>),
+}
+
 /// The handles that can cancel the calls of a connection.
+#[derive(Default)]
 struct Cancel {
     /// The connection's own handle, created when it is first requested. Until then, no caller can cancel with it.
     own: OnceCell<CancelHandle>,
@@ -103,44 +111,14 @@ impl Connection {
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
     ) -> Result<Connection> {
-        Connection::check_out_with(
+        let lease = |call: &Call<'_>, now| pool.lease(hint, call, now).map(Found::Lease);
+        Connection::check_out_by(
             pool,
-            (hint, None),
+            hint,
             deadline,
             cancel,
             Reporter::of(pool, cancel),
-        )
-    }
-
-    /// Like [`check_out`](Connection::check_out), for a connection that runs this query and nothing else. It may have the
-    /// result already, from a connection that the query has shared.
-    #[inline]
-    pub(crate) fn for_query(
-        pool: &Arc<PoolInner>,
-        (sql, params): (&str, ParamsRef<'_>),
-        wanted: Wanted,
-        deadline: Option<Deadline>,
-        cancel: Option<&CancelHandle>,
-    ) -> Result<Connection> {
-        let purpose = (RoutingHint::Statement(sql, params), Some(wanted));
-        Connection::check_out_with(pool, purpose, deadline, cancel, Reporter::of(pool, cancel))
-    }
-
-    /// Returns the connection that has the result of a statement which a host has queued at `began`.
-    pub(crate) fn of_answer(pool: &Arc<PoolInner>, answer: Lease, began: Moment) -> Connection {
-        let mut reporter = Reporter::since(pool, began);
-        if let Some(reporter) = &mut reporter {
-            reporter.leased(system::now(), Some(&answer));
-        }
-        let cancel = Cancel {
-            own: OnceCell::new(),
-            lent: None,
-        };
-        Connection::new(
-            RecoveringSession::new(pool, answer, reporter),
-            cancel,
-            None,
-            Deadline::NONE,
+            lease,
         )
     }
 
@@ -163,14 +141,15 @@ impl Connection {
         }
     }
 
-    /// Like [`check_out`](Connection::check_out), for a call that `reporter` follows already, or that has no report.
+    /// Like [`check_out`](Connection::check_out), by `find`, for a call that `reporter` follows already, or that has no report.
     #[inline]
-    fn check_out_with(
+    fn check_out_by(
         pool: &Arc<PoolInner>,
-        (hint, wanted): (RoutingHint<'_>, Option<Wanted>),
+        hint: RoutingHint<'_>,
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
         mut reporter: Option<Box<Reporter>>,
+        find: impl FnOnce(&Call<'_>, Moment) -> Result<Found>,
     ) -> Result<Connection> {
         let cancel = Cancel {
             // A copy from the start: a handle without copies counts as one that nobody can cancel.
@@ -178,22 +157,24 @@ impl Connection {
             lent: None,
         };
         let (begun, now) = pool.begin(deadline, None);
-        let lease = Reporter::lease(&mut reporter, || {
+        let found = Reporter::find(&mut reporter, || {
             pool.check_open()?;
             let (_running, call) = cancel.enter(begun);
             let checked = call.check_at(now);
             checked.inspect_err(|_| pool.counters.count_cancelled_acquire())?;
-            pool.lease_for(hint, wanted, &call, now)
+            find(&call, now)
         });
-        let mut lease = lease.inspect_err(|error| {
+        let mut found = found.inspect_err(|error| {
             if let Some(reporter) = &mut reporter {
                 reporter.report_alone(hint, Err(error));
             }
         })?;
-        if pool.timings.wants_trials() {
-            pool.begin_trial(hint, &mut lease);
+        if pool.timings.wants_trials()
+            && let Found::Lease(lease) = &mut found
+        {
+            pool.begin_trial(hint, lease);
         }
-        let session = RecoveringSession::new(pool, lease, reporter);
+        let session = RecoveringSession::new(pool, found, reporter);
         Ok(Connection::new(session, cancel, deadline, begun))
     }
 
@@ -272,7 +253,10 @@ impl Connection {
     /// Returns the address of the node that the connection is open to. Empty after a failure that closed it, and after
     /// a write that a group has committed.
     pub fn node(&self) -> &str {
-        self.session.lease.as_ref().map_or("", Lease::node)
+        let origin = || self.session.answer.as_ref()?.origin.as_ref();
+        (self.session.lease.as_ref().map(Lease::node))
+            .or_else(|| Some(&origin()?.node))
+            .unwrap_or_default()
     }
 
     /// Reports whether a transaction is open, or was lost and has not been rolled back yet.
@@ -311,10 +295,11 @@ impl Connection {
             }
             verified?;
         }
-        let _alone = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
-            Some(Turn::Done(result)) => return result,
-            turn => turn,
-        };
+        let _alone =
+            match (self.joins_groups(sql).then(|| self.join_group(sql, params))).transpose()? {
+                Some(Turn::Done(answer)) => return self.session.answer.insert(answer).end(),
+                turn => turn,
+            };
         self.run(sql, |session, call| session.exec(sql, params, call))
     }
 
@@ -344,7 +329,8 @@ impl Connection {
         params.with_values(|params: ParamsRef<'_>| {
             self.report_begin(sql, Some(params));
             let started = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
-                Some(Turn::Done(result)) => result.map(drop),
+                Some(Err(error)) => Err(error),
+                Some(Ok(Turn::Done(answer))) => self.session.answer.insert(answer).begin(),
                 _alone => self.start_reading(sql, |session, call| session.query(sql, params, call)),
             };
             self.report_rows(started.as_ref().err());
@@ -362,11 +348,7 @@ impl Connection {
         T: for<'r> FromRow<'r>,
     {
         let sql = sql.as_ref();
-        params.with_values(|params| {
-            let first = self.query_first(sql, params)?;
-            let row = first.row().read();
-            first.end(row, Error::with_run_outcome)
-        })
+        params.with_values(|params| self.query_first(sql, params)?.read())
     }
 
     /// Prepares a statement, so that an error in it is reported now, and its first run is faster.

@@ -15,14 +15,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::connection::last_group::LastGroup;
+use crate::connection::Found;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::{Begun, TransactionState};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::driver::{NextRow, RoutingHint, Session};
+use crate::pool::answer::Answer;
+use crate::pool::driver::{NextRow, Results, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
@@ -60,7 +61,10 @@ pub(super) struct RecoveringSession {
     pub(super) is_replaced: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
-    pub(super) group: LastGroup,
+    /// The result of a statement that a group or a round has run. There is no session then, and it lasts until there is one.
+    pub(super) answer: Option<Box<Answer>>,
+    /// How much of the next statement's `busy_timeout` is used up, since it has waited for a group in vain.
+    pub(super) waited: Duration,
     /// `Some` if the pool wants reports of statements.
     pub(super) reporter: Option<Box<Reporter>>,
 }
@@ -68,14 +72,18 @@ pub(super) struct RecoveringSession {
 impl RecoveringSession {
     pub(super) fn new(
         pool: &Arc<PoolInner>,
-        lease: Lease,
+        found: Found,
         reporter: Option<Box<Reporter>>,
     ) -> Self {
+        let (lease, answer) = match found {
+            Found::Lease(lease) => (Some(lease), None),
+            Found::Answer(answer) => (None, Some(answer)),
+        };
         RecoveringSession {
             pool: Arc::clone(pool),
             inbox: None,
-            is_submitted: lease.shared_since().is_some(),
-            lease: Some(lease),
+            is_submitted: false,
+            lease,
             transaction: TransactionState::Sound,
             begun: Begun::No,
             batch_may_end: None,
@@ -83,7 +91,8 @@ impl RecoveringSession {
             by_savepoint: false,
             lost_session_state: false,
             is_replaced: false,
-            group: LastGroup::default(),
+            answer,
+            waited: Duration::ZERO,
             reporter,
         }
     }
@@ -94,6 +103,15 @@ impl RecoveringSession {
 
     pub(super) fn peek(&self) -> Option<&dyn Session> {
         self.lease.as_ref()?.peek()
+    }
+
+    /// Returns what has the result of the last statement.
+    #[inline]
+    pub(super) fn results(&self) -> Option<&dyn Results> {
+        match &self.lease {
+            Some(lease) => Some(lease.peek()?),
+            None => Some(self.answer.as_deref()?),
+        }
     }
 
     /// Returns the session, if the next statement can be sent on it without further checks.
@@ -117,7 +135,7 @@ impl RecoveringSession {
         mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         let mut retries = Retries {
-            waited: self.group.end(),
+            waited: std::mem::take(&mut self.waited),
             ..Retries::default()
         };
         self.note_ended();
@@ -133,18 +151,17 @@ impl RecoveringSession {
             }
             let lease = match &mut self.lease {
                 Some(lease) => lease,
-                None => match Reporter::lease(&mut self.reporter, || {
-                    self.pool.lease(RoutingHint::Any, call, Moment::recent())
-                }) {
-                    Ok(lease) => {
-                        self.is_replaced = true;
-                        self.lease.insert(with_inbox(lease, &self.inbox))
+                None => {
+                    self.answer = None;
+                    let began = self.reporter.is_some().then(system::now);
+                    let lease = self.pool.lease(RoutingHint::Any, call, Moment::recent());
+                    if let (Some(reporter), Some(began)) = (&mut self.reporter, began) {
+                        reporter.leased(began, lease.as_ref().ok());
                     }
-                    Err(error) => {
-                        self.lose_unbegun();
-                        return Err(error);
-                    }
-                },
+                    let lease = lease.inspect_err(|_| self.lose_unbegun())?;
+                    self.is_replaced = true;
+                    self.lease.insert(with_inbox(lease, &self.inbox))
+                }
             };
             if self.begun == Begun::Next {
                 match self.run_first(sql, call, &mut retries, &mut operation)? {
@@ -350,11 +367,7 @@ impl RecoveringSession {
 
     pub(super) fn next_row(&mut self) -> Result<NextRow> {
         let Some(lease) = &mut self.lease else {
-            return self
-                .group
-                .result()
-                .map(|_| NextRow::End)
-                .ok_or_else(closed_by_error);
+            return self.answer.as_mut().ok_or_else(closed_by_error)?.next_row();
         };
         let session = lease.session()?;
         match session.next_row() {
@@ -427,9 +440,7 @@ impl<'a> Retries<'a> {
     /// attempt, so that only the server ever says that the database is locked.
     #[cold]
     fn wait_for_turn(&mut self, lease: &Lease, timeout: Duration, call: &Call<'a>) -> Result<()> {
-        let busy = self.busy(timeout, call).1;
-        let half = busy.deadline.remaining().map(|left| left / 2);
-        let limited = busy.at_most(half.map_or(Deadline::NONE, Deadline::after));
+        let limited = self.busy(timeout, call).1.first_half();
         let writer = self.writer.insert(lease.writers().enter());
         let waited = writer.wait(Duration::ZERO, &limited);
         waited.or_else(|_| call.check())

@@ -16,14 +16,14 @@ use std::time::{Duration, Instant};
 
 use crate::config::Database;
 use crate::config::postgres::Scheme;
-use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
+use crate::connection::{Connection, Found};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::hook::Receiver;
 use crate::hook::report::{FailedAttempt, Report};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Moment;
-use crate::pool::driver::{ExecResult, RoutingHint, Session};
+use crate::pool::driver::{ExecResult, Results, RoutingHint};
 use crate::pool::groups::Sendings;
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
@@ -125,26 +125,38 @@ impl Reporter {
         })
     }
 
-    /// Gets a session, and counts the time for that as a wait.
+    /// Gets a session or an answer, and counts the time for that as a wait.
     #[inline(always)]
-    pub(super) fn lease(
+    pub(super) fn find(
         reporter: &mut Option<Box<Self>>,
-        get: impl FnOnce() -> Result<Lease>,
-    ) -> Result<Lease> {
+        get: impl FnOnce() -> Result<Found>,
+    ) -> Result<Found> {
         let began = reporter.is_some().then(system::now);
-        let lease = get();
+        let found = get();
         if let (Some(reporter), Some(began)) = (reporter, began) {
-            reporter.leased(began, lease.as_ref().ok());
+            reporter.found(began, found.as_ref().ok());
         }
-        lease
+        found
     }
 
     #[inline(never)]
+    pub(super) fn found(&mut self, began: Instant, found: Option<&Found>) {
+        let (lease, origin) = match found {
+            Some(Found::Lease(lease)) => (Some(lease), None),
+            Some(Found::Answer(answer)) => (None, answer.origin.as_ref()),
+            None => (None, None),
+        };
+        self.leased(began, lease);
+        if let Some(origin) = origin {
+            self.running.wait =
+                (self.running.wait).saturating_sub(Moment::now().since(origin.sent));
+            (*origin.node).clone_into(&mut self.node);
+            self.is_picodata = !origin.has_transactions;
+        }
+    }
+
     pub(super) fn leased(&mut self, began: Instant, lease: Option<&Lease>) {
         self.running.wait += system::elapsed(began);
-        if let Some(sent) = lease.and_then(Lease::shared_since) {
-            self.running.wait = self.running.wait.saturating_sub(Moment::now().since(sent));
-        }
         lease.map_or("", Lease::node).clone_into(&mut self.node);
         if let Some(session) = lease.and_then(Lease::peek) {
             self.is_picodata = !session.has_transactions();
@@ -421,13 +433,15 @@ impl Connection {
     #[inline(never)]
     fn begin_rows(&mut self, error: Option<&Error>) {
         let written = self.written().rows_affected;
-        if error.is_some() || self.session.group.result().is_some() {
+        if error.is_some()
+            || (self.session.reporter.as_ref()).is_some_and(|one| one.running.is_grouped)
+        {
             return self
                 .session
                 .end_statement(error.map_or(Ok(Some(written)), Err));
         }
         let returns_changed = !self.columns().is_empty()
-            && (self.session.peek()).is_some_and(Session::rows_are_changed_rows);
+            && (self.session.results()).is_some_and(Results::rows_are_changed_rows);
         if let Some(reporter) = &mut self.session.reporter {
             reporter.running.reading = Some(match returns_changed {
                 true => Changed::ThoseReturned,

@@ -8,7 +8,7 @@ use crate::connection::Reads;
 use crate::connection::recovery::RecoveringSession;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::pool::driver::{ExecResult, NextRow, Session};
+use crate::pool::driver::{ExecResult, NextRow, Results, Session};
 use crate::sql::Text;
 use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
@@ -252,10 +252,7 @@ impl Connection {
     /// Passes rows to `take` while it returns true, within the bounds of one call. Returns false if there
     /// are no more rows.
     pub(crate) fn advance_while(&mut self, take: &mut dyn FnMut(&Row<'_>) -> bool) -> Result<bool> {
-        if self.session.group.result().is_some() {
-            return Ok(false);
-        }
-        if self.scan.is_some() {
+        if self.scan.is_some() || self.session.answer.is_some() {
             while self.advance()? {
                 if !take(&self.row()) {
                     return Ok(true);
@@ -333,7 +330,7 @@ impl Connection {
         if let Some(scan) = &self.scan {
             return scan.columns();
         }
-        match self.session.peek() {
+        match self.session.results() {
             Some(session) => session.columns(),
             None => Columns::none(),
         }
@@ -341,8 +338,7 @@ impl Connection {
 
     /// Returns the result of the statement whose response is being read, if it returns no rows.
     pub(crate) fn written(&self) -> ExecResult {
-        let own = self.session.peek().map(Session::written);
-        own.or(self.session.group.result()).unwrap_or_default()
+        (self.session.results().map(Results::written)).unwrap_or_default()
     }
 
     #[inline]
@@ -350,7 +346,7 @@ impl Connection {
         if let Some(scan) = &self.scan {
             return scan.row();
         }
-        match self.session.peek() {
+        match self.session.results() {
             Some(session) => Row::new(session.columns(), session.cells(), session.data()),
             None => Row::new(Columns::none(), &[], &[]),
         }
@@ -365,13 +361,15 @@ impl Connection {
     }
 
     fn try_close_rows(&mut self) -> Result<()> {
+        if let Some(answer) = &mut self.session.answer {
+            return answer.end().map(drop);
+        }
         if self.scan.take().is_some()
-            || self.session.group.result().is_some()
             || self.session.read(|session| Ok(session.try_close_rows()))?
         {
             return Ok(());
         }
-        let writes = self.session.peek().is_some_and(Session::rows_write);
+        let writes = self.session.results().is_some_and(Results::rows_write);
         if self.session.pool.is_forked() && !writes {
             // The parent continues to read. For a statement that writes, success would mean that it was
             // applied.
@@ -432,7 +430,7 @@ impl Connection {
 
     /// Returns the outcome to report if a query has run and its caller cannot use the row.
     pub(crate) fn outcome_after_run(&self) -> Outcome {
-        match self.session.peek().is_none_or(Session::rows_write) {
+        match self.session.results().is_none_or(Results::rows_write) {
             true => Outcome::Unknown,
             false => Outcome::Rejected,
         }
@@ -442,14 +440,23 @@ impl Connection {
     #[inline(always)]
     pub(crate) fn query_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<First<'_>> {
         self.start_first(sql, params)?;
-        Ok(First(self))
+        self.first()
     }
 
-    /// Runs one statement and advances to its first row.
+    /// Advances to the first row of the query that [`start_first`](Connection::start_first) has begun.
+    #[inline(never)]
+    pub(crate) fn first(&mut self) -> Result<First<'_>> {
+        match self.advance()? {
+            true => Ok(First(self)),
+            false => Err(self.no_row()),
+        }
+    }
+
+    /// Runs one statement, of which only the first row is read.
     ///
     /// Takes no generic parameters, so that it is compiled once: all queries for one row run the same code.
     #[inline(never)]
-    fn start_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
+    pub(super) fn start_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
         self.report_begin(sql, Some(params));
         let sql = &Text::new(sql);
         let started = self.begin_run().and_then(|(deadline, now)| {
@@ -460,11 +467,7 @@ impl Connection {
             })
         });
         self.report_rows(started.as_ref().err());
-        started?;
-        if self.advance()? {
-            return Ok(());
-        }
-        Err(self.no_row())
+        started
     }
 }
 
@@ -479,6 +482,13 @@ impl First<'_> {
     #[inline(always)]
     pub(crate) fn row(&self) -> Row<'_> {
         self.0.row()
+    }
+
+    /// Converts the row, and closes the rows.
+    #[inline(always)]
+    pub(crate) fn read<T: for<'r> FromRow<'r>>(self) -> Result<T> {
+        let row = self.row().read();
+        self.end(row, Error::with_run_outcome)
     }
 
     /// Closes the rows and returns `taken`, which was made from the first row. If it is an error, it is first passed

@@ -4,7 +4,6 @@
 //! The statements are then sent one at a time, each like a call of its own. That keeps their order on any instance.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use crate::connection::Connection;
 use crate::connection::recovery::{BUSY_PAUSE, RecoveringSession};
@@ -73,8 +72,7 @@ impl Skipped {
             let text = "the connection was lost with an earlier statement of the batch";
             return Err(Error::new(ErrorKind::Disconnected, text));
         };
-        let half = |left: Duration| Deadline::after(left / 2);
-        let limit = || call.deadline.remaining().map_or(Deadline::NONE, half);
+        let limit = || call.deadline.half();
         let waiting = call.at_most(*self.wait_until.get_or_insert_with(limit));
         let mut backoff = Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1);
         loop {

@@ -278,9 +278,7 @@ impl ClusterClient {
 
     /// Returns the same client for a call that takes at most `limit`, and at most half of the time left.
     fn at_most(&self, limit: Duration) -> Self {
-        let whole = self.call().deadline;
-        let limit = whole.remaining().map_or(limit, |left| limit.min(left / 2));
-        self.within(whole.min(Deadline::after(limit)))
+        self.within(self.call().deadline.half().min(Deadline::after(limit)))
     }
 
     /// Adds a node as a spare. It holds no data until it is assigned another role.

@@ -70,7 +70,9 @@ use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::{Pipeline, SingleWriter};
-use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Session};
+use crate::pool::driver::{
+    BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
+};
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Keyword, Text, Texts, Writes};
 use crate::value::params::{BatchItem, ParamsRef, check_count};
@@ -209,6 +211,18 @@ impl Session for DqliteSession {
         self.channel.is_broken()
     }
 
+    fn node(&self) -> Option<&str> {
+        None
+    }
+
+    fn take_recoveries(&mut self) -> Recoveries {
+        Recoveries::default()
+    }
+
+    fn has_transactions(&self) -> bool {
+        true
+    }
+
     fn idle(&mut self) -> Idle {
         if self.reading.is_open() || !self.steps.is_empty() || self.steps.has_unsent() {
             return Idle::UnexpectedData;
@@ -230,6 +244,15 @@ impl Session for DqliteSession {
 
     fn has_session_state(&self) -> bool {
         self.setup.is_changed()
+    }
+
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        self.has_session_state()
+    }
+
+    fn reset(&mut self) -> bool {
+        !self.has_session_state()
     }
 
     fn accept_session_state(&mut self) {
@@ -343,52 +366,21 @@ impl Session for DqliteSession {
         Ok(())
     }
 
+    fn query_first(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        self.query(sql, params, call)
+    }
+
     fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
         self.send_ahead(sql, params)
     }
 
     fn socket(&mut self) -> Option<&mut Socket> {
         Some(self.channel.stream.socket())
-    }
-
-    fn columns(&self) -> &Columns {
-        self.reading.columns()
-    }
-
-    fn written(&self) -> ExecResult {
-        self.written
-    }
-
-    fn rows_write(&self) -> bool {
-        self.writes != Writes::Nothing
-    }
-
-    fn rows_are_changed_rows(&self) -> bool {
-        self.reading.are_changed_rows()
-    }
-
-    fn next_row(&mut self) -> Result<NextRow> {
-        self.step_row()
-    }
-
-    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        self.receive_part(call)
-    }
-
-    fn cells(&self) -> &[Cell] {
-        self.reading.cells()
-    }
-
-    fn data(&self) -> &[u8] {
-        self.channel.body()
-    }
-
-    fn try_close_rows(&mut self) -> bool {
-        self.try_end_rows()
-    }
-
-    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        self.abandon_rows(call)
     }
 
     fn close(mut self: Box<Self>) {
@@ -431,6 +423,10 @@ impl Session for DqliteSession {
         Some(self)
     }
 
+    lacks!(deferred_begin: DeferredBegin, joined_commit: JoinedCommit, postgres_protocol: PostgresProtocol);
+    lacks!(typed_params: TypedParams, copying: Copying, asynchronous: Asynchronous);
+    lacks!(gathered_inserts: GatheredInserts, picodata_texts: PicodataTexts);
+
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
         self.proof.obtain(self.transaction.is_open(), call)?;
         self.channel.note_statement("", 0);
@@ -447,6 +443,52 @@ impl Session for DqliteSession {
             )),
             _ => Err(as_not_sent(self.channel.unexpected("NODE"))),
         }
+    }
+}
+
+impl Results for DqliteSession {
+    fn columns(&self) -> &Columns {
+        self.reading.columns()
+    }
+
+    fn written(&self) -> ExecResult {
+        self.written
+    }
+
+    fn rows_write(&self) -> bool {
+        self.writes != Writes::Nothing
+    }
+
+    fn rows_are_changed_rows(&self) -> bool {
+        self.reading.are_changed_rows()
+    }
+
+    fn next_row(&mut self) -> Result<NextRow> {
+        self.step_row()
+    }
+
+    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.receive_part(call)
+    }
+
+    fn cells(&self) -> &[Cell] {
+        self.reading.cells()
+    }
+
+    fn data(&self) -> &[u8] {
+        self.channel.body()
+    }
+
+    fn try_close_rows(&mut self) -> bool {
+        self.try_end_rows()
+    }
+
+    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.discard_rows(call)
+    }
+
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.discard_rows(call)
     }
 }
 

@@ -14,7 +14,7 @@ mod sink;
 
 use std::ffi::{c_char, c_void};
 
-use crate::connection::Connection;
+use crate::connection::rows::First;
 use crate::error::Result;
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::bulk::sink::{Put, Sink};
@@ -28,7 +28,6 @@ use crate::ffi::transaction::quorate_transaction;
 use crate::ffi::value::{quorate_value, value_or_bytes, with_params};
 use crate::ffi::view::{slice_mut, text};
 use crate::pool::capabilities::Wanted;
-use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
 /// The caller's buffers for one column. The caller sets all members except those marked as outputs. Buffers must
@@ -223,37 +222,47 @@ fn converted(
     }))
 }
 
-/// Runs a query and writes its first row to `buffer`, which has room for `values_len` values.
-///
-/// # Safety
-///
-/// The members of `buffer` keep the header's rules.
-#[inline(always)]
-unsafe fn first_row(
-    connection: &mut Connection,
-    sql: &str,
-    params: ParamsRef<'_>,
-    buffer: &mut quorate_value_buffer,
-    values_len: usize,
-) -> FfiResult<usize> {
-    (buffer.bytes_used, buffer.bytes_needed) = (0, 0);
-    // SAFETY: guaranteed by the caller.
-    let (values, bytes) = unsafe {
-        (
-            slice_mut(buffer.values, values_len, "values")?,
-            slice_mut(buffer.bytes, buffer.bytes_capacity, "bytes")?,
-        )
-    };
-    let first = connection.query_first(sql, params)?;
-    let mut end = 0;
-    let filled = fill(first.row(), values, bytes, &mut end);
-    let filled = first.end(filled, Failure::with_outcome);
-    if filled.is_ok() {
-        buffer.bytes_used = end;
-    } else if end > buffer.bytes_capacity {
-        buffer.bytes_needed = end;
+/// The caller's buffer for the first row of a query. It is checked before the query runs.
+struct Room<'b> {
+    buffer: &'b mut quorate_value_buffer,
+    values: &'b mut [quorate_value],
+    bytes: &'b mut [u8],
+}
+
+impl<'b> Room<'b> {
+    /// # Safety
+    ///
+    /// The members of `buffer` keep the header's rules, and it has room for `values_len` values.
+    #[inline(always)]
+    unsafe fn of(buffer: &'b mut quorate_value_buffer, values_len: usize) -> FfiResult<Self> {
+        (buffer.bytes_used, buffer.bytes_needed) = (0, 0);
+        // SAFETY: guaranteed by the caller.
+        let (values, bytes) = unsafe {
+            (
+                slice_mut(buffer.values, values_len, "values")?,
+                slice_mut(buffer.bytes, buffer.bytes_capacity, "bytes")?,
+            )
+        };
+        Ok(Room {
+            buffer,
+            values,
+            bytes,
+        })
     }
-    filled
+
+    /// Copies the row, ends its query, and returns the number of its values.
+    #[inline(always)]
+    fn take(self, first: First<'_>) -> FfiResult<usize> {
+        let mut end = 0;
+        let filled = fill(first.row(), self.values, self.bytes, &mut end);
+        let filled = first.end(filled, Failure::with_outcome);
+        if filled.is_ok() {
+            self.buffer.bytes_used = end;
+        } else if end > self.buffer.bytes_capacity {
+            self.buffer.bytes_needed = end;
+        }
+        filled
+    }
 }
 
 /// Writes a row to `values` and `bytes`, and returns the number of its values.
@@ -309,8 +318,9 @@ pub unsafe extern "C" fn quorate_pool_query_row(
         let buffer = buffer.as_mut().ok_or_else(|| Failure::null("buffer"))?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire_for((sql, params), Wanted::FirstRow, &bounds)?;
-            let row = first_row(&mut connection, sql, params, buffer, values_len);
+            let room = Room::of(buffer, values_len)?;
+            let mut connection = pool.start_query((sql, params), Wanted::FirstRow, &bounds)?;
+            let row = room.take(connection.first()?);
             drop(connection);
             row
         })
@@ -339,7 +349,9 @@ pub unsafe extern "C" fn quorate_connection_query_row(
         let buffer = buffer.as_mut().ok_or_else(|| Failure::null("buffer"))?;
         let bounds = bounds(timeout_ms, cancel)?;
         let row = with_params(params, params_len, |params| {
-            first_row(inside.begin(&bounds)?, sql, params, buffer, values_len)
+            let connection = inside.begin(&bounds)?;
+            let room = Room::of(buffer, values_len)?;
+            room.take(connection.query_first(sql, params)?)
         });
         inside.leave();
         row
@@ -368,7 +380,9 @@ pub unsafe extern "C" fn quorate_transaction_query_row(
         let buffer = buffer.as_mut().ok_or_else(|| Failure::null("buffer"))?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            first_row(inside.begin(&bounds)?, sql, params, buffer, values_len)
+            let connection = inside.begin(&bounds)?;
+            let room = Room::of(buffer, values_len)?;
+            room.take(connection.query_first(sql, params)?)
         })
     })
 }

@@ -11,7 +11,7 @@ use std::ptr::null_mut;
 use std::sync::Arc;
 
 use crate::api::pool::Pool;
-use crate::connection::Connection;
+use crate::connection::dispatch;
 use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
 use crate::ffi::cancel::{QUORATE_TIMEOUT_DEFAULT, bounds, quorate_cancel};
@@ -26,10 +26,10 @@ use crate::lock::{Mutex, MutexGuard};
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
+use crate::pool::announcer::Announcer;
 use crate::pool::capabilities::Wanted;
-use crate::pool::multiplex::announcer::Announcer;
-use crate::pool::multiplex::runner::Ticket;
-use crate::pool::multiplex::ticket::Caller;
+use crate::pool::multiplex::runner;
+use crate::pool::ticket::Caller;
 use crate::process;
 use crate::value::params::Params;
 
@@ -41,7 +41,7 @@ pub struct quorate_pending {
 }
 
 struct Queued {
-    ticket: Ticket,
+    ticket: runner::Queued,
     began: Moment,
     send_by: Deadline,
     deadline: Deadline,
@@ -195,13 +195,14 @@ pub unsafe extern "C" fn quorate_pending_finish(
             ..call.at_most(queued.send_by)
         };
         let running = cancel.and_then(CancelHandle::enter);
-        let Some(answer) = queued.ticket.wait(&until_sent, &call) else {
+        let Some(answer) = queued.ticket.wait(inner, &until_sent, &call) else {
             return Ok(null_mut());
         };
         drop(running);
-        let mut connection = Connection::of_answer(inner, answer, queued.began);
         let statement = &queued.ticket.request().statement;
-        (statement.params).with_values(|params| connection.start_query(&statement.sql, params))?;
+        let connection = statement.params.with_values(|params| {
+            dispatch::answered(inner, (&statement.sql, params), answer, queued.began)
+        })?;
         quorate_rows::of(&mut SharedConnection::new(&queued.pool, connection).enter()?)
     })
 }

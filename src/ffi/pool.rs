@@ -7,7 +7,7 @@
 use std::ffi::c_char;
 
 use crate::api::pool::Pool;
-use crate::connection::{Connection, group, transaction};
+use crate::connection::{Connection, dispatch, transaction};
 use crate::error::Result;
 use crate::ffi::batch::{quorate_batch, quorate_results};
 use crate::ffi::boundary::{OptionalOut, Out, answer, borrow, boundary, free, give};
@@ -42,15 +42,15 @@ impl quorate_pool {
         (self.pool).acquire_for_call_within(hint, bounds.deadline, bounds.cancel)
     }
 
-    /// Checks out a connection for one query, or gets its result from one that it shares.
+    /// Runs a query, and returns the connection from which its rows are read.
     #[inline(always)]
-    pub(super) fn acquire_for(
+    pub(super) fn start_query(
         &self,
         (sql, params): (&str, ParamsRef<'_>),
         wanted: Wanted,
         bounds: &Bounds<'_>,
     ) -> Result<Connection> {
-        Connection::for_query(
+        dispatch::query(
             self.pool.inner(),
             (sql, params),
             wanted,
@@ -136,7 +136,7 @@ pub unsafe extern "C" fn quorate_pool_exec(
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
             let inner = pool.pool.inner();
-            Ok(group::exec(inner, sql, params, bounds.deadline, bounds.cancel)?.into())
+            Ok(dispatch::exec(inner, sql, params, bounds.deadline, bounds.cancel)?.into())
         })
     })
 }
@@ -163,8 +163,7 @@ pub unsafe extern "C" fn quorate_pool_query(
         let sql = text(sql, sql_len, "sql")?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire_for((sql, params), Wanted::Rows, &bounds)?;
-            connection.start_query(sql, params)?;
+            let connection = pool.start_query((sql, params), Wanted::Rows, &bounds)?;
             let shared = SharedConnection::new(&pool.pool, connection);
             quorate_rows::of(&mut shared.enter()?)
         })

@@ -114,8 +114,8 @@ pub unsafe extern "C" fn quorate_pool_query_first(
         let sql = text(sql, sql_len, "sql")?;
         let bounds = bounds(timeout_ms, cancel)?;
         with_params(params, params_len, |params| {
-            let mut connection = pool.acquire_for((sql, params), Wanted::FirstRow, &bounds)?;
-            let first = match connection.query_first(sql, params) {
+            let mut connection = pool.start_query((sql, params), Wanted::FirstRow, &bounds)?;
+            let first = match connection.first() {
                 Err(error) if error.kind() == ErrorKind::NoRows => return Ok(null_mut()),
                 first => first?,
             };

@@ -283,11 +283,9 @@ impl State {
         if let Some((_, mut progress)) = self.batch.take() {
             progress.abandon(connection);
         } else if rows != 0 && self.cursor.place != Place::End {
-            let unread_error = &mut self.unread_error;
-            connection.clean_up(|session, call| {
-                let closed = session.close_rows(call);
-                closed.inspect_err(|error| *unread_error = Some(error.copy()))
-            });
+            if let Some(error) = connection.clean_up() {
+                self.unread_error = Some(error);
+            }
         } else if rows != 0 {
             self.unread_error = self.cursor.failure.take();
         }

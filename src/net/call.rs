@@ -66,6 +66,11 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Returns the same call with [half](Deadline::half) of its time.
+    pub(crate) fn first_half(self) -> Call<'a> {
+        self.at_most(self.deadline.half())
+    }
+
     /// Reports whether no other thread can end the call early and at least `time` is left.
     pub(crate) fn has_time(&self, time: Duration) -> bool {
         !self.cancel.is_some_and(CancelHandle::is_shared)

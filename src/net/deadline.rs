@@ -76,6 +76,11 @@ impl Deadline {
         }
     }
 
+    /// Returns the deadline at which half of the time that is left has passed. The other half is for another way.
+    pub(crate) fn half(self) -> Self {
+        (self.remaining()).map_or(Deadline::NONE, |left| Deadline::after(left / 2))
+    }
+
     /// Reports whether at least `time` is left, accurate to one kernel tick (10 ms).
     #[inline]
     pub(crate) fn leaves(self, time: Duration) -> bool {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
+pub(crate) use crate::pool::copying::Copying;
 use crate::pool::driver::{ExecResult, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::pages::Pages;
@@ -352,10 +353,10 @@ pub(crate) trait TypedParams {
 #[cfg(feature = "postgres")]
 pub(crate) type OwnParams<'a> = &'a [&'a (dyn postgres_types::ToSql + Sync)];
 
-/// What only a session has whose answers are those of PostgreSQL's protocol, unchanged. Its [`Session::data`] begins with the
+/// What only a session has whose answers are those of PostgreSQL's protocol, unchanged. Its [`Results::data`] begins with the
 /// body of the DataRow.
 ///
-/// [`Session::data`]: crate::pool::driver::Session::data
+/// [`Results::data`]: crate::pool::driver::Results::data
 pub(crate) trait PostgresProtocol {
     /// Returns the command tag of the statement that has ended last, or nothing if it has none.
     fn command_tag(&self) -> &[u8];

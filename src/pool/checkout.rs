@@ -12,7 +12,6 @@ use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::capabilities::Wanted;
 use crate::pool::driver::{Route, RoutingHint, Session, Target, UNUSED};
 use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff};
 use crate::pool::limit;
@@ -88,39 +87,22 @@ impl PoolInner {
         call: &Call<'_>,
         now: Moment,
     ) -> Result<Lease> {
-        self.lease_for(hint, None, call, now)
-    }
-
-    /// Like [`lease`](PoolInner::lease). With `wanted`, the lease is for the statement of `hint` alone, and may be its result,
-    /// from a connection that it has shared.
-    pub(crate) fn lease_for(
-        self: &Arc<Self>,
-        hint: RoutingHint<'_>,
-        wanted: Option<Wanted>,
-        whole: &Call<'_>,
-        now: Moment,
-    ) -> Result<Lease> {
-        let own = Deadline::begin_at(now, self.config.pool.acquire_timeout);
-        let call = Call {
-            closing: Some(&self.closing),
-            ..whole.at_most(own)
-        };
-        let mut route = match self.first(hint, wanted.is_some(), &call, now) {
+        let call = self.for_checkout(call, now);
+        let route = match self.lease_idle(hint, false, &call, now) {
             Ok(Ok(lease)) => return Ok(lease),
             Ok(Err(route)) => Ok(route),
             Err(error) => Err(error),
         };
-        if let (Ok(Some(first)), RoutingHint::Statement(sql, params), Some(wanted)) =
-            (&route, hint, wanted)
-            && let Some(ticket) = self.queue_at(first, (sql, params, wanted), &call)
-        {
-            if let Some(answer) = ticket.wait(&call, whole) {
-                return Ok(answer);
-            }
-            route = Ok(None);
-        }
         self.lease_after_search(hint, &call, now, route)
-            .map_err(|error| error.with_outcome(Outcome::NotSent))
+    }
+
+    /// Returns the limits of the part of a call that waits for a connection.
+    #[inline]
+    pub(crate) fn for_checkout<'c>(&'c self, whole: &Call<'c>, now: Moment) -> Call<'c> {
+        Call {
+            closing: Some(&self.closing),
+            ..whole.at_most(Deadline::begin_at(now, self.config.pool.acquire_timeout))
+        }
     }
 
     /// Checks out another connection from an endpoint, if it still serves. The only endpoint is waited for.
@@ -167,7 +149,7 @@ impl PoolInner {
 
     /// Searches for a connection, beginning with the result of the first route.
     #[inline(never)]
-    fn lease_after_search(
+    pub(crate) fn lease_after_search(
         self: &Arc<Self>,
         hint: RoutingHint<'_>,
         call: &Call<'_>,
@@ -188,13 +170,14 @@ impl PoolInner {
         } else if call.check().is_err() && !self.closing.is_cancelled() {
             self.counters.count_cancelled_acquire();
         }
-        lease
+        lease.map_err(|error| error.with_outcome(Outcome::NotSent))
     }
 
     /// Checks out the idle connection that was used last at the endpoint of the first route, which nearly every call
-    /// gets. Otherwise returns the route, for a search that keeps lists of what it has tried.
+    /// gets. Otherwise returns the route, for a search that keeps lists of what it has tried. A call that `may_share`
+    /// leaves the connections to the rounds while these have enough callers.
     #[inline]
-    fn first(
+    pub(crate) fn lease_idle(
         &self,
         hint: RoutingHint<'_>,
         may_share: bool,

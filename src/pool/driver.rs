@@ -9,10 +9,9 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PicodataTexts, Pipeline,
-    PostgresProtocol, SingleWriter, TypedParams,
+    Asynchronous, Copying, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PicodataTexts,
+    Pipeline, PostgresProtocol, SingleWriter, TypedParams,
 };
-use crate::pool::copying::Copying;
 use crate::sql::{Facts, Text, Texts};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
@@ -217,19 +216,17 @@ pub(crate) enum NextRow {
 /// out of step with its server, [`is_broken`](Session::is_broken) returns true and every later call fails.
 ///
 /// Rows must be read to their end or closed before the session is used for anything else.
-pub(crate) trait Session: Send {
+///
+/// No method has a default, so that a session which wraps another one cannot forget any.
+pub(crate) trait Session: Results {
     /// Reports whether the session can no longer be used.
     fn is_broken(&self) -> bool;
 
     /// Returns the address of the server, if the endpoint stands for several.
-    fn node(&self) -> Option<&str> {
-        None
-    }
+    fn node(&self) -> Option<&str>;
 
     /// Returns what the session has done by itself since this was last called, for the report of a statement.
-    fn take_recoveries(&mut self) -> Recoveries {
-        Recoveries::default()
-    }
+    fn take_recoveries(&mut self) -> Recoveries;
 
     /// Inspects an idle session without waiting.
     fn idle(&mut self) -> Idle;
@@ -238,9 +235,7 @@ pub(crate) trait Session: Send {
     fn is_silent(&self) -> bool;
 
     /// Reports whether the server has transactions, which Picodata has not.
-    fn has_transactions(&self) -> bool {
-        true
-    }
+    fn has_transactions(&self) -> bool;
 
     /// Reports whether a transaction is open on the server.
     fn in_transaction(&self) -> bool;
@@ -252,23 +247,17 @@ pub(crate) trait Session: Send {
     /// Reports whether a statement has visibly left something in the session, which its user would miss in another one:
     /// a setting, a temporary table, a lock. What was there at the last
     /// [`accept_session_state`](Session::accept_session_state) does not count.
-    fn has_session_state(&self) -> bool {
-        false
-    }
+    fn has_session_state(&self) -> bool;
 
     /// Reports whether [`reset`](Session::reset) has anything to undo, also what a function may have left.
     #[cfg(feature = "r2d2")]
-    fn needs_reset(&self) -> bool {
-        self.has_session_state()
-    }
+    fn needs_reset(&self) -> bool;
 
     /// Makes the session ready for its next user, and returns false if that takes a new one. Never blocks.
-    fn reset(&mut self) -> bool {
-        !self.has_session_state()
-    }
+    fn reset(&mut self) -> bool;
 
     /// Accepts the session's current state as the one that every user gets.
-    fn accept_session_state(&mut self) {}
+    fn accept_session_state(&mut self);
 
     /// Prepares a statement, unless it is prepared already.
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description>;
@@ -285,27 +274,59 @@ pub(crate) trait Session: Send {
     fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()>;
 
     /// Like [`query`](Session::query), for a caller that reads only the first row.
-    fn query_first(
-        &mut self,
-        sql: &Text<'_>,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<()> {
-        self.query(sql, params, call)
-    }
+    fn query_first(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>)
+    -> Result<()>;
 
     /// Sends a statement ahead of the next call, which must be [`exec`](Session::exec) or [`query`](Session::query)
     /// with the same text and parameters. That call completes the work and takes the response. Returns `None` if
     /// nothing was sent, because the statement takes more than one round trip or cannot be sent. Never blocks.
-    fn submit(&mut self, _sql: &Text<'_>, _params: ParamsRef<'_>) -> Option<Submission> {
-        None
-    }
+    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission>;
 
     /// Returns the socket, for a host program that waits for it itself.
-    fn socket(&mut self) -> Option<&mut Socket> {
-        None
-    }
+    fn socket(&mut self) -> Option<&mut Socket>;
 
+    /// Sends all statements of a batch at once. If it fails because of a fault in a statement, nothing was sent.
+    fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
+
+    /// Fails if a fault in a statement would keep [`start_batch`](Session::start_batch) from sending any. Prepares the
+    /// statements, and runs none.
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
+
+    /// Returns the response to the next statement of the batch; `None` after the last one.
+    ///
+    /// An error concerns that statement alone, and the next step is that of the next statement, unless the session is
+    /// broken.
+    fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>>;
+
+    fn single_writer(&mut self) -> Option<&mut dyn SingleWriter>;
+
+    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin>;
+
+    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit>;
+
+    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol>;
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline>;
+
+    fn typed_params(&mut self) -> Option<&mut dyn TypedParams>;
+
+    fn copying(&mut self) -> Option<&mut dyn Copying>;
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous>;
+
+    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts>;
+
+    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts>;
+
+    /// Checks whether the server responds.
+    fn ping(&mut self, call: &Call<'_>) -> Result<()>;
+
+    /// Closes the connection. If the server's replies must be read first, a separate thread does that. Never blocks.
+    fn close(self: Box<Self>);
+}
+
+/// What the last statement has returned. Every method that takes a [`Call`] may block, and no other does.
+pub(crate) trait Results: Send {
     /// Returns the columns of the rows that are being read.
     fn columns(&self) -> &Columns;
 
@@ -313,14 +334,10 @@ pub(crate) trait Session: Send {
     fn written(&self) -> ExecResult;
 
     /// Reports whether the statement that returns the rows may also have changed the database.
-    fn rows_write(&self) -> bool {
-        false
-    }
+    fn rows_write(&self) -> bool;
 
     /// Reports whether the statement has changed as many rows as it returns.
-    fn rows_are_changed_rows(&self) -> bool {
-        self.rows_write()
-    }
+    fn rows_are_changed_rows(&self) -> bool;
 
     /// Advances to the next row if it has been received. Never blocks and never touches the socket.
     fn next_row(&mut self) -> Result<NextRow>;
@@ -346,69 +363,18 @@ pub(crate) trait Session: Send {
     fn close_rows(&mut self, call: &Call<'_>) -> Result<()>;
 
     /// Ends the reading of rows after their call has failed. The statement may be undone.
-    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        self.close_rows(call)
-    }
-
-    /// Sends all statements of a batch at once. If it fails because of a fault in a statement, nothing was sent.
-    fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
-
-    /// Fails if a fault in a statement would keep [`start_batch`](Session::start_batch) from sending any. Prepares the
-    /// statements, and runs none.
-    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
-
-    /// Returns the response to the next statement of the batch; `None` after the last one.
-    ///
-    /// An error concerns that statement alone, and the next step is that of the next statement, unless the session is
-    /// broken.
-    fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>>;
-
-    fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
-        None
-    }
-
-    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
-        None
-    }
-
-    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
-        None
-    }
-
-    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
-        None
-    }
-
-    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
-        None
-    }
-
-    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
-        None
-    }
-
-    fn copying(&mut self) -> Option<&mut dyn Copying> {
-        None
-    }
-
-    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
-        None
-    }
-
-    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
-        None
-    }
-
-    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
-        None
-    }
-
-    /// Checks whether the server responds.
-    fn ping(&mut self, call: &Call<'_>) -> Result<()>;
-
-    /// Closes the connection. If the server's replies must be read first, a separate thread does that. Never blocks.
-    fn close(self: Box<Self>) {}
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()>;
 }
+
+/// Implements the methods of [`Session`] for the capabilities that a session does not have.
+macro_rules! lacks {
+    ($($method:ident: $capability:ident),* $(,)?) => {
+        $(fn $method(&mut self) -> Option<&mut dyn $crate::pool::capabilities::$capability> {
+            None
+        })*
+    };
+}
+pub(crate) use lacks;
 
 /// Passes every row of a SELECT of the driver to `take`.
 pub(crate) fn read_rows(

@@ -14,9 +14,9 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
-use crate::net::waker::Waker;
+use crate::pool::answer::Answer;
 use crate::pool::capabilities::{Shared, Tokens};
-use crate::pool::driver::ExecResult;
+use crate::pool::ticket::{Ticket, Waited, Wakes};
 use crate::sql::{Scanned, Tables};
 use crate::value::params::BatchItem;
 
@@ -56,10 +56,8 @@ struct KnownTables {
 pub(crate) struct Member {
     pub(crate) write: BatchItem,
     deadline: Deadline,
-    /// From then on it runs alone, unless it has been sent.
-    wait_limit: Deadline,
-    waker: Arc<Waker>,
-    progress: Mutex<Progress>,
+    /// Once it is sent, with its index in the group.
+    ticket: Ticket<(Arc<Sending>, usize)>,
     sendings: Mutex<Sendings>,
 }
 
@@ -70,16 +68,6 @@ pub(crate) struct Sendings {
     /// Where the last one ran, and whether a receipt has shown that it was applied.
     pub(crate) node: Option<Arc<str>>,
     pub(crate) is_settled: bool,
-}
-
-enum Progress {
-    Waiting,
-    /// With its index in the group.
-    Sent(Arc<Sending>, usize),
-    /// With `None`, it was not applied and runs alone.
-    Ended(Option<Result<ExecResult>>),
-    /// Its call has returned.
-    Left,
 }
 
 /// What the members of a group share while it is sent.
@@ -150,28 +138,15 @@ impl Groups {
         wait_limit: Deadline,
         call: &Call<'_>,
         start: impl FnOnce(Runner),
-    ) -> (Option<Result<ExecResult>>, Sendings) {
+    ) -> (Option<Box<Answer>>, Sendings) {
         let member = Arc::new(Member {
             write,
             deadline: call.deadline,
-            wait_limit,
-            waker: Waker::current(),
-            progress: Mutex::new(Progress::Waiting),
+            ticket: Ticket::new(wait_limit, None),
             sendings: Mutex::default(),
         });
-        let result = self.wait_as(&member, call, start);
-        let sendings = std::mem::take(&mut *member.sendings.lock());
-        (result, sendings)
-    }
-
-    fn wait_as(
-        &self,
-        member: &Arc<Member>,
-        call: &Call<'_>,
-        start: impl FnOnce(Runner),
-    ) -> Option<Result<ExecResult>> {
         let mut state = self.state.lock();
-        state.waiting.push_back(Arc::clone(member));
+        state.waiting.push_back(Arc::clone(&member));
         let is_new = state.runner.is_none();
         state.runners_started += u64::from(is_new);
         let next = Runner(state.runners_started);
@@ -180,26 +155,22 @@ impl Groups {
         if is_new {
             start(runner);
         }
-        let mut limited = call.at_most(member.wait_limit);
-        loop {
-            let is_over = limited.wait(&member.waker).is_err();
-            let mut progress = member.progress.lock();
-            match std::mem::replace(&mut *progress, Progress::Left) {
-                Progress::Ended(result) => return result,
-                Progress::Waiting if is_over => break,
-                Progress::Sent(sending, index) if is_over => match call.check() {
-                    Err(end) => return Some(Err(sending.leave(index, end))),
-                    Ok(()) => (*progress, limited) = (Progress::Sent(sending, index), *call),
-                },
-                unchanged => *progress = unchanged,
+        let answer = match member.ticket.wait(&call.at_most(wait_limit), call) {
+            Waited::Ended(answer) => answer,
+            Waited::Left((sending, index), end) => {
+                Some(Answer::of_error(sending.leave(index, end)))
             }
-        }
-        let mut state = self.state.lock();
-        state.waiting.retain(|other| !Arc::ptr_eq(other, member));
-        let ended = call.check();
-        // Its connection may be dead. The next write starts another runner.
-        state.runner.take_if(|own| ended.is_ok() && *own == runner);
-        ended.err().map(Err)
+            Waited::Unsent => {
+                let mut state = self.state.lock();
+                state.waiting.retain(|other| !Arc::ptr_eq(other, &member));
+                let ended = call.check();
+                // Its connection may be dead. The next write starts another runner.
+                state.runner.take_if(|own| ended.is_ok() && *own == runner);
+                ended.err().map(Answer::of_error)
+            }
+        };
+        let sendings = std::mem::take(&mut *member.sendings.lock());
+        (answer, sendings)
     }
 
     /// Takes the waiting writes for a group. Those that `can_share` refuses run alone. `tokens` are those of its receipt.
@@ -215,23 +186,21 @@ impl Groups {
             cancel: CancelHandle::new(),
         });
         let mut last: Option<(Arc<str>, bool)> = None;
-        let mut index = 0;
+        let (mut index, now, wakes) = (0, Moment::now(), &mut Wakes::default());
         members.retain(|member| {
             let sql = &member.write.sql;
             last.take_if(|(known, _)| known != sql);
             let (_, shares) = last.get_or_insert_with(|| (Arc::clone(sql), can_share(sql)));
             if !*shares {
-                member.end(None);
+                member.ticket.end(None, wakes);
                 return false;
             }
-            let mut progress = member.progress.lock();
-            let waits = matches!(*progress, Progress::Waiting);
-            if waits {
+            let sent = || {
                 sending.present.fetch_add(1, Ordering::AcqRel);
-                *progress = Progress::Sent(Arc::clone(&sending), index);
                 index += 1;
-            }
-            waits
+                (Arc::clone(&sending), index - 1)
+            };
+            member.ticket.send(now, sent, wakes)
         });
         sending.count_out();
         Group { members, sending }
@@ -239,24 +208,28 @@ impl Groups {
 
     /// Gives each member of a group its result. Returns false if one had left, perhaps with the token.
     pub(crate) fn finish(&self, mut group: Group, results: Vec<Shared>) -> bool {
-        let (mut again, mut has_all) = (Vec::new(), true);
+        let (mut again, mut has_all, wakes) = (Vec::new(), true, &mut Wakes::default());
         let answered = results.len().min(group.members.len());
         for (member, result) in group.members.drain(..answered).zip(results) {
             has_all &= match result {
-                Shared::Done(result) => member.end(Some(result)),
-                Shared::Alone => member.end(None),
+                Shared::Done(result) => {
+                    let answer = result.map_or_else(Answer::of_error, Answer::of_result);
+                    member.ticket.end(Some(answer), wakes)
+                }
+                Shared::Alone => member.ticket.end(None, wakes),
                 Shared::Again => {
-                    let is_present = member.wait_again();
-                    again.push(member);
-                    is_present
+                    again.push(Arc::clone(&member));
+                    member.ticket.take_back(wakes)
                 }
             };
         }
         let waiting = &mut self.state.lock().waiting;
-        for member in again.into_iter().rev() {
-            if matches!(*member.progress.lock(), Progress::Waiting) {
-                waiting.push_front(member);
-            }
+        for member in again
+            .into_iter()
+            .rev()
+            .filter(|one| one.ticket.is_waiting())
+        {
+            waiting.push_front(member);
         }
         has_all
     }
@@ -285,35 +258,10 @@ impl Groups {
         state.runner = None;
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
+        let wakes = &mut Wakes::default();
         for member in waiting {
-            member.end(None);
+            member.ticket.end(None, wakes);
         }
-    }
-}
-
-impl Member {
-    /// Returns false if the member has left.
-    fn end(&self, result: Option<Result<ExecResult>>) -> bool {
-        let mut progress = self.progress.lock();
-        let is_present = !matches!(*progress, Progress::Left);
-        if is_present {
-            *progress = Progress::Ended(result);
-            drop(progress);
-            self.waker.wake();
-        }
-        is_present
-    }
-
-    /// Takes a member that was not applied out of its group. Returns false if it has left.
-    fn wait_again(&self) -> bool {
-        let mut progress = self.progress.lock();
-        // Under the lock, so that a member whose limit passes later finds itself waiting.
-        if matches!(*progress, Progress::Sent(..)) && !self.wait_limit.has_passed() {
-            *progress = Progress::Waiting;
-            return true;
-        }
-        drop(progress);
-        self.end(None)
     }
 }
 
@@ -370,7 +318,8 @@ impl Drop for Group {
         for member in &self.members {
             let text = "the thread that ran the write with others has failed";
             let error = Error::new(ErrorKind::Internal, text);
-            member.end(Some(Err(error.with_outcome(Outcome::Unknown))));
+            let answer = Answer::of_error(error.with_outcome(Outcome::Unknown));
+            member.ticket.end(Some(answer), &mut Wakes::default());
         }
     }
 }

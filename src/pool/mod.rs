@@ -18,10 +18,14 @@
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
 //! | `groups` | the writes that wait to share a commit there |
 //! | `multiplex` | the calls that share a connection instead of waiting for one |
+//! | `ticket`, `answer` | one statement between its caller and either of these, and its result in memory |
+//! | `announcer` | how a host program that waits by itself learns of such results |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
 //! | `timer` | the one thread that waits for the workers of all pools |
 //! | `stats` | the statistics |
 
+pub(crate) mod announcer;
+pub(crate) mod answer;
 pub(crate) mod capabilities;
 mod checkout;
 pub(crate) mod cluster;
@@ -38,6 +42,7 @@ pub(crate) mod pages;
 pub(crate) mod queue;
 pub(crate) mod running;
 pub(crate) mod stats;
+pub(crate) mod ticket;
 mod timer;
 mod worker;
 pub(crate) mod writers;

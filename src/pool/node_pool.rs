@@ -20,12 +20,11 @@ use crate::net::socket::Idle;
 use crate::pool::capabilities::SingleWriter;
 use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
-use crate::pool::multiplex::answer::Answer;
 use crate::pool::multiplex::timings::Trial;
 use crate::pool::multiplex::waiting::Waiting;
 use crate::pool::opening::Openings;
 use crate::pool::queue;
-use crate::pool::queue::{Queue, Refusal};
+use crate::pool::queue::{Patience, Queue, Refusal};
 use crate::pool::stats::Counters;
 use crate::pool::writers::Writers;
 use crate::process;
@@ -48,15 +47,8 @@ pub(crate) struct PooledSession {
     generation: u64,
     /// When it was last checked out, or has last answered a ping.
     used: Moment,
-    special: Option<Special>,
-}
-
-/// What a lease has to do with multiplexing.
-enum Special {
-    /// The time until the connection is returned is measured.
-    Trial(#[expect(dead_code, reason = "dropping it ends the trial")] Box<Trial>),
-    /// The session is no connection, but the result of a statement that was sent at this time.
-    Answer(Moment),
+    /// Measures the time until the connection is returned.
+    trial: Option<Box<Trial>>,
 }
 
 /// Boxed, because it is moved often.
@@ -93,33 +85,9 @@ impl Lease {
         }
     }
 
-    /// Creates a lease of the result of a statement that has shared a connection of the endpoint.
-    pub(super) fn of_answer(endpoint: Arc<NodePool>, answer: Box<Answer>) -> Self {
-        let slot = Box::new(PooledSession {
-            special: Some(Special::Answer(answer.sent)),
-            session: Some(answer),
-            expires: None,
-            generation: 0,
-            used: Moment::LONG_AGO,
-        });
-        Lease {
-            endpoint,
-            slot: Some(slot),
-        }
-    }
-
-    /// Returns when the statement was sent, if this is the result of one that has shared a connection.
-    #[inline]
-    pub(crate) fn shared_since(&self) -> Option<Moment> {
-        match self.slot.as_ref()?.special {
-            Some(Special::Answer(sent)) => Some(sent),
-            _ => None,
-        }
-    }
-
     pub(super) fn set_trial(&mut self, trial: Box<Trial>) {
         if let Some(slot) = &mut self.slot {
-            slot.special = Some(Special::Trial(trial));
+            slot.trial = Some(trial);
         }
     }
 
@@ -214,9 +182,7 @@ impl Drop for Lease {
             std::mem::forget(slot);
             return;
         }
-        if slot.special.is_some() && matches!(slot.special.take(), Some(Special::Answer(_))) {
-            return;
-        }
+        slot.trial = None;
         self.endpoint.take_back(slot);
     }
 }
@@ -261,7 +227,7 @@ impl OpeningPermit {
                 .map(|lifetime| now.after(lifetime + jitter)),
             generation: self.generation,
             used: now,
-            special: None,
+            trial: None,
         });
         Lease::new(Arc::clone(&self.endpoint), slot)
     }
@@ -288,9 +254,6 @@ pub(crate) enum Unavailable {
     /// The call has ended, or has no more time for this endpoint, while its connection is still being opened.
     Unfinished(Error),
 }
-
-/// All connections have stayed in use.
-pub(super) struct NoneFree;
 
 impl NodePool {
     pub(super) fn new(address: Arc<str>, pool: &PoolInner) -> Self {
@@ -322,29 +285,22 @@ impl NodePool {
     }
 
     /// Checks out a connection that is open, in turn with the callers that wait for one. Returns `None` if one would have
-    /// to be opened, or the endpoint does not serve. `ping` limits the check of one that was idle for long.
+    /// to be opened, the endpoint does not serve, or `patience` has ended. `ping` limits the check of one that was idle for long.
     pub(super) fn take_open(
         self: &Arc<Self>,
         wait: &Call<'_>,
-        ping: &Call<'_>,
-    ) -> Result<Option<Lease>, NoneFree> {
-        let mut permit = match self
-            .queue
-            .try_enter()
-            .map_or_else(|| self.queue.enter_as(wait, false), Ok)
-        {
-            Ok(permit) => permit,
-            Err(Refusal::Ended(error)) if error.kind() == ErrorKind::PoolTimeout => {
-                return Err(NoneFree);
-            }
-            Err(_) => return Ok(None),
-        };
-        let mut slot = permit.item.take();
-        slot.take_if(|slot| !self.is_usable(slot, ping, Moment::recent()));
-        Ok(slot.map(|slot| {
-            permit.keep();
-            Lease::new(Arc::clone(self), slot)
-        }))
+        patience: Patience<'_>,
+        ping: Duration,
+    ) -> Option<Lease> {
+        let waited = || self.queue.enter_as(wait, Some(patience)).ok();
+        let mut permit = self.queue.try_enter().or_else(waited)?;
+        let mut slot = permit.item.take()?;
+        let now = Moment::recent();
+        if !self.is_usable(&mut slot, &wait.at_most(Deadline::at(now, ping)), now) {
+            return None;
+        }
+        permit.keep();
+        Some(Lease::new(Arc::clone(self), slot))
     }
 
     /// Waits for a permit.
@@ -414,9 +370,7 @@ impl NodePool {
             return false;
         }
         if now.since(slot.used) >= PING_AFTER {
-            let half = call.deadline.remaining().map(|left| left / 2);
-            let time = half.map_or(ANSWER_TIME, |half| half.min(ANSWER_TIME));
-            let call = call.at_most(Deadline::after(time));
+            let call = call.first_half().at_most(Deadline::after(ANSWER_TIME));
             if self.ask(slot, &call).is_err() {
                 return false;
             }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -56,6 +56,9 @@ struct Waiter {
     /// False for a thread of the pool, whose callers are counted elsewhere.
     is_caller: bool,
 }
+
+/// How often a thread of the pool asks whether it is to go on waiting, and the question. It keeps its place meanwhile.
+pub(super) type Patience<'a> = (Duration, &'a dyn Fn() -> bool);
 
 /// Why a caller got no permit.
 #[derive(Debug)]
@@ -122,21 +125,21 @@ impl<T> Queue<T> {
 
     /// Waits for a permit, until the call ends at the latest.
     pub(crate) fn enter(&self, call: &Call<'_>) -> Result<Permit<'_, T>, Refusal> {
-        self.enter_as(call, true)
+        self.enter_as(call, None)
     }
 
-    /// Like [`enter`](Queue::enter). Only a caller counts as [`waiting`](Queue::waiting).
+    /// Like [`enter`](Queue::enter). Only a caller, who has no `patience`, counts as [`waiting`](Queue::waiting).
     pub(super) fn enter_as(
         &self,
         call: &Call<'_>,
-        is_caller: bool,
+        patience: Option<Patience<'_>>,
     ) -> Result<Permit<'_, T>, Refusal> {
         let waker = Waker::current();
         let waiter = Arc::new(Waiter {
             waker: Arc::clone(&waker),
             granted: AtomicBool::new(false),
             turned_away: AtomicBool::new(false),
-            is_caller,
+            is_caller: patience.is_none(),
         });
         let mut next_try = {
             let mut state = self.state.lock();
@@ -151,8 +154,11 @@ impl<T> Queue<T> {
             self.grant(&mut state)
         };
         loop {
-            let waited = match call.at_most(next_try).wait(&waker) {
-                Err(error) if error.kind() == ErrorKind::Timeout && next_try.has_passed() => {
+            let next = patience.map_or(next_try, |(time, _)| next_try.min(Deadline::after(time)));
+            let waited = match call.at_most(next).wait(&waker) {
+                Err(error) if error.kind() == ErrorKind::Timeout && next.has_passed() => {
+                    let gives_up = patience.is_some_and(|(_, goes_on)| !goes_on());
+                    waiter.turned_away.fetch_or(gives_up, Ordering::AcqRel);
                     call.check()
                 }
                 waited => waited,
@@ -384,7 +390,6 @@ mod tests {
     use super::*;
     use crate::net::cancel::CancelHandle;
     use std::thread;
-    use std::time::Duration;
 
     fn soon() -> Call<'static> {
         Call::until(Deadline::after(Duration::from_millis(20)))

@@ -15,7 +15,6 @@ use crate::config::postgres::{LoadBalanceHosts, TargetSessionAttrs};
 use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::pool::driver::{Attempt, Session, read_rows};
@@ -164,10 +163,7 @@ impl Search<'_> {
         let limited = |is_last: bool| match is_last {
             true => *call,
             // Half of the time is left for the servers after this one. The connect timeout applies as well.
-            false => {
-                let left = call.deadline.remaining();
-                call.at_most(left.map_or(Deadline::NONE, |left| Deadline::after(left / 2)))
-            }
+            false => call.first_half(),
         };
         let mut dialers = match self.login.dialers(host, &limited(is_last)) {
             Ok(dialers) => dialers,

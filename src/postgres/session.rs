@@ -47,7 +47,7 @@ use crate::pool::capabilities::{
 };
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
-    BatchStep, Description, ExecResult, NextRow, Recoveries, Session, UNUSED,
+    BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, UNUSED, lacks,
 };
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::{Channel, Requests, given_up};
@@ -474,6 +474,79 @@ impl Session for PostgresSession {
         Some(self.channel.stream.socket())
     }
 
+    fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.begin_batch(items, false, call)
+    }
+
+    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.find_fault(items, call)
+    }
+
+    fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
+        let taken = match self.resumption {
+            Some(_) => self.resumed_step(call)?,
+            None => self.next_answer(call)?,
+        };
+        self.written = match taken {
+            Ok(BatchStep::Done(result)) => result,
+            _ => ExecResult::default(),
+        };
+        Some(taken)
+    }
+
+    lacks!(single_writer: SingleWriter);
+
+    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
+        Some(self)
+    }
+
+    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
+        Some(self)
+    }
+
+    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
+        Some(self)
+    }
+
+    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
+        Some(self)
+    }
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        Some(self)
+    }
+
+    fn copying(&mut self) -> Option<&mut dyn Copying> {
+        Some(self)
+    }
+
+    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
+        Some(self)
+    }
+
+    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
+        self.is_picodata().then_some(self)
+    }
+
+    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
+        self.is_picodata().then_some(self)
+    }
+
+    fn ping(&mut self, call: &Call<'_>) -> Result<()> {
+        self.begin(call)?;
+        // Picodata accepts neither a comment nor an empty text.
+        self.run_internal("SELECT 1", call)
+    }
+
+    fn close(mut self: Box<Self>) {
+        if self.leftovers.is_leaving() && self.channel.stream.is_ours() {
+            return self.close_after_begin();
+        }
+        self.give_up();
+    }
+}
+
+impl Results for PostgresSession {
     fn columns(&self) -> &Columns {
         &self.reading.shape.columns
     }
@@ -538,75 +611,6 @@ impl Session for PostgresSession {
 
     fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
         self.cancel_rows(call)
-    }
-
-    fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin_batch(items, false, call)
-    }
-
-    fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.find_fault(items, call)
-    }
-
-    fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        let taken = match self.resumption {
-            Some(_) => self.resumed_step(call)?,
-            None => self.next_answer(call)?,
-        };
-        self.written = match taken {
-            Ok(BatchStep::Done(result)) => result,
-            _ => ExecResult::default(),
-        };
-        Some(taken)
-    }
-
-    fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
-        Some(self)
-    }
-
-    fn joined_commit(&mut self) -> Option<&mut dyn JoinedCommit> {
-        Some(self)
-    }
-
-    fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
-        Some(self)
-    }
-
-    fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol> {
-        Some(self)
-    }
-
-    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
-        Some(self)
-    }
-
-    fn copying(&mut self) -> Option<&mut dyn Copying> {
-        Some(self)
-    }
-
-    fn asynchronous(&mut self) -> Option<&mut dyn Asynchronous> {
-        Some(self)
-    }
-
-    fn gathered_inserts(&mut self) -> Option<&mut dyn GatheredInserts> {
-        self.is_picodata().then_some(self)
-    }
-
-    fn picodata_texts(&mut self) -> Option<&mut dyn PicodataTexts> {
-        self.is_picodata().then_some(self)
-    }
-
-    fn ping(&mut self, call: &Call<'_>) -> Result<()> {
-        self.begin(call)?;
-        // Picodata accepts neither a comment nor an empty text.
-        self.run_internal("SELECT 1", call)
-    }
-
-    fn close(mut self: Box<Self>) {
-        if self.leftovers.is_leaving() && self.channel.stream.is_ours() {
-            return self.close_after_begin();
-        }
-        self.give_up();
     }
 }
 

@@ -6,6 +6,7 @@
 //! | `receipt` | when the session gets its receipt |
 //! | `commit` | the commit of a transaction, and what follows a lost answer; `commit_dqlite` and `commit_postgres` add the receipt |
 //! | `write` | a write outside of a transaction, which gets one of the driver's |
+//! | `rows` | the rows of such a write, which are read ahead of the program so that it is committed |
 //! | `batch` | the statements of a batch, which are sent in parts |
 //! | `copy` | COPY, which is such a write |
 //! | `group` | writes that share a commit, and one receipt |
@@ -20,6 +21,7 @@ mod commit_postgres;
 mod copy;
 mod group;
 mod receipt;
+mod rows;
 mod state;
 mod write;
 
@@ -29,15 +31,15 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
+use crate::pool::answer::Answer;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, Pipeline, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
-use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
+use crate::pool::driver::{BatchStep, Description, ExecResult, Recoveries, Session, lacks};
 use crate::receipts::activity::{Activity, Need};
 use crate::receipts::session::state::{Holder, Opening, Parts, Reported};
 use crate::receipts::store::Store;
 use crate::sql::{Dialect, Effect, Text, Work, Writes};
 use crate::value::params::{BatchItem, ParamsRef};
-use crate::value::row::{Cell, Columns};
 
 pub(super) struct ReceiptSession {
     /// `None` once it was closed, to settle its last commit.
@@ -51,8 +53,8 @@ pub(super) struct ReceiptSession {
     own: Own,
     /// Whether the running statement writes, as far as its text proves that.
     writes: Writes,
-    /// The result of the last statement, if the driver has run its own after it.
-    last: Option<Last>,
+    /// What the inner session no longer has of the last result. More rows follow there as long as `own` is `Rows`.
+    last: Option<Box<Answer>>,
     batch: Parts,
     reported: Reported,
     recoveries: Recoveries,
@@ -69,13 +71,6 @@ enum Own {
     RowsEnded,
     /// Its COPY runs. It is committed when that has ended.
     Copy,
-}
-
-#[derive(Default)]
-struct Last {
-    columns: Columns,
-    written: ExecResult,
-    has_changed_rows: bool,
 }
 
 /// The way that a text takes.
@@ -111,11 +106,6 @@ impl ReceiptSession {
     fn inner(&mut self) -> Result<&mut (dyn Session + 'static)> {
         let closed = || Error::new(ErrorKind::Disconnected, "the connection was lost");
         self.inner.as_deref_mut().ok_or_else(closed)
-    }
-
-    /// Returns the inner session, unless the program's last result is no longer in it.
-    fn reading(&self) -> Option<&dyn Session> {
-        self.inner.as_deref().filter(|_| self.last.is_none())
     }
 
     fn need(&self, sql: &Text<'_>) -> Need {
@@ -217,13 +207,10 @@ impl ReceiptSession {
             (Way::Recorded, _) => self.exec_recorded(sql, params, call)?,
             (Way::Wrapped, need) => {
                 self.run_in_own(sql, need, call, &mut run)?;
-                return self.begin_rows(need, call);
+                return self.read_ahead(call);
             }
         };
-        self.last = Some(Last {
-            written,
-            ..Last::default()
-        });
+        self.last = Some(Answer::of_result(written));
         Ok(())
     }
 }
@@ -251,6 +238,10 @@ impl Session for ReceiptSession {
 
     fn is_silent(&self) -> bool {
         self.inner.as_deref().is_none_or(Session::is_silent)
+    }
+
+    fn has_transactions(&self) -> bool {
+        true
     }
 
     fn in_transaction(&self) -> bool {
@@ -331,86 +322,6 @@ impl Session for ReceiptSession {
         self.inner().ok()?.socket()
     }
 
-    fn columns(&self) -> &Columns {
-        match (&self.last, &self.inner) {
-            (Some(last), _) => &last.columns,
-            (None, Some(inner)) => inner.columns(),
-            (None, None) => Columns::none(),
-        }
-    }
-
-    fn written(&self) -> ExecResult {
-        let last = self.last.as_ref().map(|last| last.written);
-        (last.or(self.reading().map(Session::written))).unwrap_or_default()
-    }
-
-    fn rows_write(&self) -> bool {
-        self.reading().is_none_or(Session::rows_write)
-    }
-
-    fn rows_are_changed_rows(&self) -> bool {
-        match &self.last {
-            Some(last) => last.has_changed_rows,
-            None => self.reading().is_some_and(Session::rows_are_changed_rows),
-        }
-    }
-
-    fn next_row(&mut self) -> Result<NextRow> {
-        let next = match self.own {
-            _ if self.last.is_some() => return Ok(NextRow::End),
-            // The commit needs a call that may block.
-            Own::RowsEnded => return Ok(NextRow::Wait),
-            _ => self
-                .inner()?
-                .next_row()
-                .map_err(|error| self.of_rows(error))?,
-        };
-        if next == NextRow::End && self.own == Own::Rows {
-            self.own = Own::RowsEnded;
-            return Ok(NextRow::Wait);
-        }
-        Ok(next)
-    }
-
-    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        match self.own {
-            Own::RowsEnded => self.end_rows(call),
-            _ => (self.inner()?.receive_rows(call)).map_err(|error| self.of_rows(error)),
-        }
-    }
-
-    fn cells(&self) -> &[Cell] {
-        self.reading().map_or(&[], Session::cells)
-    }
-
-    fn data(&self) -> &[u8] {
-        self.reading().map_or(&[], Session::data)
-    }
-
-    fn try_close_rows(&mut self) -> bool {
-        self.last.is_some()
-            || self.own == Own::None && self.inner().is_ok_and(Session::try_close_rows)
-    }
-
-    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        match self.own {
-            _ if self.last.is_some() => Ok(()),
-            Own::None => self.inner()?.close_rows(call),
-            _ => self.end_rows(call),
-        }
-    }
-
-    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        if self.last.is_some() {
-            return Ok(());
-        }
-        let abandoned = self.inner()?.abandon_rows(call);
-        if self.own != Own::None {
-            self.undo(call);
-        }
-        abandoned
-    }
-
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         self.begin_batch(items, call)
     }
@@ -427,6 +338,10 @@ impl Session for ReceiptSession {
         self.inner()
             .map_or_else(|error| Some(Err(error)), |inner| inner.next_step(call))
     }
+
+    // A write would go past its receipt by each of these.
+    lacks!(joined_commit: JoinedCommit, postgres_protocol: PostgresProtocol);
+    lacks!(gathered_inserts: GatheredInserts, picodata_texts: PicodataTexts);
 
     fn single_writer(&mut self) -> Option<&mut dyn SingleWriter> {
         (self.dialect == Dialect::Sqlite).then_some(self)

@@ -129,8 +129,7 @@ pub(super) fn until_told<R>(
 /// Returns the limits of the wait for the answer to a commit: half of the time that is left. A server that has stopped
 /// sends no error, and the other half is for asking its successor.
 pub(super) fn for_answer<'c>(call: &Call<'c>) -> Call<'c> {
-    let half = call.deadline.remaining().map(|left| left / 2);
-    call.at_most(half.map_or(Deadline::NONE, Deadline::after))
+    call.first_half()
 }
 
 /// Returns the result of a write whose answer was lost with `error`, from what its receipt has told.

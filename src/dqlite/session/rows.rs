@@ -429,7 +429,7 @@ impl DqliteSession {
         !self.reading.is_open()
     }
 
-    pub(super) fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+    pub(super) fn discard_rows(&mut self, call: &Call<'_>) -> Result<()> {
         if self.try_end_rows() {
             return Ok(());
         }

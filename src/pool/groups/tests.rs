@@ -1,4 +1,5 @@
 use super::*;
+use crate::net::waker::Waker;
 use crate::sql::Dialect;
 use crate::value::params::ParamsRef;
 
@@ -15,9 +16,7 @@ fn group_of(groups: &Groups, deadlines: &[Deadline]) -> Group {
         Arc::new(Member {
             write: write(),
             deadline: *deadline,
-            wait_limit: Deadline::NONE,
-            waker: Waker::current(),
-            progress: Mutex::new(Progress::Waiting),
+            ticket: Ticket::new(Deadline::NONE, None),
             sendings: Mutex::default(),
         })
     };
@@ -64,7 +63,7 @@ fn a_runner_is_replaced_if_a_write_has_waited_in_vain_but_not_if_its_call_has_en
     for (deadline, is_replaced) in [(Deadline::NONE, true), (passed, false)] {
         let groups = Arc::new(Groups::default());
         let (result, _) = groups.wait(write(), passed, &Call::until(deadline), |_| {});
-        let outcome = result.map(|result| result.unwrap_err().outcome());
+        let outcome = result.map(|mut answer| answer.end().unwrap_err().outcome());
         assert_eq!(outcome, (!is_replaced).then_some(Outcome::NotSent));
         assert_eq!(groups.try_alone().is_some(), is_replaced);
     }

@@ -10,12 +10,13 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
+use crate::pool::answer::{Answer, Origin};
 use crate::pool::capabilities::{Pipeline, Wanted};
 use crate::pool::driver::{BatchStep, NextRow};
 use crate::pool::inner::PoolInner;
-use crate::pool::multiplex::answer::Answer;
-use crate::pool::multiplex::ticket::{Member, Wakes, send_back};
+use crate::pool::multiplex::waiting::{Member, send_back};
 use crate::pool::node_pool::Lease;
+use crate::pool::ticket::Wakes;
 
 /// The time for what a session does before it sends, and for what it asks the server about an answer.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,8 +35,8 @@ struct Round<'p> {
     /// Those without an answer. The first is the one that the server runs.
     members: VecDeque<Arc<Member>>,
     wakes: Wakes,
-    node: Option<Arc<str>>,
-    has_transactions: bool,
+    endpoint: &'p str,
+    origin: Origin,
     /// The time after which a statement is slow.
     limit: Duration,
     /// Since when the runner has waited for the first one.
@@ -52,18 +53,23 @@ struct Abandoned;
 /// Runs the statements whose callers still wait, and gives each its answer.
 pub(super) fn run(pool: &PoolInner, mut lease: Lease, mut members: Vec<Arc<Member>>) {
     let (now, mut wakes) = (Moment::now(), Wakes::default());
-    members.retain(|member| member.begin_sending(now, &mut wakes));
     pool.counters.acquires.add(1);
     let endpoint = Arc::clone(lease.endpoint());
     let Some(session) = lease.session().ok().and_then(|one| one.pipeline()) else {
         return send_back(members);
     };
+    let origin = Origin {
+        node: (session.node()).map_or_else(|| Arc::clone(&endpoint), Arc::from),
+        has_transactions: session.has_transactions(),
+        sent: now,
+    };
+    members.retain(|member| member.ticket.send(now, || origin.clone(), &mut wakes));
     let mut round = Round {
         pool,
         members: members.into(),
         wakes,
-        node: session.node().map(Arc::from),
-        has_transactions: session.has_transactions(),
+        endpoint: &endpoint,
+        origin,
         limit: pool.timings.limit(),
         awaited: None,
         is_first_cancelled: false,
@@ -90,6 +96,22 @@ pub(super) fn run(pool: &PoolInner, mut lease: Lease, mut members: Vec<Arc<Membe
     }
 }
 
+/// Adds to an answer where it is from, and tells the pool of its error, as a statement that runs alone does.
+pub(super) fn with_origin(
+    mut answer: Box<Answer>,
+    origin: Origin,
+    pool: &PoolInner,
+    endpoint: &str,
+) -> Box<Answer> {
+    if let Some(error) = answer.failure().take() {
+        let error = error.with_node(&*origin.node);
+        pool.report(endpoint, &error);
+        answer.fail(error);
+    }
+    answer.origin = Some(origin);
+    answer
+}
+
 impl Round<'_> {
     fn send(&mut self, session: &mut dyn Pipeline) {
         if self.members.is_empty() {
@@ -107,7 +129,7 @@ impl Round<'_> {
         self.members.retain(|member| {
             let is_sent = sent.next().unwrap_or(false);
             if !is_sent {
-                member.end(None, &mut self.wakes);
+                member.ticket.end(None, &mut self.wakes);
             }
             is_sent
         });
@@ -129,7 +151,7 @@ impl Round<'_> {
         }
         self.is_first_cancelled = false;
         self.members.pop_front();
-        let failure = answer.failure();
+        let failure = answer.failure().as_ref();
         let is_broken = session.is_broken();
         if let Some(error) = failure.filter(|_| is_broken) {
             if session.has_ended_before_next(error) {
@@ -137,19 +159,20 @@ impl Round<'_> {
             }
             self.loss = Some(error.copy());
         }
-        match failure.is_some_and(|error| first.request.is_read || self.may_pass(error)) {
-            true => first.end(None, &mut self.wakes),
-            false => self.deliver(first, answer),
+        if failure.is_some_and(|error| first.request.is_read || self.may_pass(error)) {
+            first.ticket.end(None, &mut self.wakes);
+        } else {
+            self.deliver(first, answer);
         }
         if is_broken { Err(Abandoned) } else { Ok(()) }
     }
 
-    fn deliver(&mut self, member: &Member, mut answer: Box<Answer>) {
-        (answer.node, answer.has_transactions) = (self.node.clone(), self.has_transactions);
-        if member.is_awaited() {
+    fn deliver(&mut self, member: &Member, answer: Box<Answer>) {
+        if member.ticket.is_awaited() {
             self.pool.counters.count_multiplexed();
+            let answer = with_origin(answer, self.origin.clone(), self.pool, self.endpoint);
+            member.ticket.end(Some(answer), &mut self.wakes);
         }
-        member.end(Some(answer), &mut self.wakes);
     }
 
     /// Reports whether a statement was not applied, and might have succeeded on a connection of its own.
@@ -215,7 +238,7 @@ impl Round<'_> {
         if before < LARGE {
             self.pool.timings.note_large(&first.request.statement.sql);
             if first.request.is_read {
-                first.end(None, &mut self.wakes);
+                first.ticket.end(None, &mut self.wakes);
             }
         }
         if answer.size() > MAX_RESULT {
@@ -225,7 +248,7 @@ impl Round<'_> {
             *answer = Answer::of_error(error.with_outcome(Outcome::Unknown));
             return false;
         }
-        first.is_awaited()
+        first.ticket.is_awaited()
     }
 
     /// Waits until the session can go on without waiting, if only to report that its connection has ended.
@@ -252,18 +275,14 @@ impl Round<'_> {
     fn relieve(&mut self, session: &mut dyn Pipeline, waited: Duration) -> Result<(), Abandoned> {
         let first = self.members.front().ok_or(Abandoned)?;
         (self.pool.timings).note_slow(&first.request.statement.sql, waited);
-        let reads = self
-            .members
-            .iter()
-            .skip(1)
-            .filter(|one| one.request.is_read);
-        reads.for_each(|one| one.end(None, &mut self.wakes));
+        let behind = self.members.iter().skip(1);
+        send_back(behind.filter(|one| one.request.is_read).cloned());
         self.wakes.flush();
-        if !self.members.iter().any(|one| one.is_awaited()) {
+        if !self.members.iter().any(|one| one.ticket.is_awaited()) {
             // Closing the connection stops its statements.
             return Err(Abandoned);
         }
-        if !first.is_awaited() && !std::mem::replace(&mut self.is_first_cancelled, true) {
+        if !first.ticket.is_awaited() && !std::mem::replace(&mut self.is_first_cancelled, true) {
             // If that hits a neighbour, the server undoes it, and it runs again.
             let call = Call::until(Deadline::after(SESSION_TIMEOUT));
             self.has_cancelled |= session.cancel_running(&call);
@@ -275,8 +294,8 @@ impl Round<'_> {
 impl Drop for Round<'_> {
     fn drop(&mut self) {
         for member in std::mem::take(&mut self.members) {
-            if member.request.is_read || !member.is_awaited() {
-                member.end(None, &mut self.wakes);
+            if member.request.is_read || !member.ticket.is_awaited() {
+                member.ticket.end(None, &mut self.wakes);
                 continue;
             }
             let text = "the connection was lost before the answer to the statement, which shared it with others";

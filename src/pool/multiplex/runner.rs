@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::error::Outcome;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
+use crate::pool::answer::{Answer, Origin};
 use crate::pool::capabilities::{Request, Wanted};
 use crate::pool::driver::{Route, RoutingHint};
 use crate::pool::inner::PoolInner;
 use crate::pool::multiplex::round;
-use crate::pool::multiplex::ticket::{Caller, Member, send_back};
-use crate::pool::multiplex::waiting::Start;
-use crate::pool::node_pool::{Lease, NodePool, NoneFree};
+use crate::pool::multiplex::waiting::{Member, Start, send_back};
+use crate::pool::node_pool::{Lease, NodePool};
+use crate::pool::ticket::{Caller, Ticket, Waited};
 use crate::thread;
 use crate::value::params::ParamsRef;
 
@@ -22,39 +24,57 @@ const IDLE_TIME: Duration = Duration::from_millis(50);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A statement that is queued for a round. Dropping it keeps the statement from being sent, if it has not been.
-pub(crate) struct Ticket {
+pub(crate) struct Queued {
     member: Arc<Member>,
     endpoint: Arc<NodePool>,
 }
 
-impl Ticket {
+impl Queued {
     pub(crate) fn request(&self) -> &Request {
         &self.member.request
     }
 
-    /// Waits for the result, and returns it as the session for this one statement. Returns `None` if the statement was not
-    /// applied, and is to run alone. `queued` limits the wait until it is sent, and `call` the rest.
-    pub(crate) fn wait(&self, queued: &Call<'_>, call: &Call<'_>) -> Option<Lease> {
-        let answer = self.member.wait(queued, call)?;
-        Some(Lease::of_answer(Arc::clone(&self.endpoint), answer))
+    /// Waits for the result. Returns `None` if the statement was not applied, and is to run alone. `queued` limits the wait
+    /// until it is sent, and `call` the rest.
+    pub(crate) fn wait(
+        &self,
+        pool: &PoolInner,
+        queued: &Call<'_>,
+        call: &Call<'_>,
+    ) -> Option<Box<Answer>> {
+        let (origin, end) = match self.member.ticket.wait(queued, call) {
+            Waited::Ended(answer) => return answer,
+            Waited::Unsent => return None,
+            Waited::Left(origin, end) => (origin, end),
+        };
+        let answer = Answer::of_error(end.with_outcome(match self.member.request.is_read {
+            true => Outcome::Rejected,
+            false => Outcome::Unknown,
+        }));
+        Some(round::with_origin(
+            answer,
+            origin,
+            pool,
+            &self.endpoint.address,
+        ))
     }
 }
 
-impl Drop for Ticket {
+impl Drop for Queued {
     fn drop(&mut self) {
-        self.member.leave();
+        self.member.ticket.leave();
         self.endpoint.shared.leave();
     }
 }
 
 impl PoolInner {
     /// Queues a statement whose caller would wait for a connection to the endpoint of `route`, if it may share one.
-    pub(in crate::pool) fn queue_at(
+    pub(crate) fn queue_at(
         self: &Arc<Self>,
         route: &Route,
         (sql, params, wanted): (&str, ParamsRef<'_>, Wanted),
         queued: &Call<'_>,
-    ) -> Option<Ticket> {
+    ) -> Option<Queued> {
         if !self.timings.is_on() || route.session.is_some() {
             return None;
         }
@@ -63,7 +83,7 @@ impl PoolInner {
             return None;
         }
         let request = self.admit(sql, params, wanted, queued.deadline)?;
-        self.enqueue(endpoint, Member::new(request, queued.deadline, None))
+        Some(self.enqueue(endpoint, request, Ticket::new(queued.deadline, None)))
     }
 
     /// Queues a statement for a host program, which has found that it would wait for a connection. Never blocks.
@@ -72,7 +92,7 @@ impl PoolInner {
         (sql, params, wanted): (&str, ParamsRef<'_>, Wanted),
         send_by: Deadline,
         caller: Caller,
-    ) -> Option<Ticket> {
+    ) -> Option<Queued> {
         let request = self.admit(sql, params, wanted, send_by)?;
         if !self.backend.knows_route() {
             return None;
@@ -83,7 +103,7 @@ impl PoolInner {
         let route = route.ok()??;
         let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
         endpoint.may_share.then_some(())?;
-        self.enqueue(endpoint, Member::new(request, send_by, Some(caller)))
+        Some(self.enqueue(endpoint, request, Ticket::new(send_by, Some(caller))))
     }
 
     fn admit(
@@ -98,11 +118,15 @@ impl PoolInner {
         send_by.leaves(4 * limit).then_some(request)
     }
 
-    fn enqueue(self: &Arc<Self>, endpoint: Arc<NodePool>, member: Member) -> Option<Ticket> {
-        let member = Arc::new(member);
-        let start = endpoint.shared.enter(&member, Moment::recent())?;
-        Runner::start(start, self, &endpoint);
-        Some(Ticket { member, endpoint })
+    fn enqueue(
+        self: &Arc<Self>,
+        endpoint: Arc<NodePool>,
+        request: Request,
+        ticket: Ticket<Origin>,
+    ) -> Queued {
+        let member = Arc::new(Member { request, ticket });
+        Runner::start(endpoint.shared.enter(&member), self, &endpoint);
+        Queued { member, endpoint }
     }
 
     /// Measures how long a statement holds the connection that was checked out for it, if its text is to be tried.
@@ -153,27 +177,22 @@ impl Runner {
 
     fn run(mut self) {
         let (pool, endpoint) = (&self.pool, &self.endpoint);
-        let until = |time| Call {
+        let call = Call {
             closing: Some(&pool.closing),
-            ..Call::until(Deadline::after(time))
+            ..Call::until(Deadline::NONE)
         };
+        let goes_on = || endpoint.shared.has_members() && !pool.has_room_besides(&endpoint.address);
         loop {
-            let limit = pool.timings.limit();
-            let found = endpoint.take_open(&until(limit), &until(PING_TIMEOUT));
+            let lease = endpoint.take_open(&call, (pool.timings.limit(), &goes_on), PING_TIMEOUT);
             self.is_seeking = Some(false);
-            match found {
-                Ok(lease) => {
-                    let (members, start) = endpoint.shared.take();
-                    Runner::start(start, pool, endpoint);
-                    match lease {
-                        Some(lease) => round::run(pool, lease, members),
-                        // Callers open connections, and so learn why there is none.
-                        None => send_back(members),
-                    }
-                }
-                Err(NoneFree) => endpoint.shared.give_up(limit),
+            let (members, start) = endpoint.shared.take();
+            Runner::start(start, pool, endpoint);
+            match lease {
+                Some(lease) => round::run(pool, lease, members),
+                // Callers open connections, and so learn why there is none. They also find another instance.
+                None => send_back(members),
             }
-            if !endpoint.shared.wait_for_work(&until(IDLE_TIME)) {
+            if !(endpoint.shared).wait_for_work(&call.at_most(Deadline::after(IDLE_TIME))) {
                 self.is_seeking = None;
                 return;
             }

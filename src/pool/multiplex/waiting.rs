@@ -1,25 +1,35 @@
 //! The statements that wait for a round at one endpoint, and its runners.
 //!
-//! A runner seeks a connection, runs a round, or is idle. While statements wait, enough runners seek to take all of them. There
-//! may be one runner more than connections, so one always seeks, and sends the statements back if none is to be had.
+//! A runner seeks a connection, runs a round, or is idle. While statements wait, enough runners seek to take all of them. Each
+//! waits in turn with the callers that run alone, for as long as it takes, so no backlog can keep the rounds from starting.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use crate::lock::{Mutex, MutexGuard};
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
 use crate::net::waker::Waker;
-use crate::pool::multiplex::ticket::{Member, send_back};
+use crate::pool::answer::Origin;
+use crate::pool::capabilities::Request;
+use crate::pool::ticket::{Ticket, Wakes};
 
 /// The most statements in a round.
 const MAX_ROUND: usize = 64;
 
-/// For how long no statement is queued after the runners have found no connection. Calls then wait in the order of their
-/// arrival, or go to another instance.
-const PAUSE: Duration = Duration::from_secs(1);
+/// A statement that waits for a round, or is in one.
+pub(super) struct Member {
+    pub(super) request: Request,
+    pub(super) ticket: Ticket<Origin>,
+}
+
+/// Has statements that were not applied run alone.
+pub(super) fn send_back(members: impl IntoIterator<Item = Arc<Member>>) {
+    let mut wakes = Wakes::default();
+    for member in members {
+        member.ticket.end(None, &mut wakes);
+    }
+}
 
 pub(crate) struct Waiting {
     /// The number of calls that have a ticket.
@@ -34,9 +44,6 @@ struct State {
     seeking: usize,
     /// The last one is woken first, so that the others end.
     idle: Vec<Arc<Waker>>,
-    /// When the first of `members` came to be the first.
-    advanced: Moment,
-    paused_until: Moment,
 }
 
 /// The caller must start one more runner, which is counted as seeking.
@@ -53,8 +60,6 @@ impl Waiting {
                 runners: 0,
                 seeking: 0,
                 idle: Vec::new(),
-                advanced: Moment::LONG_AGO,
-                paused_until: Moment::LONG_AGO,
             }),
         }
     }
@@ -80,18 +85,12 @@ impl Waiting {
         ((self.callers() as usize).div_ceil(self.connections)).clamp(1, MAX_ROUND)
     }
 
-    /// Queues a statement, whose caller counts until [`leave`](Waiting::leave). Returns `None` during a pause.
-    pub(super) fn enter(&self, member: &Arc<Member>, now: Moment) -> Option<Start> {
+    /// Queues a statement, whose caller counts until [`leave`](Waiting::leave).
+    pub(super) fn enter(&self, member: &Arc<Member>) -> Start {
         let mut state = self.state.lock();
-        if now < state.paused_until {
-            return None;
-        }
         self.callers.fetch_add(1, Ordering::Relaxed);
-        if state.members.is_empty() {
-            state.advanced = now;
-        }
         state.members.push_back(Arc::clone(member));
-        Some(self.summon(state))
+        self.summon(state)
     }
 
     pub(super) fn leave(&self) {
@@ -118,29 +117,20 @@ impl Waiting {
         Start(has_room)
     }
 
-    /// Takes the statements of a round, for a runner that has found a connection.
+    /// Takes the statements of a round, for a runner that has ended its search.
     pub(super) fn take(&self) -> (Vec<Arc<Member>>, Start) {
         let mut state = self.state.lock();
         let size = self.round_size().min(state.members.len());
         let members = state.members.drain(..size).collect();
         state.seeking -= 1;
-        state.advanced = Moment::recent();
         (members, self.summon(state))
     }
 
-    /// Ends the search of a runner that has found no connection. If no other one has for `patience`, the statements return
-    /// to their callers.
-    pub(super) fn give_up(&self, patience: Duration) {
-        let now = Moment::recent();
-        let mut state = self.state.lock();
-        state.seeking -= 1;
-        if state.members.is_empty() || now.since(state.advanced) < patience {
-            return;
-        }
-        state.paused_until = now.after(PAUSE);
-        let members = std::mem::take(&mut state.members);
-        drop(state);
-        send_back(members);
+    /// Forgets the statements whose callers have left, and reports whether any is left.
+    pub(super) fn has_members(&self) -> bool {
+        let members = &mut self.state.lock().members;
+        members.retain(|member| member.ticket.is_waiting());
+        !members.is_empty()
     }
 
     /// Waits until a runner is to seek again. Returns false if `call` ends first, and so must the runner.
@@ -172,8 +162,9 @@ impl Waiting {
     pub(super) fn lose_runner(&self, was_seeking: bool) {
         let mut state = self.state.lock();
         state.runners -= 1;
-        state.seeking += usize::from(!was_seeking);
+        state.seeking -= usize::from(was_seeking);
+        let members = std::mem::take(&mut state.members);
         drop(state);
-        self.give_up(Duration::ZERO);
+        send_back(members);
     }
 }

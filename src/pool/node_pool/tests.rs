@@ -1,6 +1,9 @@
 //! Tests connections that change hands while their endpoint is reset, tidied and retired. The sessions have no
 //! server.
 
+use crate::net::socket::Socket;
+use crate::net::stream::Submission;
+use crate::pool::driver::{Recoveries, Results, lacks};
 use crate::pool::node_pool::*;
 use crate::sql::{Text, Texts};
 
@@ -144,6 +147,75 @@ impl Session for Idler {
         unreachable!()
     }
 
+    fn start_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
+        unreachable!()
+    }
+
+    fn check_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
+        unreachable!()
+    }
+
+    fn next_step(&mut self, _: &Call<'_>) -> Option<Result<BatchStep>> {
+        None
+    }
+
+    fn node(&self) -> Option<&str> {
+        None
+    }
+
+    fn take_recoveries(&mut self) -> Recoveries {
+        Recoveries::default()
+    }
+
+    fn has_transactions(&self) -> bool {
+        true
+    }
+
+    fn has_session_state(&self) -> bool {
+        false
+    }
+
+    #[cfg(feature = "r2d2")]
+    fn needs_reset(&self) -> bool {
+        false
+    }
+
+    fn reset(&mut self) -> bool {
+        true
+    }
+
+    fn accept_session_state(&mut self) {}
+
+    fn query_first(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Result<()> {
+        unreachable!()
+    }
+
+    fn submit(&mut self, _: &Text<'_>, _: ParamsRef<'_>) -> Option<Submission> {
+        None
+    }
+
+    fn socket(&mut self) -> Option<&mut Socket> {
+        None
+    }
+
+    lacks!(single_writer: SingleWriter, pipeline: Pipeline, copying: Copying);
+    lacks!(deferred_begin: DeferredBegin, joined_commit: JoinedCommit, postgres_protocol: PostgresProtocol);
+    lacks!(typed_params: TypedParams, asynchronous: Asynchronous);
+    lacks!(gathered_inserts: GatheredInserts, picodata_texts: PicodataTexts);
+
+    fn close(self: Box<Self>) {}
+
+    fn ping(&mut self, _: &Call<'_>) -> Result<()> {
+        self.world.asked.fetch_add(1, Ordering::SeqCst);
+        self.broken = !self.world.answers.load(Ordering::SeqCst);
+        match self.broken {
+            true => Err(timeout()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Results for Idler {
     fn columns(&self) -> &Columns {
         &self.columns
     }
@@ -176,25 +248,16 @@ impl Session for Idler {
         Ok(())
     }
 
-    fn start_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
-        unreachable!()
+    fn abandon_rows(&mut self, _: &Call<'_>) -> Result<()> {
+        Ok(())
     }
 
-    fn check_batch(&mut self, _: &[BatchItem], _: &Call<'_>) -> Result<()> {
-        unreachable!()
+    fn rows_write(&self) -> bool {
+        false
     }
 
-    fn next_step(&mut self, _: &Call<'_>) -> Option<Result<BatchStep>> {
-        None
-    }
-
-    fn ping(&mut self, _: &Call<'_>) -> Result<()> {
-        self.world.asked.fetch_add(1, Ordering::SeqCst);
-        self.broken = !self.world.answers.load(Ordering::SeqCst);
-        match self.broken {
-            true => Err(timeout()),
-            false => Ok(()),
-        }
+    fn rows_are_changed_rows(&self) -> bool {
+        false
     }
 }
 

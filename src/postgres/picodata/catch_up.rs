@@ -68,8 +68,7 @@ impl PostgresSession {
     /// [`ErrorKind::Connect`] if the instance stays behind. The session is given up then, so that the call goes on elsewhere.
     #[cold]
     pub(crate) fn await_own_writes(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<()> {
-        let half = call.deadline.remaining().map_or(PATIENCE, |left| left / 2);
-        let patience = Deadline::after(half.min(PATIENCE));
+        let patience = call.deadline.half().min(Deadline::after(PATIENCE));
         if (self.to_be_seen(sql)).is_some_and(|(writes, _)| self.applied.number < writes.in_doubt) {
             self.try_barrier(patience, call)?;
         }

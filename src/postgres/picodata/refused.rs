@@ -7,7 +7,6 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::pool::driver::Session;
 use crate::postgres::error::is_transient;
 use crate::postgres::picodata::outcome::is_change_of_master;
@@ -35,8 +34,7 @@ impl PostgresSession {
             Keyword::Select | Keyword::Values | Keyword::Explain
         );
         // A write keeps half of its time, so that its last attempt has a known outcome.
-        let half = call.deadline.remaining().filter(|_| !only_reads);
-        let waiting = call.at_most(half.map_or(Deadline::NONE, |left| Deadline::after(left / 2)));
+        let waiting = if only_reads { *call } else { call.first_half() };
         while let Err(error) = started
             && self.is_rejected_for_now(error, run, call)
             && self.options.waits_for_cluster

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::error::{Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{Attempt, NextRow, Session};
+use crate::pool::driver::{Attempt, NextRow, Results, Session};
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::login::admission::Admission;
 use crate::postgres::login::connect::connect;

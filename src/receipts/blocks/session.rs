@@ -7,9 +7,12 @@ use crate::error::{ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
-use crate::pool::capabilities::{Asynchronous, PicodataTexts, TypedParams};
+use crate::pool::answer::Answer;
+use crate::pool::capabilities::{Asynchronous, PicodataTexts, Pipeline, TypedParams};
 use crate::pool::copying::Copying;
-use crate::pool::driver::{BatchStep, Description, ExecResult, NextRow, Recoveries, Session};
+use crate::pool::driver::{
+    BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
+};
 use crate::receipts::blocks::write::{Writer, Written};
 use crate::receipts::settle::open_session;
 use crate::receipts::store::Store;
@@ -22,7 +25,7 @@ pub(in crate::receipts) struct BlockSession {
     endpoint: Arc<str>,
     store: Arc<Store>,
     /// The result of the last statement, if it has had a receipt.
-    last: Option<ExecResult>,
+    last: Option<Box<Answer>>,
     /// The statements of a batch that are still to run. Each waits for the answer to the one before it.
     unsent: VecDeque<BatchItem>,
     is_settled: bool,
@@ -66,13 +69,29 @@ impl BlockSession {
                 (error.kind(), error.outcome()) == (ErrorKind::Disconnected, Outcome::Rejected);
         })?;
         self.is_settled |= matches!(written, Written::Settled(_));
-        if let Written::Changed(rows_affected) | Written::Settled(rows_affected) = written {
-            self.last = Some(ExecResult {
-                rows_affected,
-                ..ExecResult::default()
-            });
+        let (Written::Changed(rows_affected) | Written::Settled(rows_affected)) = written else {
+            return Ok(None);
+        };
+        let result = ExecResult {
+            rows_affected,
+            ..ExecResult::default()
+        };
+        self.last = Some(Answer::of_result(result));
+        Ok(Some(result))
+    }
+
+    fn results(&self) -> &dyn Results {
+        match &self.last {
+            Some(last) => &**last,
+            None => &*self.inner,
         }
-        Ok(self.last)
+    }
+
+    fn results_mut(&mut self) -> &mut dyn Results {
+        match &mut self.last {
+            Some(last) => &mut **last,
+            None => &mut *self.inner,
+        }
     }
 
     fn only_reads(&self, sql: &Text<'_>) -> bool {
@@ -141,6 +160,10 @@ impl Session for BlockSession {
         self.inner.transactions_ended()
     }
 
+    fn has_session_state(&self) -> bool {
+        self.inner.has_session_state()
+    }
+
     #[cfg(feature = "r2d2")]
     fn needs_reset(&self) -> bool {
         self.inner.needs_reset()
@@ -179,6 +202,15 @@ impl Session for BlockSession {
         }
     }
 
+    fn query_first(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        self.query(sql, params, call)
+    }
+
     fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
         self.only_reads(sql)
             .then(|| self.inner.submit(sql, params))?
@@ -186,62 +218,6 @@ impl Session for BlockSession {
 
     fn socket(&mut self) -> Option<&mut Socket> {
         self.inner.socket()
-    }
-
-    fn columns(&self) -> &Columns {
-        match self.last {
-            Some(_) => Columns::none(),
-            None => self.inner.columns(),
-        }
-    }
-
-    fn written(&self) -> ExecResult {
-        self.last.unwrap_or_else(|| self.inner.written())
-    }
-
-    fn rows_write(&self) -> bool {
-        self.last.is_some() || self.inner.rows_write()
-    }
-
-    fn rows_are_changed_rows(&self) -> bool {
-        self.last.is_none() && self.inner.rows_are_changed_rows()
-    }
-
-    fn next_row(&mut self) -> Result<NextRow> {
-        match self.last {
-            Some(_) => Ok(NextRow::End),
-            None => self.inner.next_row(),
-        }
-    }
-
-    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        self.inner.receive_rows(call)
-    }
-
-    fn cells(&self) -> &[Cell] {
-        self.inner.cells()
-    }
-
-    fn data(&self) -> &[u8] {
-        self.inner.data()
-    }
-
-    fn try_close_rows(&mut self) -> bool {
-        self.last.is_some() || self.inner.try_close_rows()
-    }
-
-    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        match self.last {
-            Some(_) => Ok(()),
-            None => self.inner.close_rows(call),
-        }
-    }
-
-    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        match self.last {
-            Some(_) => Ok(()),
-            None => self.inner.abandon_rows(call),
-        }
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
@@ -269,6 +245,15 @@ impl Session for BlockSession {
         }
     }
 
+    // A write would go past its receipt by the last two.
+    lacks!(single_writer: SingleWriter, deferred_begin: DeferredBegin, joined_commit: JoinedCommit);
+    lacks!(gathered_inserts: GatheredInserts, postgres_protocol: PostgresProtocol);
+
+    /// Only queries are sent that way, which need no receipt.
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        self.inner.pipeline()
+    }
+
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
         self.last = None;
         self.inner.typed_params()
@@ -292,5 +277,51 @@ impl Session for BlockSession {
 
     fn close(self: Box<Self>) {
         self.inner.close();
+    }
+}
+
+impl Results for BlockSession {
+    fn columns(&self) -> &Columns {
+        self.results().columns()
+    }
+
+    fn written(&self) -> ExecResult {
+        self.results().written()
+    }
+
+    fn rows_write(&self) -> bool {
+        self.results().rows_write()
+    }
+
+    fn rows_are_changed_rows(&self) -> bool {
+        self.results().rows_are_changed_rows()
+    }
+
+    fn next_row(&mut self) -> Result<NextRow> {
+        self.results_mut().next_row()
+    }
+
+    fn receive_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.results_mut().receive_rows(call)
+    }
+
+    fn cells(&self) -> &[Cell] {
+        self.results().cells()
+    }
+
+    fn data(&self) -> &[u8] {
+        self.results().data()
+    }
+
+    fn try_close_rows(&mut self) -> bool {
+        self.results_mut().try_close_rows()
+    }
+
+    fn close_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.results_mut().close_rows(call)
+    }
+
+    fn abandon_rows(&mut self, call: &Call<'_>) -> Result<()> {
+        self.results_mut().abandon_rows(call)
     }
 }

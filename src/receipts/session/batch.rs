@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::net::call::Call;
-use crate::pool::driver::{BatchStep, Session};
+use crate::pool::driver::{BatchStep, Results, Session};
 use crate::receipts::activity::Need;
 use crate::receipts::session::ReceiptSession;
 use crate::sql::{Text, Work};

@@ -9,7 +9,7 @@ use crate::pool::capabilities::Recorded;
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::activity::Need;
 use crate::receipts::session::commit::NO_PARAMS;
-use crate::receipts::session::{Last, Own, ReceiptSession};
+use crate::receipts::session::{Own, ReceiptSession};
 use crate::receipts::settle::{Question, for_answer};
 use crate::receipts::store::{IfMissing, Owned};
 use crate::receipts::table;
@@ -30,6 +30,15 @@ pub(super) fn uncommitted(error: Error) -> Error {
         Outcome::Unknown => error.with_outcome(Outcome::Rejected),
         _ => error,
     }
+}
+
+/// Returns the limits for undoing what `call` has begun, also if that has ended.
+pub(super) fn for_undoing(call: &Call<'_>) -> Call<'static> {
+    let (least, most) = UNDO_TIME;
+    let left = call
+        .check()
+        .map_or(Some(least), |()| call.deadline.remaining());
+    Call::until(Deadline::after(left.unwrap_or(most).clamp(least, most)))
 }
 
 impl ReceiptSession {
@@ -170,33 +179,6 @@ impl ReceiptSession {
         Err(uncommitted(error))
     }
 
-    /// Commits at once after a statement that has no rows. Otherwise that follows the last row.
-    pub(super) fn begin_rows(&mut self, need: Need, call: &Call<'_>) -> Result<()> {
-        match self.columns().is_empty() && !need.facts.has_rows() {
-            true => self.end_rows(call),
-            false => Ok(()),
-        }
-    }
-
-    /// Discards the remaining rows of a write, if there is one, and commits it.
-    #[inline]
-    pub(super) fn end_rows(&mut self, call: &Call<'_>) -> Result<()> {
-        if !matches!(self.own, Own::Rows | Own::RowsEnded) {
-            return Ok(());
-        }
-        let last = Last {
-            columns: self.columns().clone(),
-            written: self.written(),
-            has_changed_rows: self.rows_are_changed_rows(),
-        };
-        self.last = Some(last);
-        if let Err(error) = self.inner()?.close_rows(call) {
-            self.undo(call);
-            return Err(uncommitted(error));
-        }
-        self.commit_own(call)
-    }
-
     pub(super) fn commit_own(&mut self, call: &Call<'_>) -> Result<()> {
         if std::mem::replace(&mut self.own, Own::None) == Own::None {
             return Ok(());
@@ -207,11 +189,7 @@ impl ReceiptSession {
     /// Rolls back the driver's transaction, or closes the connection.
     pub(super) fn undo(&mut self, call: &Call<'_>) {
         self.own = Own::None;
-        let (least, most) = UNDO_TIME;
-        let left = call
-            .check()
-            .map_or(Some(least), |()| call.deadline.remaining());
-        let call = Call::until(Deadline::after(left.unwrap_or(most).clamp(least, most)));
+        let call = for_undoing(call);
         let Some(inner) = self
             .inner
             .as_deref_mut()
