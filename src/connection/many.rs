@@ -20,6 +20,9 @@ use crate::value::params::{Params, ParamsRef};
 /// The number of statements that [`Connection::exec_many`] sends to dqlite at once.
 const AT_ONCE: usize = 256;
 
+/// A round trip takes no further row once its values have so many bytes.
+const PART_SIZE: usize = 4 * 1024 * 1024;
+
 /// What has become of the batches so far. The bindings send theirs through it too.
 #[derive(Debug, Default)]
 pub(crate) struct Many {
@@ -384,7 +387,16 @@ impl Connection {
             let left = std::mem::replace(&mut self.deadline, own).and_then(Deadline::remaining);
             let mut batch = Batch::new();
             let mut part = rows.by_ref().take(at_once);
-            let queued = part.try_for_each(|params| batch.push(sql, params));
+            let (mut size, mut queued) = (0, Ok(()));
+            while size < PART_SIZE
+                && queued.is_ok()
+                && let Some(params) = part.next()
+            {
+                queued = params.with_values(|values| {
+                    size += values.size();
+                    batch.push(sql, values)
+                });
+            }
             self.deadline = Some(match left {
                 Some(left) if own.is_none() && (many.statements == 0 || batch.is_empty()) => {
                     Deadline::after(left)

@@ -184,6 +184,10 @@ fn described(mut error: Error, many: &quorate_many) -> Error {
         error = error.context(format_args!("statement {} of the batch", many.failed));
     }
     match many.result.rows_affected {
+        // In a transaction, one error of unknown outcome makes all rows count as applied.
+        rows @ 1.. if many.applied && many.pending => {
+            error.and(format_args!("{rows} rows of the others were written"))
+        }
         rows @ 1.. if many.applied => error.and(format_args!(
             "{rows} rows of the others were written and cannot be rolled back"
         )),

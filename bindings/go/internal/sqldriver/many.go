@@ -12,13 +12,16 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
 
+// partSize is the number of bytes in its values from which on a round trip takes no further row.
+const partSize = 4 << 20
+
 // ExecMany runs a statement with each row of arguments that next returns before io.EOF. It sends a batch in one round
 // trip, and returns the number of rows changed. An error names the row, counted from 1.
 func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interface{}, error)) (int64, error) {
 	many, batch := capi.NewMany(), c.conn.RowsInFlight()
 	for ended := false; !ended; {
 		statements := make([]capi.Statement, 0, batch)
-		for len(statements) < batch {
+		for size := 0; len(statements) < batch && size < partSize; {
 			args, err := next()
 			if ended = errors.Is(err, io.EOF); ended {
 				break
@@ -33,6 +36,9 @@ func (c *Conn) ExecMany(ctx context.Context, query string, next func() ([]interf
 			}
 			if err != nil {
 				return many.Changed(), inRow(many.Sent()+len(statements)+1, c.fail(many.Ended(err)))
+			}
+			for i := range params {
+				size += len(params[i].Bytes)
 			}
 			statements = append(statements, capi.Statement{SQL: query, Args: params})
 		}

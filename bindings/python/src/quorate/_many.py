@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from ctypes import byref
 from itertools import chain, islice
+from operator import itemgetter
 from pickle import dumps
 from typing import Any, Union
 
@@ -17,13 +18,15 @@ from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._row_outcomes import first_written
 from quorate._session import Session
-from quorate._statements import read
+from quorate._statements import parameters, read
 from quorate._values import Parameters, as_given
 
 # How many statements are sent to dqlite at once. Other databases have the option `rows_in_flight`.
 BATCH = 256
 # The same for statements whose results are not read one by one.
 _LARGE_BATCH = 1024
+# A round trip takes no further row once its values have about so many bytes.
+_PART_SIZE = 4 * 1024 * 1024
 # The types that the library reads from a pickle (src/ffi/pickle.rs).
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 # The parameters that are sent at once, and what is sent.
@@ -143,13 +146,23 @@ class Many:
         # If an error undoes everything, only the first error has to be reported.
         if pool.has_transactions and not self._answers_rows:
             size = max(size, _LARGE_BATCH)
-        while part := list(islice(sets, size)):
-            yield part, (None if self._answers_rows else _pickled(part)) or self._queued(part)
+        while part := take(sets, size, []):
+            yield part, (None if self._answers_rows else _pickled(self._by_position(part))) or self._queued(part)
+
+    def _by_position(self, sets: list[Any]) -> list[Any]:
+        """Return dicts as tuples, in the order in which SQLite numbers the names. What is wrong is left to `encode`."""
+        if not self.connection.pool._is_dqlite or set(map(type, sets)) != {dict}:
+            return sets
+        with suppress(Error, KeyError):
+            marks = dict.fromkeys(self._text[place].decode() for place in parameters(self.operation, is_dqlite=True))
+            if marks and "%" not in self.operation and all(mark[0] in ":@$" for mark in marks):
+                return list(zip(*(list(map(itemgetter(mark[1:]), sets)) for mark in marks)))
+        return sets
 
     def _queued(self, sets: list[Parameters]) -> Batch:
         batch = Batch(self.connection.pool._is_dqlite, self._all.statements)
-        for parameters in sets:
-            batch.queue(self.operation, self._text, parameters)
+        for one in sets:
+            batch.queue(self.operation, self._text, one)
         return batch
 
     def _send_pickled(self, pickled: bytes) -> bool:
@@ -174,6 +187,27 @@ class Many:
         self._is_sending = True
         invoke_interruptible(send, connection._handle, *statements, byref(self._all), *bounds)
         self._is_sending = False
+
+
+def take(sets: Iterator[Parameters], most: int, part: list[Parameters]) -> list[Parameters]:
+    """Move the sets of one round trip into `part`, and return it. It has two if there are two. Measuring each value would take
+    longer than sending it, so the last of a few sets stands for them."""
+    size, step = 0, 2
+    while size < _PART_SIZE and (before := len(part)) < most:
+        part.extend(islice(sets, min(step, most - before)))
+        if len(part) == before:
+            break
+        last: Any = part[-1]
+        values = last.values() if isinstance(last, dict) else last if isinstance(last, (tuple, list)) else ()
+        each = sum(len(value) for value in values if isinstance(value, (str, bytes, bytearray, memoryview)))
+        size += each * (len(part) - before)
+        step = min(2 * step, 64, 1 + (_PART_SIZE - size) // (each + 1))
+    return part
+
+
+def are_plain(sets: list[Any]) -> bool:
+    """Return whether all are tuples of values that neither change nor need a conversion."""
+    return set(map(type, sets)) == {tuple} and _PLAIN.issuperset(map(type, chain.from_iterable(sets)))
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

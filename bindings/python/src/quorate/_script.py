@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
+from itertools import groupby, islice
 from time import monotonic
 
 from quorate._errors import Error, mark_unknown
 from quorate._library import shown
 from quorate._session import Session
 from quorate._statements import statements
+
+# The kinds of errors that a row may cause.
+OF_A_ROW = ("constraint", "conversion", "database", "misuse", "unsupported")
+# What a dump is made of: a statement that inserts rows, or fails.
+_INSERT = re.compile(rb"insert\s+into\b", re.IGNORECASE)
+_MORE_THAN_VALUES = re.compile(rb"returning|select|conflict")
+# The most statements in a round trip, and the size of one that has its own, in bytes.
+_TOGETHER, _LARGE = 200, 16 * 1024
+_SAVEPOINT = "quorate_script"
 
 
 def encode(script: str) -> bytes:
@@ -20,18 +31,26 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(connection: Session, script: bytes, execute: Callable[[str], object]) -> None:
-    """Have `execute` run the statements one by one, each to its last row, until one fails. None of them begins a transaction
-    unless it says so."""
-    has_written = False
+def run(connection: Session, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
+    """Have `execute` run the statements of a connection one by one, each to its last row, until one fails. None of them begins
+    a transaction unless it says so. With `may_repeat`, INSERTs in a transaction of dqlite are first tried many at a time."""
+    has_written, is_dqlite = False, connection.pool._is_dqlite
+    may_repeat = may_repeat and is_dqlite and not connection.pool._reports
     with connection._inside():
         autocommit, connection._autocommit = connection._autocommit, True
         try:
-            for place in statements(script, connection.pool._is_dqlite):
-                statement = script[place].decode()
-                connection._turn.began = monotonic()
+            for part in _parts(script, statements(script, is_dqlite), may_repeat):
+                place = part[0]
                 try:
-                    execute(statement)
+                    connection._turn.began = monotonic()
+                    if len(part) > 1 and connection.in_transaction and _run_together(connection, script, part):
+                        continue
+                    for place in part:
+                        statement = script[place].decode()
+                        connection._turn.began = monotonic()
+                        execute(statement)
+                        # On PostgreSQL, a query may write through a function.
+                        has_written = has_written or not is_dqlite or not connection._read(statement).only_reads
                 except Error as error:
                     line = script.count(b"\n", 0, place.start) + 1
                     rest = "; the statements before it have run" if has_written else ""
@@ -39,7 +58,41 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object]) ->
                     if has_written:
                         mark_unknown(error)
                     raise
-                # On PostgreSQL, a query may write through a function.
-                has_written = has_written or not connection.pool._is_dqlite or not connection._read(statement).only_reads
         finally:
             connection._autocommit = autocommit
+
+
+def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[list[slice]]:
+    """Yield what a round trip may have. The first INSERT of a series takes the lock alone, and the last tells its row id."""
+
+    def is_insert(place: slice) -> bool:
+        text = script[place]
+        return may_repeat and len(text) < _LARGE and bool(_INSERT.match(text)) and not _MORE_THAN_VALUES.search(text.lower())
+
+    for are_inserts, series in groupby(places, is_insert):
+        first, *rest = series
+        yield [first]
+        between = iter(rest[:-1])
+        while part := list(islice(between, _TOGETHER if are_inserts else 1)):
+            yield part
+        if rest:
+            yield rest[-1:]
+
+
+def _run_together(connection: Session, script: bytes, part: list[slice]) -> bool:
+    """Return false if a statement has failed, and all were undone. The server does not say which one."""
+    connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
+    try:
+        connection._exec(b";".join(script[place] for place in part).decode())
+    except Error as error:
+        error.args = (f"{error}; it is one of the {len(part)} statements from that line on",)
+        if error.kind not in OF_A_ROW:
+            raise
+        try:
+            connection._undo(_SAVEPOINT)
+        except Error as failure:
+            # A trigger or a constraint may have ended the whole transaction.
+            raise error if failure.kind == "database" else failure from None
+        return False
+    connection._savepoint(f"RELEASE {_SAVEPOINT}")
+    return True

@@ -50,6 +50,8 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._set_foreign_keys = False
         # Whether something was applied since the last commit; see `take_written`.
         self._written = False
+        # Whether a statement may call a function of the program, which must not happen twice.
+        self._calls_back = False
         self._transaction: TransactionHandle | None = None
         self._open = None
         if transaction_mode is None:

@@ -33,6 +33,8 @@ class Source(Owner):
     """The seconds that a call may take; None is no limit."""
     _transaction_mode: str
     _rows_in_flight: int | None
+    _reports: bool
+    """Whether a hook gets a report of each statement."""
     _adapters: Mapping[type, Callable[[Any], Any]] | None = None
     """What `parameter_types=value` converts, if it is set."""
     _ends_early: bool

@@ -264,10 +264,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self
 
     def executescript(self, script: str) -> Cursor:
-        """Run several statements without parameters, one by one, and discard their rows. Return the cursor itself.
+        """Run several statements without parameters, in order, and discard their rows. Return the cursor itself.
 
         As in sqlite3, an open transaction is committed first, unless `begin` has begun it or a `transaction` block is open,
-        and each statement is then committed by itself, unless the script has BEGIN. The timeout applies to each statement.
+        and each statement is then committed by itself, unless the script has BEGIN. The timeout applies to each round trip.
         The first error ends the script and names its line; its outcome is UNKNOWN if statements before it may have written
         something.
         """
@@ -277,10 +277,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         with self._session._inside():
             if (self._session._transaction is None or self._session._is_implicit) and not self._session._blocks:
                 self._session.commit()
-            self._run_script(text, self.execute)
+            self._run_script(text, self.execute, not self._session._calls_back)
         return self
 
-    def _run_script(self, script: bytes, execute: Callable[[str], object]) -> None:
+    def _run_script(self, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
         """Have `execute` run the statements of a script on this cursor, and discard their rows."""
 
         def run(statement: str) -> None:
@@ -288,7 +288,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             if self._reader is not None:
                 self._reader.drop()
 
-        _script.run(self._session, script, run)
+        _script.run(self._session, script, run, may_repeat)
         self._forget()
 
     def _fetch_more(self, rows: int) -> bool:

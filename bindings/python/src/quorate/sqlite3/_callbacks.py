@@ -134,6 +134,7 @@ class Callbacks:
         self._has_settings = self._has_settings or changes_session(sql, True)
         if not self.are_defined:
             return execute(*arguments)
+        native._calls_back = True
         with native._inside():
             self.caller, self._context = threading.get_ident(), copy_context()
             try:

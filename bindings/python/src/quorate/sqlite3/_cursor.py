@@ -88,7 +88,7 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(Many(native, self._connection).run, sql, map(_checked_set, seq_of_parameters))
+        self._connection._run(Many(native, self._connection, _checked_set).run, sql, seq_of_parameters)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:

@@ -6,48 +6,58 @@ run one by one. So are all rows that may call a function of the program, which m
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from itertools import islice
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
+from quorate._adapters import adapters
 from quorate._errors import Error, Outcome, mark_unknown
+from quorate._many import are_plain, take
+from quorate._script import OF_A_ROW
 from quorate._values import Parameters, as_given
 from quorate.cursor import Cursor
 from quorate.sqlite3._session import Session
 
 _PART = 1024
 _SAVEPOINT = "quorate_many"
-# The kinds of errors that a row may cause.
-_OF_A_ROW = ("constraint", "conversion", "database", "misuse", "unsupported")
+_BUILT_IN = (type(None), bool, int, float, str, bytes)
 
 
 class Many:
     """Runs a statement with each set of parameters."""
 
-    def __init__(self, cursor: Cursor, session: Session) -> None:
+    def __init__(self, cursor: Cursor, session: Session, check: Callable[[Any], Any]) -> None:
+        self._check = check
         self._cursor, self._session, self._rows, self._has_run = cursor, session, 0, False
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
-        given = (self._cursor._adapted(one, sql) for one in seq_of_parameters)
-        sets = as_given(given, sql, is_dqlite=True)
+        # No code of the program runs between the rows of a list, so they are prepared a part at a time.
+        is_list = type(seq_of_parameters) in (list, tuple) and not any(kind in _BUILT_IN for kind, _ in adapters)
+        sets = iter(seq_of_parameters) if is_list else self._prepared(sql, seq_of_parameters)
         self._cursor._forget()
         try:
             while True:
                 part: list[Parameters] = []
                 try:
-                    part.extend(islice(sets, _PART))
+                    take(sets, _PART, part)
+                    if is_list and not are_plain(part):
+                        given, part = part, []
+                        part.extend(self._prepared(sql, given))
                 except Exception:
                     self._run_part(sql, part)
                     raise
-                self._run_part(sql, part)
-                if len(part) < _PART:
+                if not part:
                     break
+                self._run_part(sql, part)
         except Error as error:
             if self._has_run:
                 mark_unknown(error)
             raise
         self._cursor._forget()
         self._cursor._rowcount = self._rows
+
+    def _prepared(self, sql: str, sets: Iterable[Parameters]) -> Iterator[Parameters]:
+        return as_given((self._cursor._adapted(self._check(one), sql) for one in sets), sql, is_dqlite=True)
 
     def _run_part(self, sql: str, part: list[Parameters]) -> None:
         # The adapters have had the rows.
@@ -72,7 +82,7 @@ class Many:
         try:
             self._count(sql, self._cursor.executemany(sql, part))
         except Exception as error:
-            if isinstance(error, Error) and error.kind not in _OF_A_ROW:
+            if isinstance(error, Error) and error.kind not in OF_A_ROW:
                 raise
             if not in_transaction:
                 # The rows were a transaction of their own.

@@ -153,7 +153,8 @@ class Session(Functions):
             self._end("COMMIT")
         with translated:
             try:
-                cursor._run_script(script, run)
+                is_watched = self._trace is not None or self._progress is not None or self._callbacks.are_defined
+                cursor._run_script(script, run, may_repeat=not is_watched)
             except errors.IntegrityError:
                 self._follow_rollback()
                 raise
