@@ -58,6 +58,9 @@ record() {
     done
 }
 
+case $#:${2:-} in
+3: | 3:*[!a-z0-9-]*) fail "the name of a change has only small letters, digits and hyphens" 2 ;;
+esac
 case ${1:-}:$# in
 apply:2) apply "$2" "$here"/changes/*.change ;;
 open:3)

@@ -2,7 +2,7 @@
 # Compiles and links the engine in the current folder, which has the sources and, in quorate/, our C files. Run by build.sh.
 # The sources' own build systems would need autotools and CMake, and take longer to configure than this takes to compile.
 #
-#     compile.sh OBJECTS          OBJECTS keeps each object under a hash of its inputs
+#     compile.sh OBJECTS          OBJECTS keeps each object under a hash of its inputs, with a hash of itself
 #     compile.sh OBJECTS FILE     one file, for xargs
 #
 # All paths that the compiler sees are relative, so the library is the same in whichever folder it is built.
@@ -35,9 +35,10 @@ if [ $# = 2 ]; then
     lz4) flags=-w ;;
     esac
     object=$objects/$({ echo "$file $flags" && cat common.flags compiler "$part.included" "$file"; } | short_sum).o
-    if [ ! -e "$object" ]; then
+    if [ ! -e "$object" ] || [ ! -e "$object.sum" ] || [ "$(sha256sum <"$object")" != "$(cat "$object.sum")" ]; then
         [ "$part" != sqlite ] || echo "compiling the engine, once, which takes about two minutes" >&2
         $cc $(cat common.flags) $flags -c -o "$file.o" "$file" || exit 255
+        sha256sum <"$file.o" >"$object.sum"
         mv "$file.o" "$object"
     fi
     ln -s "$object" "$file.o"

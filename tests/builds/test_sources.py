@@ -138,6 +138,23 @@ def test_a_damaged_library_in_the_cache_is_built_again(packed, sources, tmp_path
     assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == whole
 
 
+def test_a_damaged_object_in_the_cache_is_compiled_again(packed, sources, tmp_path):
+    shutil.copytree(sources.parent / "objects", packed.cache / "objects")
+    assert packed.run("build.sh", tmp_path / "whole").returncode == 0
+    for library in packed.cache.glob("library-*/"):
+        shutil.rmtree(library, ignore_errors=True)
+    damaged = [file for file in packed.cache.glob("objects/*.o") if b"the turn is over" in file.read_bytes()]
+    for file in damaged:
+        file.write_bytes(file.read_bytes().replace(b"the turn is over", b"the turn is ovex"))
+    assert damaged
+    assert packed.run("build.sh", tmp_path / "engine").returncode == 0
+    assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == (tmp_path / "whole/libdqlite.so.0").read_bytes()
+
+
+def test_the_name_of_a_change_is_no_path(packed, tmp_path):
+    assert "the name of a change" in packed.run("change.sh", "open", "../x", tmp_path / "edit").stderr
+
+
 def test_a_change_is_saved_only_from_its_own_folder(packed):
     other = packed.root / "engine/changes/tracing.change"
     before = other.read_text()

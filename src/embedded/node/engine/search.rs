@@ -16,6 +16,13 @@ const SONAME: &str = "libdqlite.so.0";
 /// Where `make install` and the Debian package put the engine, for programs that cargo has built.
 const INSTALLED: [&str; 2] = ["/usr/local/lib/quorate/engine", "/usr/lib/quorate/engine"];
 
+/// Why the first engine that was found is not used. The process of an embedded database has no standard error to tell it.
+static PASSED_OVER: Mutex<Option<String>> = Mutex::new(None);
+
+pub(crate) fn passed_over() -> Option<String> {
+    PASSED_OVER.lock().clone()
+}
+
 /// Returns the engine of the package if there is one. Even a newer libdqlite of the system would lack its patches.
 pub(crate) fn choose() -> PathBuf {
     let own = Object::at((choose as *const ()).addr()).and_then(|object| object.path().ok());
@@ -66,6 +73,7 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
     let pass_over = |why: &str| {
         let text = format!("the engine {} is not used, because {why}", named.display());
         Logger::default().warn_anyway(&text);
+        PASSED_OVER.lock().get_or_insert(text);
         None
     };
     // Without links, so that the path cannot change before it is opened.
@@ -90,10 +98,18 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
             part.display()
         ));
     }
-    // Some file systems show every file so.
-    let is_open = |path: &Path| fs::metadata(path).is_ok_and(|file| file.mode() & 0o002 != 0);
-    if is_open(&path) && !own.is_some_and(|own| is_open(&own)) {
-        return pass_over("all users may write to it; run chmod o-w on it");
+    // Some file systems show every file so. In a folder with the sticky bit, only its owner can replace a file.
+    let is_open = |path: &Path| {
+        fs::metadata(path).is_ok_and(|file| {
+            file.mode() & 0o002 != 0 && !(file.is_dir() && file.mode() & 0o1000 != 0)
+        })
+    };
+    let open = (path.ancestors().filter(|part| !is_above_own(part))).find(|part| is_open(part));
+    if let Some(part) = open.filter(|_| !own.as_deref().is_some_and(is_open)) {
+        return pass_over(&format!(
+            "all users may write to {}; run chmod o-w on it",
+            part.display()
+        ));
     }
     Some(path)
 }
@@ -133,6 +149,11 @@ mod tests {
         let (engine, program) = (install(prefix.path()), prefix.path().join("bin/quorate"));
         let set_mode = |path, mode| fs::set_permissions(path, PermissionsExt::from_mode(mode));
         set_mode(&program, 0o755).unwrap();
+        let folder = engine.parent().unwrap().to_owned();
+        set_mode(&folder, 0o777).unwrap();
+        assert_eq!(in_prefix(&program), None);
+        set_mode(&folder, 0o1777).unwrap();
+        assert_eq!(in_prefix(&program), Some(engine.clone()));
         set_mode(&engine, 0o666).unwrap();
         assert_eq!(in_prefix(&program), None);
         set_mode(&program, 0o777).unwrap();

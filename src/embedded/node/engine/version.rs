@@ -42,14 +42,14 @@ pub(crate) fn check_sqlite(version: Version, sqlite: &str) -> Result<()> {
     ))
 }
 
-/// Returns what the operator of a node with this version has to know.
-pub(crate) fn risk(version: Version) -> Option<String> {
+/// Returns what the operator of a node with this version has to know. `passed_over` is why an engine is not used.
+pub(crate) fn risk(version: Version, passed_over: Option<String>) -> Option<String> {
     let (major, minor, release) = version;
     (version < (1, 12, 0)).then(|| {
+        let cure = passed_over.unwrap_or_else(|| "use the dqlite that comes with the packages of quorate".to_owned());
         format!(
             "{OLD_DQLITE}{major}.{minor}.{release}: a slow statement holds up all clients and replication, and a \
-             leader whose disk is full has to stop, or its cluster loses acknowledged writes; use the dqlite that comes with \
-             the packages of quorate"
+             leader whose disk is full has to stop, or its cluster loses acknowledged writes; {cure}"
         )
     })
 }

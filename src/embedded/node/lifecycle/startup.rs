@@ -9,6 +9,7 @@ use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
 use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::{identity, salvage};
 use crate::embedded::node::engine::raw::RawNode;
+use crate::embedded::node::engine::search;
 use crate::embedded::node::engine::version::{self, Version};
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::patches::Failure;
@@ -220,8 +221,9 @@ impl Startup {
 
     /// Notes what the node risks with this version of libdqlite.
     pub(crate) fn note_version(&mut self, version: Version) {
-        self.messages
-            .extend(version::risk(version).map(|text| (LogLevel::Warn, text)));
+        self.messages.extend(
+            version::risk(version, search::passed_over()).map(|text| (LogLevel::Warn, text)),
+        );
     }
 
     /// Makes the node stop after a failure from which it cannot go on, if it has that patch.
