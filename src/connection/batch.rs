@@ -485,6 +485,9 @@ impl Connection {
     }
 
     fn send_statements(&mut self, batch: &Batch) -> Result<()> {
+        for (index, item) in batch.items().iter().enumerate() {
+            (self.check_counters(&item.sql)).map_err(|error| error.with_item(index))?;
+        }
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;

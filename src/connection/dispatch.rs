@@ -45,7 +45,7 @@ pub(crate) fn exec(
     if may_join && turn.is_none() {
         let _running = cancel.and_then(CancelHandle::enter);
         let call = Call::within(*deadline.insert(pool.begin(deadline, None).0), cancel);
-        match join(pool, sql, params, &call, &mut reporter, || {}) {
+        match join(pool, sql, params, &call, &mut reporter, || Some(0)) {
             Turn::Done(mut answer) => {
                 let result = answer.end();
                 if let Some(reporter) = &mut reporter {

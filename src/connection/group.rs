@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::GroupCommit;
+use crate::connection::counters;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::TransactionState;
 use crate::connection::{Connection, Found};
@@ -11,10 +12,11 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::answer::Answer;
-use crate::pool::capabilities::{Shared, SingleWriter};
-use crate::pool::driver::{RoutingHint, Session, read_rows, schema_version};
-use crate::pool::groups::{Alone, Runner};
+use crate::pool::capabilities::{NO_ROW_ID, Shared, SingleWriter};
+use crate::pool::driver::{Results, RoutingHint, Session, read_rows, schema_version};
+use crate::pool::groups::{Alone, KnownTables, Runner};
 use crate::pool::inner::PoolInner;
+use crate::pool::node_pool::Lease;
 use crate::sql::{Dialect, Keyword, LONG_TEXT, Tables, Text};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
@@ -62,6 +64,7 @@ impl Connection {
         self.session.pool.config.group_commit() == GroupCommit::On
             && self.session.transaction == TransactionState::Sound
             && !self.session.is_submitted
+            && !self.session.pool.groups.is_history_read()
             && !self.session.lost_session_state
             && !self.in_transaction()
             && !self.session.peek().is_some_and(Session::has_session_state)
@@ -74,23 +77,46 @@ impl Connection {
         let (deadline, _) = self.begin_run()?;
         let (_running, call) = self.cancel.enter(deadline);
         let session = &mut self.session;
-        let (reporter, leave) = (&mut session.reporter, || session.lease = None);
-        let turn = join(&session.pool, sql, params, &call, reporter, leave);
-        if let Turn::Alone(_, waited) = &turn {
-            (session.waited, self.next_call) = (*waited, Some(deadline));
+        let leave = || {
+            let taken = |lease: &mut Lease| counters::take(lease.session()?, &call.first_half());
+            match session.lease.as_mut().map(taken) {
+                Some(Ok(Some(counters))) => session.counters = Some(counters),
+                Some(Ok(None)) => return None,
+                Some(Err(error)) => {
+                    let logger = &session.pool.config.logger;
+                    logger.debug(format_args!("the write runs alone: {error}"));
+                    return None;
+                }
+                None => {}
+            }
+            (session.lease, session.has_joined) = (None, true);
+            Some(session.counters.unwrap_or_default().last_insert_id)
+        };
+        let turn = join(
+            &session.pool,
+            sql,
+            params,
+            &call,
+            &mut session.reporter,
+            leave,
+        );
+        match &turn {
+            Turn::Done(answer) => session.counters = Some(answer.written()),
+            Turn::Alone(_, waited) => (session.waited, self.next_call) = (*waited, Some(deadline)),
         }
         Ok(turn)
     }
 }
 
-/// Lets a write run alone if it meets no other one or cannot share, and otherwise waits for its group.
+/// Lets a write run alone if it meets no other one or cannot share, and otherwise waits for its group. `before_wait` returns
+/// the last row id so far, or `None` if the write must run alone after all.
 pub(super) fn join(
     pool: &Arc<PoolInner>,
     sql: &str,
     params: ParamsRef<'_>,
     call: &Call<'_>,
     reporter: &mut Option<Box<Reporter>>,
-    before_wait: impl FnOnce(),
+    before_wait: impl FnOnce() -> Option<i64>,
 ) -> Turn {
     let groups = &pool.groups;
     let alone = groups.try_alone();
@@ -107,11 +133,13 @@ pub(super) fn join(
     let halves = limits.into_iter().flatten().map(|limit| limit / 2);
     let wait = halves.fold(MAX_WAIT, Duration::min);
     let is_small = sql.len().saturating_add(params.size()) < MAX_SIZE;
-    let may_share = || groups.may_share(&pool.backend.texts().get(sql));
+    let may_share = || groups.may_share(sql, &pool.backend.texts().get(sql));
     if wait.is_zero() || !is_small || call.check().is_err() || !may_share() {
         return Turn::Alone(None, Duration::ZERO);
     }
-    before_wait();
+    let Some(last_id) = before_wait() else {
+        return Turn::Alone(None, Duration::ZERO);
+    };
     let write = BatchItem {
         sql: sql.into(),
         params: params.into(),
@@ -124,7 +152,12 @@ pub(super) fn join(
         reporter.grouped(sendings, result.is_some());
     }
     match result {
-        Some(result) => Turn::Done(result),
+        Some(mut answer) => {
+            if answer.failure().is_some() || answer.written().last_insert_id == NO_ROW_ID {
+                answer.set_last_id(last_id);
+            }
+            Turn::Done(answer)
+        }
         None => Turn::Alone(None, system::elapsed(began).min(wait)),
     }
 }
@@ -197,9 +230,7 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
         }
     };
     let texts = pool.backend.texts();
-    let group = pool.groups.take(tokens, |sql| {
-        (texts.get(sql).names_in_write()).is_some_and(|write| tables.let_share(write))
-    });
+    let group = (pool.groups).take(tokens, |sql| tables.let_share(&texts.get(sql)));
     let writes = group.writes();
     let size = writes.len();
     if size == 0 {
@@ -217,7 +248,7 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
         // The group has undone all of it, and FAIL keeps a part.
         if matches!(result, Shared::Done(Err(error)) if error.kind() == ErrorKind::Constraint && error.outcome() == Outcome::Rejected)
             && (texts.get(&write.sql).names_in_write())
-                .is_some_and(|write| tables.may_keep_rows(write))
+                .is_some_and(|write| tables.tables.may_keep_rows(write))
         {
             *result = Shared::Alone;
         }
@@ -244,14 +275,16 @@ fn read_tables(
     pool: &PoolInner,
     session: &mut dyn Session,
     call: &Call<'_>,
-) -> Result<Arc<Tables>> {
-    pool.groups.tables(schema_version(session, call)?, || {
-        let mut definitions = Vec::new();
-        read_rows(session, DEFINITIONS, call, |row| {
-            if let [ValueRef::Text(table), ValueRef::Text(sql)] = row {
-                definitions.push(((*table).to_owned(), (*sql).to_owned()));
-            }
-        })?;
-        Ok(Tables::new(&definitions))
-    })
+) -> Result<KnownTables> {
+    let stops = single_writer(session)?.has_turns();
+    pool.groups
+        .tables(schema_version(session, call)?, stops, || {
+            let mut definitions = Vec::new();
+            read_rows(session, DEFINITIONS, call, |row| {
+                if let [ValueRef::Text(table), ValueRef::Text(sql)] = row {
+                    definitions.push(((*table).to_owned(), (*sql).to_owned()));
+                }
+            })?;
+            Ok(Tables::new(&definitions))
+        })
 }

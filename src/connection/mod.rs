@@ -9,7 +9,7 @@
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
-//! | `group` | writes of several callers that share a commit |
+//! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `scan` | the rows of a Picodata table, page by page |
@@ -22,6 +22,7 @@ pub(crate) mod batch;
 mod bounds;
 pub(crate) mod copy;
 pub(crate) mod copy_streams;
+mod counters;
 pub(crate) mod dispatch;
 mod drain;
 mod gather;
@@ -427,6 +428,7 @@ impl Connection {
                 return Err(lost.error());
             }
         }
+        self.check_counters(sql)?;
         self.scan = None;
         self.session.batch_may_end = None;
         self.session.last_error = None;
@@ -470,6 +472,7 @@ impl Connection {
         let sql = &Text::new(sql);
         if self.copy.is_some()
             || self.joins_groups(sql)
+            || self.check_counters(sql).is_err()
             || self.session.lease.as_mut()?.meets_writers(sql)
         {
             return None;

@@ -15,15 +15,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::connection::Found;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::{Begun, TransactionState};
+use crate::connection::{Found, counters};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::answer::Answer;
-use crate::pool::driver::{NextRow, Results, RoutingHint, Session};
+use crate::pool::driver::{ExecResult, NextRow, Results, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
@@ -65,6 +65,9 @@ pub(super) struct RecoveringSession {
     pub(super) answer: Option<Box<Answer>>,
     /// How much of the next statement's `busy_timeout` is used up, since it has waited for a group in vain.
     pub(super) waited: Duration,
+    /// SQLite's counters, while the connection has given up its session for a group, and whether it ever has.
+    pub(super) counters: Option<ExecResult>,
+    pub(super) has_joined: bool,
     /// `Some` if the pool wants reports of statements.
     pub(super) reporter: Option<Box<Reporter>>,
 }
@@ -93,6 +96,8 @@ impl RecoveringSession {
             is_replaced: false,
             answer,
             waited: Duration::ZERO,
+            counters: None,
+            has_joined: false,
             reporter,
         }
     }
@@ -178,7 +183,8 @@ impl RecoveringSession {
             let was_marked = session.has_session_state();
             // The response time of a statement that was sent before is not that of this call.
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
-            let error = match operation(session, call) {
+            let restored = counters::restore(&mut self.counters, session, call);
+            let error = match restored.and_then(|()| operation(session, call)) {
                 Ok(result) => {
                     if let Some(began) = began {
                         let cluster = &self.pool.cluster;

@@ -225,6 +225,16 @@ impl Channel {
         Ok(end)
     }
 
+    /// Like [`queue`](Channel::queue), with a value of our extensions in the header.
+    pub(super) fn queue_with(&mut self, request: &Request<'_>, extra: u16) -> Result<u64> {
+        let start = self.stream.queued();
+        let end = self.queue(request)?;
+        let output = self.stream.output();
+        let header_end = output.len() - (end - start) as usize + Header::SIZE;
+        output[header_end - size_of::<u16>()..header_end].copy_from_slice(&extra.to_le_bytes());
+        Ok(end)
+    }
+
     /// Removes everything queued after `position`. None of it may have been sent.
     pub(crate) fn unqueue(&mut self, position: u64) {
         self.stream.unqueue(position);
@@ -366,6 +376,10 @@ impl Channel {
     /// Returns the type tag of the last response.
     pub(super) fn kind(&self) -> u8 {
         self.header.kind
+    }
+
+    pub(super) fn extra(&self) -> u16 {
+        self.header.extra
     }
 
     /// Reports whether the last response is a failure.

@@ -3,7 +3,8 @@
 //! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
 //! request and receives the response (`run`, `exchange`), and processes what the statement has changed (`effects`). A write
 //! may need a `savepoint` around it, and its `failure` a question to the server. `rollback` finds the writes that may end
-//! their transaction. The driver has transactions of its `own`, also for writes that are sent `together`.
+//! their transaction. The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
+//! several statements.
 //!
 //! Each flag of the session is a private field of one of its parts, such as `abilities`, `setup` and `transaction`.
 
@@ -32,6 +33,7 @@ mod rows;
 mod run;
 mod savepoint;
 mod savepoint_state;
+mod script;
 mod settings;
 mod setup;
 mod statements;
@@ -60,7 +62,7 @@ use crate::dqlite::session::savepoint_state::Savepoints;
 use crate::dqlite::session::setup::Setup;
 use crate::dqlite::session::statements::{Prepared, one_statement};
 use crate::dqlite::session::transaction::Transaction;
-use crate::dqlite::wire::extensions::{WANTS_FLOOR, WANTS_STATE};
+use crate::dqlite::wire::extensions::{BEGINS_TURN, HAS_TURNS, WANTS_FLOOR, WANTS_STATE};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Result};
@@ -90,6 +92,8 @@ pub(crate) struct DqliteSession {
     texts: Arc<Texts>,
     statements: StatementCache<Prepared>,
     abilities: Abilities,
+    /// Whether the server limits the time of a group.
+    has_turns: bool,
     setup: Setup,
     proof: ReadProof,
     /// Only if the pool has a node of its own, whose replica the session may read.
@@ -142,7 +146,7 @@ impl DqliteSession {
             flags: 0,
             vfs: "volatile",
         };
-        channel.queue(&client)?;
+        channel.queue_with(&client, BEGINS_TURN)?;
         channel.queue(&open)?;
         // The server sends the second answer only after the first was acknowledged.
         channel.stream.expect(ResponsePattern::Many);
@@ -152,14 +156,15 @@ impl DqliteSession {
             if !matches!(channel.response()?, Response::Welcome { .. }) {
                 return Err(channel.unexpected("WELCOME"));
             }
+            let has_turns = channel.has_own_engine() && channel.extra() & HAS_TURNS != 0;
             channel.receive(call)?;
             if !matches!(channel.response()?, Response::Db { id: DB }) {
                 let error = name::as_refusal(channel.unexpected("DB"));
                 return Err(error.context(format_args!("opening the database {name:?}")));
             }
-            Ok(())
+            Ok(has_turns)
         };
-        answers().map_err(as_not_sent)?;
+        let has_turns = answers().map_err(as_not_sent)?;
         channel.stream.expect(ResponsePattern::One);
         let proof = ReadProof::new(confirmations, &channel, address);
         // A lookup then passes over a leader that was replaced and does not know it.
@@ -174,6 +179,7 @@ impl DqliteSession {
             statements: StatementCache::new(statement_cache),
             texts,
             abilities: Abilities::UNKNOWN,
+            has_turns,
             setup: Setup::default(),
             guards: Guards::default(),
             transaction: Transaction::default(),
@@ -320,12 +326,12 @@ impl Session for DqliteSession {
             return self.run_in_steps(&statement, params, call);
         }
         self.check_values(&statement, params, call)?;
-        if !kind.rows || kind.facts.has_several() || kind.pragma {
+        if kind.facts.has_several() {
+            return self.exec_script(&statement, call);
+        }
+        if !kind.rows || kind.pragma {
             match self.exec_statement(&statement, params, call) {
-                Err(error)
-                    if kind.pragma
-                        && !kind.facts.has_several()
-                        && may_be_wrong_request_type(&error) => {}
+                Err(error) if kind.pragma && may_be_wrong_request_type(&error) => {}
                 done => return done,
             }
         }

@@ -93,6 +93,10 @@ impl Answer {
         }
     }
 
+    pub(crate) fn set_last_id(&mut self, id: i64) {
+        self.written.last_insert_id = id;
+    }
+
     pub(crate) fn fail(&mut self, error: Error) {
         self.failure = Some(error);
     }

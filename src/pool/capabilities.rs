@@ -167,6 +167,13 @@ pub(crate) trait SingleWriter {
     /// Returns the address of the node.
     fn address(&self) -> &str;
 
+    /// Reports whether the server stops a slow write of a group, so that the others do not wait for it, and can set counters.
+    fn has_turns(&mut self) -> bool;
+
+    /// Sets the results of `last_insert_rowid()` and `changes()`. A server without turns keeps its own, as after any loss of a
+    /// session.
+    fn set_counters(&mut self, counters: ExecResult, call: &Call<'_>) -> Result<()>;
+
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool;
 
@@ -265,6 +272,9 @@ pub(crate) struct Together {
     pub(crate) recorded: Result<String>,
 }
 
+/// The last row id of a write in a group that has set none, if its server has turns.
+pub(crate) const NO_ROW_ID: i64 = 0x5431_5a3c_96e1_7b2d;
+
 /// What has become of one write of a group.
 pub(crate) enum Shared {
     Done(Result<ExecResult>),
@@ -272,6 +282,8 @@ pub(crate) enum Shared {
     Again,
     /// It was not applied, and must run by itself.
     Alone,
+    /// Likewise, because the server has stopped it for taking too long.
+    Slow,
 }
 
 /// A session that can send BEGIN with the first statement of the transaction, as PostgreSQL's can.
@@ -420,8 +432,8 @@ pub(crate) trait Pipeline: Session {
         false
     }
 
-    /// Returns the number of notices that the server has sent.
-    fn notices(&self) -> u64 {
+    /// Returns how often the server has warned that a commit may not be replicated.
+    fn unreplicated(&self) -> u64 {
         0
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -26,10 +26,17 @@ const MAX_WRITES: usize = 128;
 /// How long the tables that a runner has read keep a write from waiting for a group.
 const TABLES_TRUSTED: Duration = Duration::from_secs(10);
 
+/// For how long a text runs alone that the server has stopped. Stopping it has cost all writers a twentieth of that.
+const SLOW_PAUSE: Duration = Duration::from_secs(1);
+
 #[derive(Default)]
 pub(crate) struct Groups {
     state: Mutex<State>,
     tables: Mutex<Option<KnownTables>>,
+    /// The texts that the server has stopped, each with the end of its pause.
+    slow: Mutex<Vec<(Arc<str>, Deadline)>>,
+    /// See `connection/counters`.
+    is_history_read: AtomicBool,
 }
 
 #[derive(Default)]
@@ -46,10 +53,21 @@ struct State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Runner(u64);
 
-struct KnownTables {
+#[derive(Clone)]
+pub(crate) struct KnownTables {
     schema_version: i64,
     checked: Moment,
-    tables: Arc<Tables>,
+    pub(crate) tables: Arc<Tables>,
+    /// Whether their server stops a slow write of a group.
+    has_turns: bool,
+}
+
+impl KnownTables {
+    pub(crate) fn let_share(&self, text: &Scanned) -> bool {
+        (text.names_in_write()).is_some_and(|write| {
+            self.tables.let_share(write) && (self.has_turns || self.tables.is_short(write))
+        })
+    }
 }
 
 /// A write that waits for a group, or is in one.
@@ -104,30 +122,55 @@ impl Groups {
     }
 
     /// Reports whether a write may be able to share. The runner decides that, by the tables as they are then.
-    pub(crate) fn may_share(&self, text: &Scanned) -> bool {
-        let known = self.tables.lock().as_ref().and_then(|known| {
-            let is_trusted = Moment::recent().since(known.checked) < TABLES_TRUSTED;
-            is_trusted.then(|| Arc::clone(&known.tables))
-        });
-        (text.names_in_write()).is_some_and(|write| known.unwrap_or_default().let_share(write))
+    pub(crate) fn may_share(&self, sql: &str, text: &Scanned) -> bool {
+        let is_paused = |(slow, end): &(Arc<str>, Deadline)| **slow == *sql && !end.has_passed();
+        !self.slow.lock().iter().any(is_paused)
+            && match self.trusted_tables() {
+                Some(known) => known.let_share(text),
+                None => {
+                    (text.names_in_write()).is_some_and(|write| Tables::default().let_share(write))
+                }
+            }
+    }
+
+    fn trusted_tables(&self) -> Option<KnownTables> {
+        let known = self.tables.lock().clone();
+        known.filter(|known| Moment::recent().since(known.checked) < TABLES_TRUSTED)
+    }
+
+    /// Returns the tables as they were last read, or none.
+    pub(crate) fn last_tables(&self) -> Arc<Tables> {
+        (self.tables.lock().as_ref()).map_or_else(Arc::default, |known| Arc::clone(&known.tables))
     }
 
     /// Returns the tables of this version of the schema, and calls `read` if they are not known.
     pub(crate) fn tables(
         &self,
         schema_version: i64,
+        has_turns: bool,
         read: impl FnOnce() -> Result<Tables>,
-    ) -> Result<Arc<Tables>> {
-        let known = self.tables.lock().as_ref().and_then(|known| {
-            (known.schema_version == schema_version).then(|| Arc::clone(&known.tables))
-        });
-        let tables = known.map_or_else(|| read().map(Arc::new), Ok)?;
-        *self.tables.lock() = Some(KnownTables {
+    ) -> Result<KnownTables> {
+        let known = self.tables.lock().clone();
+        let tables = match known.filter(|known| known.schema_version == schema_version) {
+            Some(known) => known.tables,
+            None => Arc::new(read()?),
+        };
+        let known = KnownTables {
             schema_version,
             checked: Moment::recent(),
-            tables: Arc::clone(&tables),
-        });
-        Ok(tables)
+            tables,
+            has_turns,
+        };
+        Ok(self.tables.lock().insert(known).clone())
+    }
+
+    pub(crate) fn is_history_read(&self) -> bool {
+        self.is_history_read.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether that was known before.
+    pub(crate) fn note_history_read(&self) -> bool {
+        self.is_history_read.swap(true, Ordering::Relaxed)
     }
 
     /// Waits until a group has run the write. Calls `start` if there is no runner. Returns `None` if the write was not
@@ -217,6 +260,12 @@ impl Groups {
                     member.ticket.end(Some(answer), wakes)
                 }
                 Shared::Alone => member.ticket.end(None, wakes),
+                Shared::Slow => {
+                    let slow = &mut self.slow.lock();
+                    slow.retain(|(_, end)| !end.has_passed());
+                    slow.push((Arc::clone(&member.write.sql), Deadline::after(SLOW_PAUSE)));
+                    member.ticket.end(None, wakes)
+                }
                 Shared::Again => {
                     again.push(Arc::clone(&member));
                     member.ticket.take_back(wakes)

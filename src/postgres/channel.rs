@@ -71,7 +71,8 @@ pub(crate) struct Channel {
     /// The settings that the server has reported for the session.
     pub(crate) settings: Settings,
     pub(crate) unasked: Unasked,
-    pub(crate) notices: u64,
+    /// How often the server has warned that it no longer waits for a synchronous standby.
+    pub(crate) unreplicated: u64,
 }
 
 /// A reset of the session whose response has not arrived in full.
@@ -169,7 +170,7 @@ impl Channel {
             end: None,
             settings: Settings::default(),
             unasked: Unasked::new(options),
-            notices: 0,
+            unreplicated: 0,
         }
     }
 
@@ -453,8 +454,11 @@ impl Channel {
                 self.settings.report(body);
             }
             NOTICE_RESPONSE_TAG => {
-                self.notices += 1;
-                self.unasked.notice(self.stream.consumed(head.len - HEADER));
+                let body = self.stream.consumed(head.len - HEADER);
+                // The routine's name is not translated (src/backend/replication/syncrep.c).
+                let mut fields = body.split(|byte| *byte == 0);
+                self.unreplicated += u64::from(fields.any(|one| one == b"RSyncRepWaitForLSN"));
+                self.unasked.notice(body);
             }
             _ => {}
         }

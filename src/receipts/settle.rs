@@ -14,18 +14,14 @@ use crate::pool::driver::{Attempt, Backend, RoutingHint, Session, Target, read_r
 use crate::pool::inner::retry_backoff;
 use crate::pool::opening::run_on_connect;
 use crate::receipts::store::Owned;
-use crate::receipts::table::{KEPT, NAME, Table, is_missing_table, results};
+use crate::receipts::table::{self, KEPT, NAME, READ_ONLY, Table, is_missing_table, results};
 use crate::receipts::token::{Receipt, Token};
-use crate::sql::{Dialect, Facts, Text};
+use crate::sql::{Dialect, Facts};
 use crate::value::ValueRef;
-use crate::value::params::ParamsRef;
 
 /// How long the first attempt may take. Each one that reaches its limit doubles that of the next. A leader that has
 /// stopped answers nothing, while another one may be elected soon.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
-
-/// PostgreSQL's code for a write in a read-only transaction, as on a standby.
-const READ_ONLY: &str = "25006";
 
 const UNANSWERED: &str = "the server has not answered";
 const UNTOLD: &str = "no leader has told the outcome";
@@ -191,9 +187,7 @@ fn close_and_read(
     call: &Call<'_>,
 ) -> Result<Option<(i64, String)>> {
     let id = question.receipt.id;
-    let mut exec = |sql: String, facts| {
-        session.exec(&Text::known(&sql, facts), ParamsRef::Positional(&[]), call)
-    };
+    let mut exec = |sql: String, facts| table::write(session, &sql, facts, true, call);
     match question.schema_version {
         // If the table is missing, the commit was to create it, so the version is at most the same afterwards.
         Some(version) => {

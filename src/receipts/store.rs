@@ -16,10 +16,9 @@ use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{Backend, Session};
 use crate::receipts::blocks::receipts::Blocks;
 use crate::receipts::settle::with_session;
-use crate::receipts::table::{KEPT, Table, is_missing_table};
+use crate::receipts::table::{self, KEPT, Table, is_missing_table};
 use crate::receipts::token::{Receipt, random_id};
-use crate::sql::{Facts, Text};
-use crate::value::params::ParamsRef;
+use crate::sql::Facts;
 
 /// The most rows that are inserted at once.
 const AT_ONCE: u32 = 8;
@@ -40,6 +39,8 @@ pub(super) struct Store {
     state: Mutex<State>,
     /// Whether a second session has failed to insert rows, so that a transaction must get its receipt before it begins.
     lacks_second_session: AtomicBool,
+    /// Whether a transaction has written, so that the receipts may too, whatever the default of their sessions.
+    pub(super) has_written: AtomicBool,
     has_warned: AtomicBool,
     /// The receipts on Picodata, and the reasons for writes without one that were logged.
     pub(super) blocks: Blocks,
@@ -84,6 +85,7 @@ impl Store {
             config: config.clone(),
             state: Mutex::default(),
             lacks_second_session: AtomicBool::new(false),
+            has_written: AtomicBool::new(false),
             has_warned: AtomicBool::new(false),
             blocks: Blocks::default(),
             explained: Mutex::default(),
@@ -140,7 +142,7 @@ impl Store {
         let taken = with_session(&*self.backend, &self.config, &call, take);
         let has_no_session = taken
             .as_ref()
-            .is_err_and(|error| error.kind() != ErrorKind::Database);
+            .is_err_and(|error| !matches!(error.kind(), ErrorKind::Database | ErrorKind::Config));
         self.lacks_second_session
             .store(has_no_session, Ordering::Relaxed);
         taken
@@ -193,6 +195,7 @@ impl Store {
             session,
             self.config.dialect(),
             if_missing == IfMissing::Create,
+            self.has_written.load(Ordering::Relaxed),
             call,
         );
         let inserted = table.and_then(|table| match table {
@@ -211,14 +214,14 @@ impl Store {
         let used = Moment::recent();
         let expired_at = self.state.lock().expired_at;
         if expired_at.is_none_or(|at| used.since(at) > EXPIRY_PERIOD) {
-            exec(session, &table.delete_expired(), call)?;
+            self.exec(session, &table.delete_expired(), call)?;
             self.state.lock().expired_at = Some(used);
         }
         let count = self.config.pool.max_conns.min(AT_ONCE);
         let ids = (0..count)
             .map(|_| random_id())
             .collect::<Result<Vec<_>>>()?;
-        exec(session, &table.insert(&ids), call)?;
+        self.exec(session, &table.insert(&ids), call)?;
         let owned = |id| Owned {
             receipt: Receipt { id, number: 0 },
             table: table.clone(),
@@ -273,16 +276,18 @@ impl Store {
         }
         let call = Call::until(deadline.min(Deadline::after(REMOVAL_TIMEOUT)));
         let delete = |session: &mut dyn Session| {
-            deletes.iter().try_for_each(|sql| exec(session, sql, &call))
+            deletes
+                .iter()
+                .try_for_each(|sql| self.exec(session, sql, &call))
         };
         if let Err(error) = with_session(&*self.backend, &self.config, &call, delete) {
             let logger = &self.config.logger;
             logger.debug(format_args!("the receipts stay until they expire: {error}"));
         }
     }
-}
 
-fn exec(session: &mut dyn Session, sql: &str, call: &Call<'_>) -> Result<()> {
-    let write = Text::known(sql, Facts::WRITE);
-    (session.exec(&write, ParamsRef::Positional(&[]), call)).map(drop)
+    fn exec(&self, session: &mut dyn Session, sql: &str, call: &Call<'_>) -> Result<()> {
+        let insists = self.has_written.load(Ordering::Relaxed);
+        table::write(session, sql, Facts::WRITE, insists, call)
+    }
 }

@@ -35,6 +35,25 @@ const USABLE: &str = "pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_cat
 const IN_SQLITE: &str =
     "SELECT '', '', 'main.' || name FROM sqlite_master WHERE name = 'quorate_receipts'";
 
+/// The queries for a publication of all tables and for one of the current schema, each with the catalog that it needs.
+/// PostgreSQL 10 and 15 have added these.
+const PUBLICATIONS: [(&str, &str); 2] = [
+    (
+        "pg_publication",
+        "SELECT pg_catalog.quote_ident(pubname) FROM pg_catalog.pg_publication WHERE puballtables",
+    ),
+    (
+        "pg_publication_namespace",
+        "SELECT pg_catalog.quote_ident(p.pubname) FROM pg_catalog.pg_publication AS p \
+         JOIN pg_catalog.pg_publication_namespace AS s ON s.pnpubid = p.oid \
+         JOIN pg_catalog.pg_namespace AS n ON n.oid = s.pnnspid WHERE n.nspname = pg_catalog.current_schema()",
+    ),
+];
+
+/// PostgreSQL's codes for a write in a read-only transaction, and for READ WRITE on a standby.
+pub(super) const READ_ONLY: &str = "25006";
+const ON_STANDBY: &str = "0A000";
+
 /// The result of the write before it, in SQLite: the changed rows and the last row id.
 const RESULT: &str = "changes() || ',' || last_insert_rowid() || ';'";
 
@@ -84,21 +103,29 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Returns the session's table. If there is none, it is created on request.
+    /// Returns the session's table. If there is none, it is created on request. `insists` is for [`write`].
     pub(super) fn get(
         session: &mut dyn Session,
         dialect: Dialect,
         creates: bool,
+        insists: bool,
         call: &Call<'_>,
     ) -> Result<Option<Table>> {
         let found = Table::find(session, dialect, VISIBLE, call)?.pop();
         if found.is_some() || !creates {
             return Ok(found);
         }
+        if dialect.is_postgres() {
+            check_unpublished(session, call)?;
+        }
         // It fails in PostgreSQL if another session is just creating the table.
-        let create = Table::create(dialect);
-        let create = Text::known(&create, Facts::CREATE_TABLE);
-        let created = session.exec(&create, ParamsRef::Positional(&[]), call);
+        let created = write(
+            session,
+            &Table::create(dialect),
+            Facts::CREATE_TABLE,
+            insists,
+            call,
+        );
         match (Table::find(session, dialect, VISIBLE, call), created) {
             (Ok(mut found), _) if !found.is_empty() => Ok(found.pop()),
             (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error),
@@ -251,6 +278,62 @@ impl Table {
         let name = &self.name;
         format!("SELECT number, results FROM {name} WHERE id = {id} AND is_open = 0")
     }
+}
+
+/// Runs a statement that changes the table, outside of a transaction. With `insists`, also in a session of PostgreSQL that
+/// is read-only by default: that is for a program which has itself written there.
+pub(super) fn write(
+    session: &mut dyn Session,
+    sql: &str,
+    facts: Facts,
+    insists: bool,
+    call: &Call<'_>,
+) -> Result<()> {
+    let mut exec = |sql: &Text<'_>| {
+        session
+            .exec(sql, ParamsRef::Positional(&[]), call)
+            .map(drop)
+    };
+    match exec(&Text::known(sql, facts)) {
+        Err(error) if insists && error.sqlstate() == Some(READ_ONLY) => {
+            let again = exec(&Text::new(&format!("SET TRANSACTION READ WRITE; {sql}")));
+            again.map_err(|second| match second.sqlstate() {
+                Some(ON_STANDBY) => error,
+                _ => second,
+            })
+        }
+        done => done,
+    }
+}
+
+/// Fails if PostgreSQL would publish a new table. Each subscriber that lacks it would stop at its first row.
+fn check_unpublished(session: &mut dyn Session, call: &Call<'_>) -> Result<()> {
+    let mut first_text = |query: &str| {
+        let mut found = None;
+        read_rows(session, query, call, |row| {
+            if let [ValueRef::Text(text)] = row {
+                found = Some((*text).to_owned());
+            }
+        })
+        .map(|()| found)
+    };
+    for (catalog, query) in PUBLICATIONS {
+        let exists = format!(
+            "SELECT relname::text FROM pg_catalog.pg_class WHERE relname = '{catalog}' AND relnamespace = 11"
+        );
+        if first_text(&exists)?.is_some()
+            && let Some(name) = first_text(query)?
+        {
+            let text = format!(
+                "the option exactly_once needs the table {NAME}, and does not create it: the publication {name} would \
+                 include it, and halt each subscriber that lacks it; create the table on the subscribers and then here, \
+                 as docs/exactly-once.md shows"
+            );
+            // The write has run, and is rolled back.
+            return Err(Error::new(ErrorKind::Config, text).with_outcome(Outcome::Rejected));
+        }
+    }
+    Ok(())
 }
 
 /// Reports whether a statement has failed because the table of receipts does not exist, or its schema.

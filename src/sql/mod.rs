@@ -99,7 +99,7 @@ pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::RowInsert;
 pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
-pub(crate) use crate::sql::sharing::Tables;
+pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, vacuums_into,

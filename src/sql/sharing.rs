@@ -6,6 +6,7 @@
 //! | a virtual table | full-text search writes at the savepoint behind the write, and SQLite then counts those changes |
 //! | `changes()` and the like | they would tell of the write before it |
 //! | RECURSIVE | it may never end |
+//! | anything but an INSERT of values, unless the server can stop it | it may take long |
 //!
 //! What a write leaves when it fails is not decided here: its group rolls that back (`dqlite/session/together`).
 //!
@@ -17,17 +18,33 @@ use std::collections::HashMap;
 use crate::sql::dialect::Dialect;
 use crate::sql::token::{TokenKind, Tokens};
 
+/// What a statement reads of all that its connection has done or seen.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum History {
+    #[default]
+    Unread,
+    /// `PRAGMA data_version`, which only means something beside its earlier value.
+    Version,
+    /// `total_changes()`.
+    Total,
+}
+
 /// What the words of a definition or of a statement show.
 #[derive(Debug, Clone, Copy, Default)]
 struct Traits {
     never_shares: bool,
     has_fail: bool,
+    /// Inserting a row may run other statements.
+    has_actions: bool,
+    history: History,
 }
 
 impl Traits {
     fn add(&mut self, other: Traits) {
         self.never_shares |= other.never_shares;
         self.has_fail |= other.has_fail;
+        self.has_actions |= other.has_actions;
+        self.history = self.history.max(other.history);
     }
 }
 
@@ -90,6 +107,16 @@ impl Tables {
         !self.traits(write).never_shares
     }
 
+    /// Reports whether a write only inserts the values in its text, so that its size limits its time.
+    pub(crate) fn is_short(&self, write: &Names) -> bool {
+        let searches = |name: &str| matches!(name, "select" | "update" | "delete" | "in");
+        !write.names.iter().any(|name| searches(name)) && !self.traits(write).has_actions
+    }
+
+    pub(crate) fn history_read(&self, text: &Names) -> History {
+        self.traits(text).history
+    }
+
     /// Reports whether a write may resolve a conflict by FAIL, which keeps its earlier rows.
     pub(crate) fn may_keep_rows(&self, write: &Names) -> bool {
         self.traits(write).has_fail
@@ -130,16 +157,26 @@ fn scan(sql: &str, mut take: impl FnMut(&str)) -> Traits {
         }
         name.make_ascii_lowercase();
         take(&name);
+        let mut history = History::Unread;
         match (token.kind, name.as_str()) {
             (TokenKind::Word, "deferred" | "recursive") => traits.never_shares = true,
             (TokenKind::Word, "table") => traits.never_shares |= before == "virtual",
             (TokenKind::Word, "fail") => traits.has_fail = true,
+            (TokenKind::Word, "trigger" | "replace") => traits.has_actions = true,
+            (_, "data_version") if before == "pragma" || before == "." => {
+                history = History::Version
+            }
+            (_, "pragma_data_version") => history = History::Version,
             (TokenKind::Open, _) => {
+                if before == "total_changes" {
+                    history = History::Total;
+                }
                 let counts = ["changes", "total_changes", "last_insert_rowid"];
                 traits.never_shares |= counts.contains(&before.as_str());
             }
             _ => {}
         }
+        traits.history = traits.history.max(history);
     }
     traits
 }
@@ -204,6 +241,43 @@ mod tests {
         assert!(tables.may_keep_rows(&Names::of("INSERT INTO logged VALUES (NULL)")));
         assert!(tables.may_keep_rows(&Names::of("UPDATE OR FAIL plain SET a = 1")));
         assert!(!tables.may_keep_rows(&Names::of("UPDATE plain SET a = 'fail'")));
+    }
+
+    #[test]
+    fn only_an_insert_of_values_that_runs_nothing_else_is_short() {
+        for (text, is_short) in [
+            (
+                "INSERT INTO plain VALUES (?, ?), (?, ?) ON CONFLICT DO NOTHING",
+                true,
+            ),
+            (
+                "INSERT INTO plain VALUES ((SELECT max(a) FROM plain), 1)",
+                false,
+            ),
+            (
+                "INSERT INTO plain VALUES (1, 1) ON CONFLICT DO UPDATE SET a = 2",
+                false,
+            ),
+            ("REPLACE INTO plain VALUES (1, 1)", false),
+            ("INSERT INTO logged VALUES (1)", false),
+            ("DELETE FROM plain", false),
+        ] {
+            assert_eq!(tables().is_short(&Names::of(text)), is_short, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_history_that_a_text_reads_follows_from_it_and_from_the_schema() {
+        let view = "CREATE VIEW so_far AS SELECT total_changes()";
+        let tables = Tables::new(&[("so_far".to_owned(), view.to_owned())]);
+        for (text, read) in [
+            ("SELECT total_changes, data_version FROM t", History::Unread),
+            ("SELECT 1; SELECT \"Total_Changes\" ( )", History::Total),
+            ("SELECT * FROM so_far", History::Total),
+            ("PRAGMA main.data_version", History::Version),
+        ] {
+            assert_eq!(tables.history_read(&Names::of(text)), read, "{text}");
+        }
     }
 
     #[test]

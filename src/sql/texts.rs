@@ -158,7 +158,11 @@ impl Scanned {
     pub(crate) fn names_in_write(&self) -> Option<&Names> {
         let facts = &self.facts;
         let is_write = facts.count == 1 && facts.keyword.is_dml() && !facts.returning;
-        is_write.then(|| self.names.get_or_init(|| Names::of(&self.sql)))
+        is_write.then(|| self.names())
+    }
+
+    pub(crate) fn names(&self) -> &Names {
+        self.names.get_or_init(|| Names::of(&self.sql))
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) enum Work {
     Write,
     /// Like `Write`, but only PostgreSQL can tell whether it has written, as after a call of a function.
     Atomic,
-    /// A setting, a cursor or a lock of PostgreSQL; the definition of something temporary in SQLite.
+    /// A setting, a step of a cursor or a lock of PostgreSQL; the definition of something temporary in SQLite.
     Session,
     /// One BEGIN, SAVEPOINT, RELEASE or ROLLBACK.
     Control,
@@ -34,8 +34,8 @@ pub(crate) enum Work {
 
 /// PostgreSQL's statements that write no table, by their first word.
 #[rustfmt::skip]
-const OF_SESSION: [&str; 11] = [
-    "close", "deallocate", "declare", "fetch", "listen", "lock", "move", "reset", "set", "show", "unlisten",
+const OF_SESSION: [&str; 10] = [
+    "close", "deallocate", "fetch", "listen", "lock", "move", "reset", "set", "show", "unlisten",
 ];
 
 /// Those that are there to write.
@@ -51,6 +51,8 @@ pub(super) struct WorkWords {
     is_more_than_read: bool,
     is_more_than_session: bool,
     is_there_to_write: bool,
+    /// It declares a cursor, whose query runs later.
+    declares: bool,
 }
 
 impl WorkWords {
@@ -66,6 +68,7 @@ impl WorkWords {
             || !one.is_plain_read()
             || one.shape().keyword == Keyword::With && verbs.iter().any(|verb| one.has(&[verb]));
         self.is_more_than_session |= !one.is_word(0, &OF_SESSION);
+        self.declares |= one.is_word(0, &["declare"]);
         self.is_there_to_write |= is_writing || one.has(&["pg_notify"]);
     }
 
@@ -116,6 +119,7 @@ impl WorkWords {
         }
         match facts.commits == Commits::AtEnd && !controls {
             _ if !self.is_more_than_session => Work::Session,
+            _ if is_one && self.declares => Work::Other,
             true if self.is_there_to_write => Work::Write,
             true => Work::Atomic,
             false => Work::Other,
@@ -170,6 +174,7 @@ mod tests {
             ("COPY t (a) TO STDOUT", Work::Other, Work::Read),
             ("COPY (SELECT f()) TO STDOUT", Work::Other, Work::Atomic),
             ("VACUUM", Work::Other, Work::Other),
+            ("DECLARE c CURSOR FOR SELECT f()", Work::Other, Work::Other),
             ("SET a TO 1; SHOW a", Work::Script, Work::Session),
         ] {
             assert_eq!(work(text, Dialect::Sqlite), in_sqlite, "{text}");

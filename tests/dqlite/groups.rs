@@ -4,7 +4,7 @@ use std::sync::{Barrier, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use quorate::{CancelHandle, ErrorKind, ExecResult, Outcome, Pool, Result};
+use quorate::{CancelHandle, Connection, ErrorKind, ExecResult, Outcome, Pool, Result};
 
 use crate::common::cluster::Cluster;
 use crate::common::database::TestDatabase;
@@ -211,6 +211,9 @@ fn each_caller_of_a_pool_gets_its_own_result() {
 
 #[test]
 fn held_connections_share_on_request_even_if_they_are_all_that_the_pool_has() {
+    if !TestDatabase::new("").has_own_engine() {
+        return quorate_testing::not_run("only the engine groups the writes of held connections");
+    }
     check_own_results("group_commit=on&pool_max_conns=8", |pool, n| {
         let mut connection = pool.acquire()?;
         if n % 2 == 0 {
@@ -372,5 +375,151 @@ fn a_caller_that_leaves_does_no_harm_to_the_others() {
                 "{n}: {count}"
             );
         }
+    }
+}
+
+/// Runs `body` while four threads insert into `log`, none of which may fail.
+fn beside_writers(pool: &Pool, body: impl FnOnce()) {
+    pool.exec("CREATE TABLE log (n)", ()).unwrap();
+    let stop = CancelHandle::new();
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                while !stop.is_cancelled() {
+                    pool.exec("INSERT INTO log VALUES (1)", ()).unwrap();
+                }
+            });
+        }
+        wait_for("a group", LONG, || (pool.stats().groups > 0).then_some(()));
+        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
+        stop.cancel();
+        ended.unwrap();
+    });
+}
+
+#[test]
+fn a_slow_write_leaves_its_group_and_ends_with_its_own_call() {
+    for options in ["exactly_once=off", "exactly_once=on"] {
+        let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+        if !db.has_own_engine() {
+            return quorate_testing::not_run("only the engine stops a statement");
+        }
+        let fill = "CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 2000) SELECT n FROM c";
+        db.exec(fill, ()).unwrap();
+        let slow = |rows| {
+            format!(
+                "UPDATE t SET n = -(SELECT count(*) FROM t a CROSS JOIN t b CROSS JOIN t c WHERE a.n <= {rows} AND b.n + c.n > 0) WHERE n = 2000"
+            )
+        };
+        beside_writers(&db, || {
+            db.within(Duration::from_millis(600))
+                .exec(slow(2000), ())
+                .unwrap_err();
+            assert_eq!(db.execute(slow(1), ()).unwrap(), 1);
+        });
+        assert_eq!(
+            db.query_row::<i64>("SELECT min(n) FROM t", ()).unwrap(),
+            -4_000_000
+        );
+    }
+}
+
+/// The first statement × values or none. The writers nearly always have the lock.
+#[test]
+fn each_statement_of_a_text_waits_for_the_lock() {
+    let db = TestDatabase::new(PATIENT);
+    db.exec("CREATE TABLE t (n)", ()).unwrap();
+    let has_engine = db.has_own_engine();
+    beside_writers(&db, || {
+        for round in 0..10 {
+            db.exec("INSERT INTO t VALUES (?); INSERT INTO t VALUES (?)", [1, 1])
+                .unwrap();
+            db.exec("BEGIN IMMEDIATE; INSERT INTO t VALUES (1); COMMIT", ())
+                .unwrap();
+            // Older servers refuse a later statement of a request at once.
+            if has_engine {
+                db.exec("INSERT INTO t VALUES (0); INSERT INTO t VALUES (0)", ())
+                    .unwrap();
+                let define = format!("CREATE TABLE t{round} (n); CREATE INDEX i{round} ON t (n)");
+                assert_eq!(db.execute(define, ()).unwrap(), 0);
+            }
+        }
+    });
+    let found: (i64, i64) = db.query_row("SELECT sum(n), count(*) FROM t", ()).unwrap();
+    assert_eq!(found, (30, if has_engine { 50 } else { 30 }));
+}
+
+/// What follows a write in a group × how its counters are read. The view is newer than all that the pool has seen.
+#[test]
+fn a_held_connection_keeps_its_counters_through_a_group() {
+    for options in ["exactly_once=off", "exactly_once=on"] {
+        let db = TestDatabase::new(&format!("{PATIENT}&group_commit=on&{options}"));
+        if !db.has_own_engine() {
+            return quorate_testing::not_run(
+                "only the engine groups the writes of held connections",
+            );
+        }
+        db.exec(
+            "CREATE TABLE t (n UNIQUE); CREATE TABLE keyed (n PRIMARY KEY) WITHOUT ROWID",
+            (),
+        )
+        .unwrap();
+        beside_writers(&db, || {
+            let (mut connection, mut n) = (db.acquire().unwrap(), 0);
+            for (number, (next, changes)) in [
+                ("SELECT ?", 1),
+                ("INSERT OR IGNORE INTO t VALUES (?)", 0),
+                ("INSERT INTO t VALUES (?)", 0),
+                (
+                    "INSERT INTO t VALUES (?) ON CONFLICT DO UPDATE SET n = n",
+                    1,
+                ),
+                ("INSERT INTO keyed VALUES (?1), (-?1)", 2),
+                ("UPDATE t SET n = n WHERE n = ?", 1),
+            ]
+            .into_iter()
+            .enumerate()
+            {
+                let id = wait_for("a write in a group", LONG, || {
+                    n += 1;
+                    let id = connection.exec(INSERT, [n]).unwrap().last_insert_id;
+                    connection.node().is_empty().then_some(id)
+                });
+                match connection.exec(next, [n]) {
+                    Ok(result) => assert!(number == 0 || result.last_insert_id == id, "{next}"),
+                    Err(error) => assert_eq!(error.kind(), ErrorKind::Constraint),
+                }
+                let view =
+                    format!("CREATE VIEW v{number} AS SELECT last_insert_rowid(), changes()");
+                db.exec(view, ()).unwrap();
+                let found: (i64, i64) = connection
+                    .query_row(format!("SELECT * FROM v{number}"), ())
+                    .unwrap();
+                assert_eq!(found.0, id, "{next}");
+                // The row of a receipt counts too.
+                assert!(
+                    found.1 == changes || options.ends_with("on"),
+                    "{next}: {found:?}"
+                );
+            }
+            let total = |connection: &mut Connection| {
+                connection.query_row::<i64>("SELECT total_changes()", ())
+            };
+            let error = total(&mut connection).unwrap_err();
+            assert_eq!(
+                (error.kind(), error.outcome()),
+                (ErrorKind::Unsupported, Outcome::NotSent)
+            );
+            let mut connection = db.acquire().unwrap();
+            let before = total(&mut connection).unwrap();
+            for n in 1..=20 {
+                connection.exec(INSERT, [-n]).unwrap();
+            }
+            let counted = total(&mut connection).unwrap() - before;
+            assert!(
+                counted == 20 || counted > 20 && options.ends_with("on"),
+                "{counted}"
+            );
+        });
     }
 }

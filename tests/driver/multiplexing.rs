@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{CancelHandle, Config, ErrorKind, Outcome, Pool, Report, Result};
 
@@ -13,7 +13,7 @@ use crate::common::proxy::{Direction, Proxy};
 use crate::common::wait_for;
 
 const LONG: Duration = Duration::from_secs(60);
-/// With this round trip, a statement is slow after 220 ms, and waits as long for a round. A busy machine does not matter then.
+/// With this round trip, a statement is slow after 220 ms. A busy machine does not matter then.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// A negative number inserts nothing.
@@ -62,25 +62,15 @@ fn run(pool: &Pool, (sql, value): Statement) -> Result<Vec<i64>> {
 
 /// Has the statements wait in this order while all connections are held, and then frees these.
 fn round<const N: usize>(pool: &Pool, statements: [Statement; N]) -> [Caller; N] {
-    loop {
-        let held = (0..pool.stats().max_conns).map(|_| pool.acquire().unwrap());
-        let (_held, begun, mut count) = (held.collect::<Vec<_>>(), Instant::now(), 0);
-        let callers = statements.map(|statement| {
-            let caller = Caller::start(pool, statement);
-            count += 1;
-            let waits = || (pool.stats().waiting >= count).then_some(());
-            wait_for("the call waits", LONG, waits);
-            caller
-        });
-        if begun.elapsed() < ROUND_TRIP {
-            return callers;
-        }
-        // They may have given up on a round.
-        for caller in callers {
-            assert_eq!(caller.cancel(), (ErrorKind::Cancelled, Outcome::NotSent));
-        }
-        thread::sleep(Duration::from_secs(1));
-    }
+    let held = (0..pool.stats().max_conns).map(|_| pool.acquire().unwrap());
+    let (_held, mut count) = (held.collect::<Vec<_>>(), 0);
+    statements.map(|statement| {
+        let caller = Caller::start(pool, statement);
+        count += 1;
+        let waits = || (pool.stats().waiting >= count).then_some(());
+        wait_for("the call waits", LONG, waits);
+        caller
+    })
 }
 
 /// Returns how many of the statements share a connection.
@@ -108,7 +98,7 @@ struct Postgres {
     pool: Pool,
     direct: Pool,
     proxy: Proxy,
-    _cluster: PostgresCluster,
+    cluster: PostgresCluster,
 }
 
 impl Postgres {
@@ -129,7 +119,7 @@ impl Postgres {
             pool,
             direct: Pool::open(&Self::url(&cluster.address(), "")).unwrap(),
             proxy,
-            _cluster: cluster,
+            cluster,
         }
     }
 
@@ -334,4 +324,30 @@ fn reads_of_dqlite_do_not_wait_for_a_slow_one() {
     let [slow, others @ ..] = round(&pool, [i64::MAX, 2, 3, 4].map(|value| (count, value)));
     assert_eq!(others.map(Caller::rows), [[2], [3], [4]]);
     assert_eq!(slow.cancel(), (ErrorKind::Cancelled, Outcome::Rejected));
+}
+
+#[test]
+fn statements_wait_for_their_round_behind_callers_that_run_alone() {
+    let postgres = Postgres::new();
+    let (pool, alone) = (
+        &postgres.pool,
+        (
+            "SELECT length(pg_sleep($1::bigint / 10.0)::text)::bigint",
+            4,
+        ),
+    );
+    assert_eq!(shared(pool, [alone, alone, (INSERT, -1), (INSERT, -1)]), 2);
+}
+
+#[test]
+fn a_warning_of_a_neighbour_of_a_cancelled_statement_is_no_error() {
+    let postgres = Postgres::new();
+    postgres.cluster.sql(
+        "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE WARNING 'a row'; RETURN new; END $$; \
+         CREATE TRIGGER warn BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION warn()",
+    );
+    postgres.while_blocked(|[slow, second, third], _| {
+        slow.cancel();
+        assert_eq!((second.rows(), third.rows()), (vec![2], vec![3]));
+    });
 }

@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use quorate::{Config, Connection, ErrorKind, Outcome, Pool};
+use quorate::{Config, Connection, ErrorKind, Outcome, Pool, TransactionMode};
 
 use crate::common::cluster::Cluster;
 use crate::common::database::assert_error;
@@ -304,4 +304,143 @@ fn the_receipt_of_a_group_tells_each_write_its_own_result() {
         proxy.has_lost().then_some(())
     });
     assert_eq!(count(&pool, "t"), first / 9 * 6);
+}
+
+/// Each way for a transaction to write × whether its commit or the answer is lost.
+#[test]
+fn a_commit_is_settled_however_its_transaction_has_come_to_write() {
+    let server = start_postgres();
+    server.sql(
+        "CREATE TABLE w (n int); GRANT ALL ON w TO PUBLIC; \
+         CREATE FUNCTION put() RETURNS int LANGUAGE sql AS 'INSERT INTO w VALUES (1) RETURNING n'",
+    );
+    let (url, proxy) = (
+        postgres_url(&server, "app"),
+        Proxy::start(&server.address()),
+    );
+    let other = without_option(&url);
+    let read_only = "&on_connect=SET default_transaction_read_only = on";
+    let ways: [(&str, &[&str]); 3] = [
+        (
+            read_only,
+            &["BEGIN READ WRITE", "INSERT INTO w VALUES (1)", "COMMIT"],
+        ),
+        (
+            read_only,
+            &[
+                "BEGIN",
+                "SET TRANSACTION READ WRITE",
+                "SELECT put()",
+                "COMMIT",
+            ],
+        ),
+        (
+            "",
+            &[
+                "BEGIN",
+                "DECLARE c CURSOR FOR SELECT put()",
+                "MOVE ALL c",
+                "COMMIT",
+            ],
+        ),
+    ];
+    // Nothing is written for a session that has written nothing.
+    let refused = Pool::open(&format!("{url}{read_only}")).unwrap();
+    let error = refused.exec("INSERT INTO w VALUES (1)", ()).unwrap_err();
+    assert_eq!(error.sqlstate(), Some("25006"));
+    assert!(!has_table(&other));
+    for (option, texts) in ways {
+        for lost in [Direction::ToServer, Direction::ToClient] {
+            other.exec("DELETE FROM w", ()).unwrap();
+            let pool = through(&proxy, &format!("{url}{option}"));
+            let mut connection = pool.acquire().unwrap();
+            let (last, before) = texts.split_last().unwrap();
+            run(&mut connection, before);
+            proxy.lose(lost, COMMITTING);
+            let outcome = connection.exec(*last, ()).map_err(|error| error.outcome());
+            assert!(proxy.has_lost(), "{texts:?}");
+            assert_ne!(outcome, Err(Outcome::Unknown), "{texts:?}");
+            assert_eq!(count(&other, "w"), i64::from(outcome.is_ok()), "{texts:?}");
+        }
+    }
+}
+
+#[test]
+fn the_table_is_not_created_where_a_publication_would_include_it() {
+    let server = start_postgres();
+    let url = postgres_url(&server, "app");
+    let other = without_option(&url);
+    other.exec("CREATE TABLE w (n int)", ()).unwrap();
+    let version: String = other.query_row("SHOW server_version_num", ()).unwrap();
+    let has_schemas = version.parse::<u32>().unwrap() >= 150_000;
+    for tables in ["ALL TABLES"]
+        .into_iter()
+        .chain(has_schemas.then_some("TABLES IN SCHEMA public"))
+    {
+        server.sql(&format!("CREATE PUBLICATION everything FOR {tables}"));
+        let pool = Pool::open(&url).unwrap();
+        let alone = pool.exec("INSERT INTO w VALUES (1)", ()).map(drop);
+        let within = pool.transaction(TransactionMode::Deferred, |tx| {
+            tx.exec("INSERT INTO w VALUES (1)", ()).map(drop)
+        });
+        for error in [alone.unwrap_err(), within.unwrap_err()] {
+            assert_eq!(
+                (error.kind(), error.outcome()),
+                (ErrorKind::Config, Outcome::Rejected)
+            );
+            assert!(
+                error.message().contains("the publication everything"),
+                "{error}"
+            );
+        }
+        assert_eq!(count(&pool, "w"), 0);
+        assert!(!has_table(&other));
+        server.sql("DROP PUBLICATION everything");
+    }
+    server.sql("CREATE PUBLICATION some_tables FOR TABLE w");
+    let pool = Pool::open(&url).unwrap();
+    pool.exec("INSERT INTO w VALUES (1)", ()).unwrap();
+    // The cure: a table that exists is used.
+    server.sql("CREATE PUBLICATION everything FOR ALL TABLES");
+    let pool = Pool::open(&url).unwrap();
+    pool.exec("INSERT INTO w VALUES (1)", ()).unwrap();
+}
+
+/// The large result is beyond what is read ahead.
+#[test]
+fn the_rows_of_a_write_hold_no_lock_unless_they_are_many() {
+    on_both(|_, url| {
+        let (other, pool) = (without_option(url), Pool::open(url).unwrap());
+        let fill = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 400) INSERT INTO t SELECT n FROM c";
+        other.exec(fill, ()).unwrap();
+        for (size, read, is_committed) in [
+            (1, 400, true),
+            (1, 1, true),
+            (100_000, 400, false),
+            (100_000, 1, false),
+        ] {
+            let sql = format!(
+                "UPDATE t SET n = n + 1000 RETURNING n, '{}'",
+                "x".repeat(size)
+            );
+            let least = || other.query_row::<i64>("SELECT min(n) FROM t", ()).unwrap();
+            let before = least();
+            let mut rows = match pool.query(&sql, ()) {
+                Err(error) if error.kind() == ErrorKind::Unsupported => {
+                    return quorate_testing::not_run("this dqlite has no RETURNING");
+                }
+                rows => rows.unwrap(),
+            };
+            assert_eq!(least() > before, is_committed, "{size}");
+            let mut sum = 0;
+            for _ in 0..read {
+                let row = rows.next().unwrap().unwrap();
+                assert_eq!(row.get::<&str>(1).unwrap().len(), size);
+                sum += row.get::<i64>(0).unwrap() - before - 1000;
+            }
+            assert!(read < 400 || sum == 399 * 200 && rows.next().unwrap().is_none());
+            rows.close().unwrap();
+            assert_eq!(least(), before + 1000);
+        }
+    });
 }

@@ -1,21 +1,18 @@
 //! Running one text: what is sent for it, and what its first response means.
 
-use std::borrow::Cow;
-
 use crate::dqlite::outcome::{SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
+use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::savepoint_state::Savepoint;
-use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
+use crate::dqlite::session::script::SOME_APPLIED;
+use crate::dqlite::session::statements::Statement;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::Idle;
-use crate::pool::driver::{ExecResult, Session};
-use crate::sql::{self, Dialect, Effect, Text};
+use crate::pool::driver::ExecResult;
+use crate::sql::Effect;
 use crate::value::params::ParamsRef;
-
-const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied";
 
 impl DqliteSession {
     /// Sends a statement, and receives the first response to it.
@@ -101,9 +98,6 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<ExecResult> {
         let kind = statement.kind;
-        if kind.facts.has_several() {
-            check_no_returning(&statement.sql)?;
-        }
         self.setup.note_sent(&kind.facts);
         if kind.facts.effect == Effect::End && self.channel.idle() == Idle::Closed {
             // Once a commit is written, it is impossible to tell whether it has arrived.
@@ -116,17 +110,6 @@ impl DqliteSession {
         self.check_support(kind, params.len(), call)?;
         if self.may_need_settings(kind) {
             self.send_settings(call)?;
-        }
-        if kind.facts.has_several()
-            && (self.may_autocommit() || kind.facts.effect != Effect::None)
-            && self.needs_savepoints(call)?
-            && let Cow::Owned(sql) = self.with_savepoints(&statement.sql, call)?
-        {
-            let facts = kind.facts.trimmed();
-            let script = Statement::plain(sql, Kind { facts, ..kind });
-            return (self.send(&script, false, params, call))
-                .and_then(|()| self.take_result(kind))
-                .inspect_err(|error| self.end_script(error, call));
         }
         self.send(statement, false, params, call)?;
         self.take_result(kind)
@@ -148,46 +131,6 @@ impl DqliteSession {
             last_insert_id: last_insert_id as i64,
             rows_affected: if kind.has_counts() { rows_affected } else { 0 },
         })
-    }
-
-    /// Runs several statements one after the other, each with its share of the parameters.
-    pub(super) fn exec_each(
-        &mut self,
-        sql: &str,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<ExecResult> {
-        let mut result = ExecResult::default();
-        for (index, (one, share)) in shares(sql, params)?.into_iter().enumerate() {
-            result = self
-                .exec(&Text::new(one), ParamsRef::Positional(&share), call)
-                .map_err(|error| match index {
-                    0 => error,
-                    _ => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
-                })?;
-        }
-        Ok(result)
-    }
-
-    /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
-    pub(super) fn exec_in_parts(&mut self, sql: &str, call: &Call<'_>) -> Result<ExecResult> {
-        check_no_returning(sql)?;
-        let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
-        let mut result = ExecResult::default();
-        for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {
-            result = (self.exec(
-                &Text::new(&part.join(";")),
-                ParamsRef::Positional(&[]),
-                call,
-            ))
-            .map_err(|error| {
-                match index == 0 || error.message().contains(SOME_APPLIED) {
-                    true => error,
-                    false => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
-                }
-            })?;
-        }
-        Ok(result)
     }
 
     /// Runs a statement that returns rows, and receives the first part of them.

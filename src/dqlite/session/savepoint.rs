@@ -286,14 +286,9 @@ impl DqliteSession {
         }
     }
 
-    /// Returns a text of several statements in which each write outside of a transaction has the savepoint, and sets
-    /// that of the first statement. The server stops at the first error, after which [`end_script`](Self::end_script) is
-    /// needed.
-    pub(super) fn with_savepoints<'a>(
-        &mut self,
-        script: &'a str,
-        call: &Call<'_>,
-    ) -> Result<Cow<'a, str>> {
+    /// Returns a text of several statements in which each write outside of a transaction has the savepoint. The server
+    /// stops at the first error, after which [`end_script`](Self::end_script) is needed.
+    pub(super) fn with_savepoints<'a>(&self, script: &'a str) -> Result<Cow<'a, str>> {
         let mut autocommits = self.may_autocommit();
         let (mut text, mut has_savepoint) = (String::new(), false);
         for statement in sql::statements(script, Dialect::Sqlite) {
@@ -312,15 +307,6 @@ impl DqliteSession {
                 Effect::End => autocommits = true,
                 _ => {}
             }
-        }
-        if let Some(rest) = text
-            .strip_prefix(SAVEPOINT)
-            .and_then(|rest| rest.strip_prefix(';'))
-        {
-            self.converse(&request(SAVEPOINT), call)
-                .and_then(|()| self.result())
-                .map_err(as_not_sent)?;
-            return Ok(rest.to_owned().into());
         }
         Ok(match has_savepoint {
             true => text.into(),

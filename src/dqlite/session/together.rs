@@ -14,6 +14,9 @@
 //! | `BEGIN` | fails, unless an error has ended the transaction; the next write is then not committed by itself |
 //! | `RELEASE quorate_group` | commits, but only the transaction that has all the writes |
 //! | `ROLLBACK` | ends any other one |
+//!
+//! The writes are one turn (`extensions.h`), so the transaction is short whatever they are. The engine leaves those for the
+//! next group that come too late, and interrupts one that is slow, which ends the transaction like any such error.
 
 use std::fmt::Write;
 
@@ -23,6 +26,7 @@ use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::own::{BEGIN, ROLLBACK, request};
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::wire::extensions::{BEGINS_TURN, CONTINUES_TURN, TURN_OVERRUN};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
@@ -85,14 +89,20 @@ impl DqliteSession {
             }
             let Answers { writes, end } = self.run_transaction(&members, recording, call)?;
             let mut answers = writes.into_iter();
-            let mut has_failed = || answers.next().is_some_and(|answer| answer.is_err());
             match end {
                 End::Lost => {
-                    members.retain(|_| !has_failed());
+                    members.retain(|member| {
+                        let Some(Err(error)) = answers.next() else {
+                            return true;
+                        };
+                        together.results[member.index] = unrun(&error).unwrap_or(Shared::Alone);
+                        false
+                    });
                     continue;
                 }
                 End::Failed(error) if error.outcome() == Outcome::Unknown => {
                     let error = error.with_node(&*self.address);
+                    let mut has_failed = || answers.next().is_some_and(|answer| answer.is_err());
                     // The error of a write may be due to another one, which may not be committed.
                     for member in members.iter().filter(|_| !has_failed()) {
                         together.results[member.index] = Shared::Done(Err(error.copy()));
@@ -147,15 +157,18 @@ impl DqliteSession {
     ///
     /// All have met the lock or the like, which is the runner's to wait for.
     fn shared_results(&self, mut answers: Vec<Result<ExecResult>>) -> Result<Vec<Shared>> {
-        let is_passing = |answer: &Result<_>| answer.as_ref().is_err_and(Error::is_retryable);
+        let is_passing =
+            |answer: &Result<_>| matches!(answer.as_ref().map_err(unrun), Err(Some(Shared::Again)));
         if answers.iter().all(is_passing)
             && let Some(Err(error)) = answers.pop()
         {
             return Err(error);
         }
         let shared = |answer: Result<ExecResult>| match answer {
-            Err(error) if error.is_retryable() => Shared::Again,
-            answer => Shared::Done(answer.map_err(|error| error.with_node(&*self.address))),
+            Ok(result) => Shared::Done(Ok(result)),
+            Err(error) => {
+                unrun(&error).unwrap_or_else(|| Shared::Done(Err(error.with_node(&*self.address))))
+            }
         };
         Ok(answers.into_iter().map(shared).collect())
     }
@@ -219,7 +232,14 @@ impl DqliteSession {
             }
             text.extend([";", NEXT]);
             member.item.params.with_values(|params| {
-                statement.bind(params, |values| self.channel.queue(&request(&text, values)))
+                let turn = if position == 0 {
+                    BEGINS_TURN
+                } else {
+                    CONTINUES_TURN
+                };
+                statement.bind(params, |values| {
+                    self.channel.queue_with(&request(&text, values), turn)
+                })
             })?;
             self.channel.queue(&request(UNDO, &[]))?;
         }
@@ -288,6 +308,14 @@ impl DqliteSession {
             (Err(error), Ok(_)) if is_gone(&error) && !self.channel.is_broken() => End::Lost,
             (Err(error), Ok(_)) => End::Failed(error),
         })
+    }
+}
+
+/// Returns what becomes of a write whose error is not its own result.
+fn unrun(error: &Error) -> Option<Shared> {
+    match error.code() {
+        Some(TURN_OVERRUN) if error.outcome() != Outcome::Unknown => Some(Shared::Slow),
+        _ => error.is_retryable().then_some(Shared::Again),
     }
 }
 

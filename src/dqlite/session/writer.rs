@@ -2,18 +2,47 @@
 
 use std::time::Duration;
 
+use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::Doubt;
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::wire::extensions::{self, COPY_COUNTERS, REQUEST_COPY};
+use crate::dqlite::wire::request::Request;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
-use crate::pool::capabilities::{GroupRecording, Recorded, Recording, SingleWriter, Together};
+use crate::pool::capabilities::{
+    GroupRecording, NO_ROW_ID, Recorded, Recording, SingleWriter, Together,
+};
 use crate::pool::driver::ExecResult;
 use crate::sql::{Text, Writes};
 use crate::value::params::{BatchItem, ParamsRef};
 
+const _: () = assert!(NO_ROW_ID == extensions::NO_ROW_ID);
+
 impl SingleWriter for DqliteSession {
     fn address(&self) -> &str {
         &self.address
+    }
+
+    fn has_turns(&mut self) -> bool {
+        self.has_turns
+    }
+
+    fn set_counters(&mut self, counters: ExecResult, call: &Call<'_>) -> Result<()> {
+        if !self.has_turns {
+            return Ok(());
+        }
+        let request = Request::Copy {
+            action: COPY_COUNTERS,
+            // Row ids are sent as their two's complement.
+            first: counters.last_insert_id as u64,
+            count: counters.rows_affected,
+            name: "",
+        };
+        self.converse(&request, call).map_err(as_not_sent)?;
+        match self.channel.kind() {
+            REQUEST_COPY => Ok(()),
+            _ => Err(as_not_sent(self.channel.unexpected("COPY"))),
+        }
     }
 
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {

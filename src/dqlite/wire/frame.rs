@@ -13,7 +13,7 @@ pub(crate) struct Header {
     pub(crate) kind: u8,
     /// The layout of the message, if its type has several.
     pub(crate) schema: u8,
-    /// Unused: written as 0, ignored when read.
+    /// 0, except for our [extensions](super::extensions). dqlite ignores it.
     pub(crate) extra: u16,
 }
 

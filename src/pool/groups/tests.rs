@@ -37,13 +37,15 @@ fn one_write_at_a_time_runs_alone() {
 fn a_write_that_is_known_not_to_share_does_not_wait() {
     let groups = Groups::default();
     let text = Scanned::new("INSERT INTO words VALUES (1)", Dialect::Sqlite);
-    assert!(groups.may_share(&text));
+    assert!(groups.may_share("", &text));
     let words = (
         "words".into(),
         "CREATE VIRTUAL TABLE words USING fts5(a)".into(),
     );
-    groups.tables(1, || Ok(Tables::new(&[words]))).unwrap();
-    assert!(!groups.may_share(&text));
+    groups
+        .tables(1, true, || Ok(Tables::new(&[words])))
+        .unwrap();
+    assert!(!groups.may_share("", &text));
 }
 
 #[test]

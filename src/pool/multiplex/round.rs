@@ -137,9 +137,9 @@ impl Round<'_> {
 
     /// Reads the answer to the first statement, and passes it on.
     fn answer(&mut self, session: &mut dyn Pipeline, first: &Member) -> Result<(), Abandoned> {
-        let notices = session.notices();
+        let warnings = session.unreplicated();
         let mut answer = self.read(session, first)?;
-        if self.has_cancelled && session.notices() != notices && answer.failure().is_none() {
+        if self.has_cancelled && session.unreplicated() != warnings && answer.failure().is_none() {
             // PostgreSQL only warns if a cancellation ends the wait for a synchronous standby.
             let text = "the cancellation of another statement on the same connection may have kept this one from being replicated";
             answer.fail(Error::new(ErrorKind::Cancelled, text).with_outcome(Outcome::Unknown));

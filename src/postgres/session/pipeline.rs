@@ -107,8 +107,8 @@ impl Pipeline for PostgresSession {
             && !matches!(self.cancel(call), Err(error) if error.outcome() != Outcome::Unknown)
     }
 
-    fn notices(&self) -> u64 {
-        self.channel.notices
+    fn unreplicated(&self) -> u64 {
+        self.channel.unreplicated
     }
 
     /// The process has sent that error in place of the end of a response, and reads a request only after such an end.

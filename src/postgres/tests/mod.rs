@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{Attempt, ExecResult, NextRow, Session};
+use crate::pool::driver::{Attempt, ExecResult, NextRow, Results, Session};
 use crate::postgres::login::admission::Admission;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::server::Server;

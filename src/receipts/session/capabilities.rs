@@ -40,6 +40,14 @@ impl SingleWriter for ReceiptSession {
         &self.endpoint
     }
 
+    fn has_turns(&mut self) -> bool {
+        self.writer().is_ok_and(|writer| writer.has_turns())
+    }
+
+    fn set_counters(&mut self, counters: ExecResult, call: &Call<'_>) -> Result<()> {
+        self.writer()?.set_counters(counters, call)
+    }
+
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))

@@ -8,6 +8,7 @@
 //! is missing has not expired.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -141,6 +142,7 @@ impl ReceiptSession {
     /// The transaction cannot go on. The inner error is the reason why there is no receipt.
     fn take_late(&mut self, call: &Call<'_>) -> Result<Result<Owned>> {
         let store = Arc::clone(&self.store);
+        store.has_written.store(true, Ordering::Relaxed);
         let error = match store.take_new_elsewhere(IfMissing::Create, call) {
             Ok(owned) => {
                 return Ok(
@@ -148,6 +150,7 @@ impl ReceiptSession {
                 );
             }
             Err(error) if error.kind() == ErrorKind::Database => return Ok(Err(error)),
+            Err(error) if error.kind() == ErrorKind::Config => return Err(error),
             Err(error) => error,
         };
         call.check()?;

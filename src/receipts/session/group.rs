@@ -44,7 +44,7 @@ impl ReceiptSession {
             let may_be_applied = match result {
                 Shared::Done(Ok(_)) => true,
                 Shared::Done(Err(error)) => error.outcome() == Outcome::Unknown,
-                Shared::Again | Shared::Alone => false,
+                Shared::Again | Shared::Alone | Shared::Slow => false,
             };
             if may_be_applied {
                 *result = match &applied {

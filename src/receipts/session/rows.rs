@@ -13,6 +13,7 @@ use crate::pool::answer::Answer;
 use crate::pool::driver::{ExecResult, NextRow, Results};
 use crate::receipts::session::write::{for_undoing, uncommitted};
 use crate::receipts::session::{Own, ReceiptSession};
+use crate::sql::Dialect;
 use crate::value::row::{Cell, Columns};
 
 /// The memory for rows that are read ahead, in bytes. With Linux's defaults, two sockets hold up to 10 MiB.
@@ -30,6 +31,8 @@ impl ReceiptSession {
         }
         let limit = call.deadline.half().min(Deadline::after(AHEAD_TIME));
         let mut answer = Answer::of_step(self.inner()?);
+        // dqlite gives the error of a commit in place of rows that fit into one message.
+        let mut is_withheld = self.dialect == Dialect::Sqlite;
         let ended = loop {
             let inner = self.inner()?;
             let received = match inner.next_row() {
@@ -44,15 +47,20 @@ impl ReceiptSession {
                 Ok(NextRow::Wait) if answer.size() >= AHEAD_SIZE || limit.has_passed() => {
                     break Ok(());
                 }
-                Ok(NextRow::Wait) => inner.receive_rows(call),
+                Ok(NextRow::Wait) => {
+                    is_withheld = false;
+                    inner.receive_rows(call)
+                }
                 Err(error) => Err(error),
             };
             if let Err(error) = received {
                 break Err(self.give_up_rows(error, call));
             }
         };
-        if let Err(error) = ended {
-            answer.fail(error);
+        match ended {
+            Err(error) if is_withheld => return Err(error),
+            Err(error) => answer.fail(error),
+            Ok(()) => {}
         }
         self.last.insert(answer).begin()
     }

@@ -50,6 +50,9 @@ static bool is_denied(const struct client *client, sqlite3 *db)
 int __wrap_sqlite3_extended_errcode(sqlite3 *db)
 {
 	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	if (client != NULL && client->turn.has_overrun) {
+		return TURN_OVERRUN;
+	}
 	return is_denied(client, db) ? client->denial : __real_sqlite3_extended_errcode(db);
 }
 

@@ -205,6 +205,13 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		int code = count == 0 ? SQLITE_OK : load_pages(gateway, count, request);
 		return code != SQLITE_OK ? code : put_word(answer, count);
 	}
+	case COPY_COUNTERS:
+		if (gateway->leader == NULL) {
+			return SQLITE_MISUSE;
+		}
+		sqlite3_set_last_insert_rowid(gateway->leader->conn, (int64_t)first);
+		quorate_set_changes(gateway->leader->conn, (int64_t)count);
+		return put_word(answer, 0);
 	default:
 		return SQLITE_MISUSE;
 	}

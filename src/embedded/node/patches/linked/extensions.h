@@ -21,6 +21,19 @@
  * later one. */
 #define STATE_IS_PLAIN 1
 
+/* A turn is a series of requests that may not take long, since several callers wait for them (turns.c). These are values of `extra` in
+ * the header of its first request, and of a later one. Other servers ignore them. */
+#define BEGINS_TURN 0x5431
+#define CONTINUES_TURN 0x5432
+/* A bit of `extra` in the answer to a CLIENT that has had BEGINS_TURN. */
+#define HAS_TURNS 2
+/* Milliseconds. A request that comes later in its turn fails with SQLITE_BUSY, and is not run. One that still runs after twice this
+ * time is interrupted, and fails with the code below, whose lowest byte is SQLITE_INTERRUPT. */
+#define TURN_TIME 25
+#define TURN_OVERRUN 0x5409
+/* The last row id with which each of these requests begins, so that it shows whether the request has set one. */
+#define NO_ROW_ID 0x54315a3c96e17b2d
+
 /* The type of a request, and of its answer (copies.c). It hangs dqlite 1.11. Its body is one of the actions below, the index of the
  * first page, a number of pages, and the name of a database. */
 #define REQUEST_COPY 100
@@ -35,6 +48,8 @@
 /* The body has pages before its name, each behind its number, ascending from page 1. They are what the connection's transaction
  * writes, which must be BEGIN IMMEDIATE, this request, and COMMIT (load.c). Without pages, it only asks whether the node can. */
 #define COPY_LOAD 4
+/* Only with HAS_TURNS. The two numbers are the connection's last_insert_rowid() and changes() from now on. */
+#define COPY_COUNTERS 5
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 

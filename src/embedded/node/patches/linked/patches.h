@@ -225,6 +225,11 @@ struct client {
 	struct run *pipeline;
 	bool has_lock, has_sent_rows;
 	struct unsent *unsent;
+	/* turns.c: when the turn began, and at how many ticks of the clock its current request was seen running. */
+	struct turn {
+		uint64_t began, last_tick, ticks;
+		bool is_timed, has_overrun;
+	} turn;
 	uint64_t slow_from;
 	bool is_slow, runs_on_loop;
 	uv_work_t *work;
@@ -264,6 +269,14 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited);
 void quorate_answer_failure(const struct request_call *call, int code, const char *message);
 /* Milliseconds. */
 uint64_t quorate_now(void);
+
+/* engine/changes/counters.change. No statement may be running. */
+void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
+
+/* turns.c. The first begins a request whose header has `extra`, and reports whether it may run. */
+bool quorate_turn_admits(struct client *client, uint16_t extra);
+bool quorate_turn_is_over(struct client *client, uint64_t time);
+void quorate_announce_turns(struct conn *connection, uv_buf_t *answer);
 
 /* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
 enum hold { RUN, HELD, NO_MEMORY };

@@ -280,7 +280,8 @@ static bool await_statement(struct run *run)
 	struct message header;
 	while (run->exec->stmt == NULL && await_request(run, &header) && header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
 		quorate_begin_request(client, 0);
-		if (!may_go_on(run) || (sqlite3_txn_state(client->db, "main") == SQLITE_TXN_NONE && !quorate_lease_is_fresh(client))) {
+		if (!quorate_turn_admits(client, header.extra) || !may_go_on(run) ||
+		    (sqlite3_txn_state(client->db, "main") == SQLITE_TXN_NONE && !quorate_lease_is_fresh(client))) {
 			return false;
 		}
 		/* The parameters are used in place, and may outlast the run. */

@@ -37,7 +37,7 @@ bool quorate_add_state(struct conn *connection, uv_buf_t *answer)
 	memmove(place + sizeof *header + sizeof client->told_state, place + sizeof *header, answer->len - sizeof *header);
 	*answer = (uv_buf_t){ .base = place, .len = connection->write.offset };
 	header->words++;
-	header->extra = HAS_STATE;
+	header->extra |= HAS_STATE;
 	message__encode(header, &place);
 	uint64__encode(&client->told_state, &place);
 	return true;

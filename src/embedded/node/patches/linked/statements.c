@@ -64,7 +64,8 @@ bool quorate_must_stop(struct client *client)
 		}
 	}
 	/* The node's loop sets these when it closes the connection, or loses the leadership. */
-	return client->is_gone || __atomic_load_n(&gateway->req->cancellation_requested, __ATOMIC_RELAXED) ||
+	return client->is_gone || quorate_turn_is_over(client, time) ||
+	       __atomic_load_n(&gateway->req->cancellation_requested, __ATOMIC_RELAXED) ||
 	       __atomic_load_n(&gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL;
 }
 
@@ -140,6 +141,10 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 	if (client != NULL) {
 		client->gateway = gateway;
 		quorate_begin_request(client, waited);
+		if (!quorate_turn_admits(client, CONTAINER_OF(gateway, struct conn, gateway)->request.extra)) {
+			quorate_answer_failure(call, SQLITE_BUSY, "the turn is over");
+			return 0;
+		}
 	}
 	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
 }
@@ -209,6 +214,7 @@ int __wrap_transport__write(struct transport *transport, uv_buf_t *bytes, transp
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
 	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
+	quorate_announce_turns(connection, bytes);
 	if (!quorate_add_state(connection, bytes)) {
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
 	}

@@ -1,0 +1,166 @@
+//! Running a text of several statements.
+//!
+//! The server does not say which of them has failed. One that has met the write lock must be known, so that it can wait for
+//! the lock as it would by itself. So a first statement that needs the lock has a request of its own. From 1.18.2 on, the later
+//! statements of a request wait for the lock on the server (`leader_exec` in `src/leader.c`).
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
+use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::backoff::Backoff;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::driver::{ExecResult, Session};
+use crate::sql::{self, Dialect, Effect, Facts, Keyword, Text, Work};
+use crate::value::params::ParamsRef;
+
+pub(super) const SOME_APPLIED: &str =
+    "one of several statements failed, and those before it were applied";
+
+/// Does nothing, in a transaction or outside of one, and makes the statement behind it a later one.
+const LEAD: &str = "SAVEPOINT quorate_lead;RELEASE quorate_lead;";
+
+/// The pauses of a later statement that has met the lock. They stay short, since it has no place among the pool's writers.
+const LOCK_PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(4));
+
+/// SQLite's code for a statement that has met another connection's lock, and has not begun.
+const SQLITE_BUSY: i32 = 5;
+
+const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
+
+/// Returns the error of a part of a text that is not its first.
+fn of_later(error: Error) -> Error {
+    match error.message().contains(SOME_APPLIED) {
+        true => error,
+        false => error.with_outcome(Outcome::Unknown).context(SOME_APPLIED),
+    }
+}
+
+/// Reports whether a statement may be refused for the write lock.
+fn needs_lock(sql: &str) -> bool {
+    let facts = Facts::of(sql, Dialect::Sqlite);
+    let writes = matches!(
+        facts.work,
+        Work::Rows { .. } | Work::Write | Work::Session | Work::Other
+    );
+    facts.locks || writes && facts.verb != Keyword::Pragma && !facts.has_rows()
+}
+
+impl DqliteSession {
+    /// Runs several statements without parameters, in one request or two.
+    pub(super) fn exec_script(
+        &mut self,
+        script: &Statement<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        check_no_returning(&script.sql)?;
+        let mut result = self.send_split(script, call)?;
+        let mut statements = sql::statements(&script.sql, Dialect::Sqlite);
+        if !statements.any(|one| sql::shape(one, Dialect::Sqlite).verb.is_dml()) {
+            // The server's count is that of the connection's last write, which may be another caller's.
+            result.rows_affected = 0;
+        }
+        Ok(result)
+    }
+
+    fn send_split(&mut self, script: &Statement<'_>, call: &Call<'_>) -> Result<ExecResult> {
+        let has_lock = self.transaction.is_open()
+            && (self.transaction.holds_lock() || self.transaction.has_written());
+        let first = sql::first_statement(&script.sql, Dialect::Sqlite).filter(|_| !has_lock);
+        let Some((first, Some(rest))) = first.filter(|(first, _)| needs_lock(first)) else {
+            return self.send_script(script, "", call);
+        };
+        self.exec(&Text::new(first), NO_PARAMS, call)?;
+        let mut run = || {
+            let lead = if self.needs_savepoints(call)? {
+                LEAD
+            } else {
+                ""
+            };
+            // Once it has run, the effect is that of the whole text.
+            self.send_script(&Statement::plain(rest, script.kind), lead, call)
+        };
+        run().map_err(of_later)
+    }
+
+    fn send_script(
+        &mut self,
+        script: &Statement<'_>,
+        lead: &str,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        let kind = script.kind;
+        let may_commit = self.may_autocommit() || kind.facts.effect != Effect::None;
+        let text = match may_commit && self.needs_savepoints(call)? {
+            true => self.with_savepoints(&script.sql)?,
+            false => Cow::Borrowed(&*script.sql),
+        };
+        let has_savepoints = matches!(text, Cow::Owned(_));
+        let facts = if has_savepoints {
+            kind.facts.trimmed()
+        } else {
+            kind.facts
+        };
+        let script = Statement::plain([lead, &text].concat(), Kind { facts, ..kind });
+        self.exec_statement(&script, NO_PARAMS, call)
+            .inspect_err(|error| {
+                if has_savepoints {
+                    self.end_script(error, call);
+                }
+            })
+    }
+
+    /// Runs several statements one after the other, each with its share of the parameters.
+    pub(super) fn exec_each(
+        &mut self,
+        sql: &str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        let mut result = ExecResult::default();
+        for (index, (one, share)) in shares(sql, params)?.into_iter().enumerate() {
+            result = self.exec_part(index, one, ParamsRef::Positional(&share), call)?;
+        }
+        Ok(result)
+    }
+
+    /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
+    pub(super) fn exec_in_parts(&mut self, sql: &str, call: &Call<'_>) -> Result<ExecResult> {
+        check_no_returning(sql)?;
+        let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
+        let mut result = ExecResult::default();
+        for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {
+            result = self.exec_part(index, &part.join(";"), NO_PARAMS, call)?;
+        }
+        Ok(result)
+    }
+
+    /// The pool repeats a text whose first part has met the lock. A later part has to wait here.
+    fn exec_part(
+        &mut self,
+        index: usize,
+        sql: &str,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        let mut backoff = Backoff::new(LOCK_PAUSE.0, LOCK_PAUSE.1);
+        let waiting = call.at_most(Deadline::after(self.setup.busy_timeout()));
+        loop {
+            let error = match self.exec(&Text::new(sql), params, call) {
+                Err(error) if index > 0 => error,
+                done => return done,
+            };
+            let may_wait = (error.kind(), error.outcome(), error.code())
+                == (ErrorKind::Busy, Outcome::Rejected, Some(SQLITE_BUSY))
+                && !self.is_broken()
+                && (!self.transaction.is_open() || self.transaction.is_blank());
+            if !may_wait || backoff.pause(&waiting).is_err() {
+                return Err(of_later(error));
+            }
+        }
+    }
+}
