@@ -94,8 +94,8 @@ test-engines: engine
 	scripts/test-on-debian-13.sh $(FIGURES)
 
 # Generated programs with a feature on and off: tests/equivalence/README.md.
-equivalence: EQUIVALENCE ?= --programs 3000
-equivalence-quick: EQUIVALENCE = --programs 138
+equivalence: EQUIVALENCE ?= --programs 3000 --scenes 1000
+equivalence-quick: EQUIVALENCE = --programs 138 --scenes 69
 equivalence equivalence-quick:
 	@scripts/install-deps.sh equivalence
 	$(DEBUG_BUILD)

@@ -14,7 +14,7 @@ from typing import Any
 import quorate
 from crowd import in_crowd
 from databases import Place, State, dqlite_state
-from features import MANY, Features, value_of
+from features import MANY, RECEIPTS, Features, value_of
 from program import (
     MANUAL,
     OTHER,
@@ -36,7 +36,7 @@ from program import (
 
 # Programs return connections with open transactions on purpose.
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
-SHARED = "steps whose writes shared a commit"
+TOGETHER, SHARED = "steps with writes at the same time", "steps whose writes shared a commit"
 # A write that changes nothing.
 IDLE_WRITE = "DELETE FROM pace"
 # The order of the writes of a Together, by their indexes.
@@ -91,6 +91,8 @@ class Calls:
         self.options["multiplexing"] = "off"
         self.options |= dict(one.split("=") for one in features if not one.startswith(("rows", "pgbouncer")))
         self.pool = self.open()
+        self.is_dqlite = program.database == "dqlite"
+        self.tried: set[str] = set()
         self.held: dict[str, quorate.Connection] = {}
         if any(isinstance(step, Together) for step in program.steps):
             self.other.exec("CREATE TABLE pace (n)")
@@ -152,7 +154,11 @@ class Calls:
         free = limit - sum(name != STRANGER for name in self.held)
         if free < 1:
             return self.statement(step)
-        return in_crowd(self.pool, limit, free, lambda: self.statement(step), self.counts)
+        # Only what may share by the manual is counted: a statement that has run before, with the rows that it has.
+        shares_writes = not self.is_dqlite and RECEIPTS not in self.features
+        may_share = step.sql in self.tried and (step.call != "exec" if step.only_reads else shares_writes)
+        self.tried.add(step.sql)
+        return in_crowd(self.pool, limit, free, lambda: self.statement(step), self.counts if may_share else Counter())
 
     def all_of(self, statements: tuple[Statement, ...], connection: quorate.Connection) -> list[object]:
         return [self.statement(statement, connection) for statement in statements]
@@ -205,7 +211,7 @@ class Calls:
             answer(holder.rollback)
         after = self.pool.stats()
         groups, grouped = after["groups"] - before["groups"], after["grouped_writes"] - before["grouped_writes"]
-        self.counts["steps with writes at the same time"] += 1
+        self.counts[TOGETHER] += 1
         self.counts[SHARED] += grouped > groups
         return tuple(future.result() for future in futures[2:])
 

@@ -12,9 +12,9 @@ from functools import partial
 
 import quorate
 
-MULTIPLEXED = "statements that shared a connection"
-# A statement that finds no connection for 20 ms stops waiting for a round. In seconds.
-GATHERING = 0.01
+CROWDED, MULTIPLEXED = "crowded statements", "statements that shared a connection"
+# The longest wait for all callers to queue, in seconds. A write that waits for a group is not seen to.
+GATHERING = 0.05
 
 
 def in_crowd(pool: quorate.Pool, limit: int, free: int, call: Callable[[], object], counts: Counter[str]) -> object:
@@ -45,5 +45,6 @@ def in_crowd(pool: quorate.Pool, limit: int, free: int, call: Callable[[], objec
         failures = [failure for one in futures if (failure := one.exception())]
         assert not failures, f"neighbours have failed: {failures}"
         own.exception()
+    counts[CROWDED] += 1
     counts[MULTIPLEXED] += pool.stats()["multiplexed"] - before == len(actions)
     return own.result()

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Union
 
 import quorate
-from cluster import loopback
+from cluster import STANDIN, loopback
 from dqlite_nodes import DqliteNodes
 from features import value_of
 from picodata_servers import SETTINGS, PicodataServers
@@ -214,3 +214,22 @@ class Postgres:
                 yield f"{HOST}:{POOLER_PORT}"
             finally:
                 process.kill()
+
+
+class Picodata:
+    """The stand-in, as one instance of 26.2. Whoever has a place drops its tables."""
+
+    def __init__(self) -> None:
+        self.process = subprocess.Popen([STANDIN, "1", "1", "26.2"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        assert self.process.stdout
+        self.url = self.process.stdout.readline().split()[1]
+
+    def end(self) -> None:
+        self.process.communicate()
+
+    @contextmanager
+    def place(self, _program: Program, _features: tuple[str, ...], _patience: float) -> Iterator[Place]:
+        yield Place(self.url, "", {}, tuple, list)
+
+
+Server = Union[Dqlite, Postgres, Picodata]

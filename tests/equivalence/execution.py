@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import quorate
 from calls import Answer, Calls, Order, answer
-from databases import Dqlite, Place, Postgres, State, dqlite_state
+from databases import Place, Server, State, dqlite_state
 from features import RECEIPTS, Features, value_of
 from losses import LosingProxy
 from program import (
@@ -62,7 +62,7 @@ def is_left_to_program(step: Step, error: Answer) -> bool:
 class Executor:
     """Has the servers, which it starts when they are first needed."""
 
-    def __init__(self, start: Callable[[str], Dqlite | Postgres]) -> None:
+    def __init__(self, start: Callable[[str], Server]) -> None:
         self.server = start
         self.proxy = LosingProxy()
 
