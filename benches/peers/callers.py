@@ -75,12 +75,15 @@ class Row(NamedTuple):
 
 
 @contextmanager
-def delayed(address: str) -> Iterator[str]:
-    """Yield the address of a relay to a server, with a round trip of 1 ms."""
+def delayed(address: str, milliseconds: int = 1) -> Iterator[str]:
+    """Yield the address of a relay to a server, with this round trip."""
     program, (host, port) = TARGET / "peers/delay", address.rsplit(":", 1)
+    # An earlier relay may be running.
+    program.unlink(missing_ok=True)
     run(os.environ.get("CC", "cc"), "-O2", "-Wall", "-Wextra", "-o", program, HERE / "delay.c")
-    own = str(int(port) + 1000)
-    with subprocess.Popen([program, host, own, port], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as relay:
+    own = str(int(port) + 1000 + milliseconds)
+    command: list[Any] = [program, host, own, port, str(milliseconds)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as relay:
         if not relay.stdout or not relay.stdout.readline():
             raise RuntimeError("the relay has not started")
         yield f"{host}:{own}"

@@ -1,6 +1,6 @@
-/* A relay that gives connections a round trip of 1 ms, by holding back what the server sends.
+/* A relay that gives connections a longer round trip, by holding back what the server sends.
  *
- *     delay HOST PORT SERVER_PORT
+ *     delay HOST PORT SERVER_PORT MILLISECONDS
  *
  * It prints a line once it listens, and ends with its standard input. The kernel's netem is not everywhere. */
 #define _GNU_SOURCE
@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MOST_PAIRS = 128, DELAY_NS = 1000000, SECOND_NS = 1000000000, CHUNK = 65536 };
+enum { MOST_PAIRS = 128, MILLISECOND_NS = 1000000, SECOND_NS = 1000000000, CHUNK = 65536 };
 /* What is due this soon is sent with what is due now. */
 enum { EARLY_NS = 50000 };
 
@@ -31,6 +31,7 @@ static struct pair {
     struct held *first, *last;
 } pairs[MOST_PAIRS];
 static int count;
+static int64_t delay_ns;
 
 static int64_t now(void)
 {
@@ -68,7 +69,7 @@ static int relay(struct pair *pair, int has_request, int has_reply)
         if (size <= 0) return 0;
         struct held *held = malloc(sizeof *held + (size_t)size);
         demand(held != NULL, "malloc");
-        *held = (struct held){NULL, now() + DELAY_NS, (size_t)size};
+        *held = (struct held){NULL, now() + delay_ns, (size_t)size};
         memcpy(held->bytes, bytes, held->size);
         *(pair->first ? &pair->last->next : &pair->first) = held;
         pair->last = held;
@@ -94,7 +95,8 @@ static void end(struct pair *pair)
 int main(int argc, char **argv)
 {
     struct sockaddr_in own = {.sin_family = AF_INET}, server;
-    demand(argc == 4 && inet_pton(AF_INET, argv[1], &own.sin_addr) == 1, "usage: delay HOST PORT SERVER_PORT");
+    demand(argc == 5 && inet_pton(AF_INET, argv[1], &own.sin_addr) == 1, "usage: delay HOST PORT SERVER_PORT MILLISECONDS");
+    delay_ns = (int64_t)atoi(argv[4]) * MILLISECOND_NS;
     server = own;
     own.sin_port = htons((uint16_t)atoi(argv[2])), server.sin_port = htons((uint16_t)atoi(argv[3]));
     int listener = socket(AF_INET, SOCK_STREAM, 0), on = 1;

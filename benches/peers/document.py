@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import callers
+import scaling
 import writers
 from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX, build_library
 from run import Clock, machine
@@ -115,6 +116,14 @@ def many_callers(_: Path, quick: bool) -> str:
     return f"{table('callers: work', cells)}\n\n{table('99th percentile of the others, 64 callers', tails)}"
 
 
+def more_callers(_: Path, quick: bool) -> str:
+    cells = []
+    for one in scaling.measure(0.1 if quick else 1):
+        row = f"{one.milliseconds} ms" + ", after timeouts" * one.after_timeouts
+        cells.append((row, f"{one.callers} caller" + "s" * (one.callers > 1), f"{one.on:,.0f} ({one.off:,.0f})"))
+    return table("round trip", cells)
+
+
 def instructions(_: Path, __: bool) -> str:
     counts = re.findall(r"(?m)^(\w+), (.*): (\d+) instructions$", output("sh", "ffi-tests/bench.sh", "pool"))
     return table("call", ((CALLS[call], DATABASES[database], f"{int(count):,}") for database, call, count in counts))
@@ -139,6 +148,7 @@ PARTS: dict[str, Callable[[Path, bool], str]] = {
     "embedded": beside_sqlite,
     "writers": many_writers,
     "callers": many_callers,
+    "scaling": more_callers,
     "go": lambda _, quick: beside_peers("go", GO_WORKS, ["dqlite", "postgres"], quick),
     "python": lambda _, quick: beside_peers("python", PYTHON_WORKS, ["postgres"], quick),
     "instructions": instructions,

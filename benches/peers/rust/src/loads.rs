@@ -22,6 +22,8 @@ struct Load<'a> {
     url: &'a str,
     sql: &'a str,
     slow: &'a str,
+    /// A slow text whose timeout each caller meets before a turn, for `scaling.py`.
+    burst: &'a str,
     callers: usize,
     connections: usize,
     turn: Duration,
@@ -36,12 +38,13 @@ pub(crate) fn measure_all() {
             url: text("url"),
             sql: text("sql"),
             slow: text("slow"),
+            burst: asked["burst"].as_str().unwrap_or_default(),
             callers: number("callers"),
             connections: number("connections"),
             turn: Duration::from_secs_f64(asked["seconds"].as_f64().unwrap()),
         };
         let mut drivers = vec![("off", load.ours("off")), ("on", load.ours("on"))];
-        if !load.url.starts_with("dqlite") {
+        if !load.url.starts_with("dqlite") && asked["alone"].is_null() {
             drivers.push(("libpq", load.libpq()));
         }
         let mut turns = Vec::new();
@@ -76,7 +79,10 @@ impl Load<'_> {
         );
         let pool = Pool::open(&url).unwrap();
         Box::new(move |is_slow, id| {
-            if self.reads() {
+            if is_slow && !self.burst.is_empty() {
+                let impatient = pool.within(Duration::from_millis(90));
+                impatient.exec(self.burst, [id]).unwrap_err();
+            } else if self.reads() {
                 let row: (i64, f64, String) = pool.query_row(self.text(is_slow), [id]).unwrap();
                 assert_eq!(row.0, id);
             } else {
@@ -121,6 +127,11 @@ impl Load<'_> {
     }
 
     fn turn(&self, driver: &str, run: &Statement<'_>) -> Value {
+        thread::scope(|scope| {
+            for _ in (0..self.callers).filter(|_| !self.burst.is_empty()) {
+                scope.spawn(|| run(true, 100));
+            }
+        });
         let (begun, used) = (Instant::now(), cpu_time());
         let call = |caller: usize| {
             let (mut times, mut last) = (Vec::new(), begun.elapsed());
