@@ -143,7 +143,7 @@ def main() -> int:
         seeds[LOST] = [given.seed]
     for crowded, shared in ((TOGETHER, SHARED), (CROWDED, MULTIPLEXED), (SCENES, SHARED_SCENES)):
         if judge.counts[crowded] >= len(scenes.TURNS) and 2 * judge.counts[shared] < judge.counts[crowded]:
-            print(f"FAILED: fewer than half of the {crowded} were {shared}")
+            print(f"FAILED: fewer than half of the {crowded} have shared")
             seeds[shared] = [given.seed]
     failed = sum(map(len, seeds.values()))
     print(f"{passed} passed, {failed} failed")

@@ -114,9 +114,8 @@ class Stage:
     def read_late(self, key: int, _: float | None) -> object:
         first = key * JOBS
         with self._unread("UPDATE job SET n = n + 1 WHERE id >= ? AND id < ? RETURNING n", first, first + JOBS) as rows:
-            begun = next(rows, None)
             self.other.exec("UPDATE job SET n = n + 10 WHERE id = ?", (first,))
-            return begun, rows.fetchall()
+            return rows.fetchall()
 
     def string(self, key: int, _: float | None) -> object:
         return self.pool.exec(f"INSERT INTO own VALUES ({100 * key}, 1); UPDATE own SET n = 2 WHERE id = {key}").rows_affected
