@@ -742,3 +742,18 @@ fn a_lock_leaves_no_doubt_about_the_statements_behind_it() {
         "nothing of the transaction was applied",
     );
 }
+
+/// The first row fails, so only the rows of one round trip are taken.
+#[test]
+fn large_rows_are_not_taken_far_ahead_of_their_insert() {
+    let (db, blob, mut taken) = (database(), vec![0_u8; 1 << 20], 0);
+    let rows = (0..100).map(|_| {
+        taken += 1;
+        ("no id", &blob[..])
+    });
+    let mut connection = db.acquire().unwrap();
+    connection
+        .exec_many("INSERT INTO t VALUES (?, ?)", rows)
+        .unwrap_err();
+    assert_eq!(taken, 4);
+}

@@ -208,3 +208,19 @@ func TestManyRowsWithoutATransactionAreNotRetriedAfterAPartWasWritten(t *testing
 		t.Errorf("nothing was written: %v", err)
 	}
 }
+
+// The first row fails, so only the rows of one round trip are taken.
+func TestLargeRowsAreNotTakenFarAheadOfTheirInsert(t *testing.T) {
+	db, blob, taken := open(t, ""), make([]byte, 1<<20), 0
+	_, err := db.Exec("CREATE TABLE large (id INTEGER PRIMARY KEY, content BLOB)")
+	must(t, err)
+	_, err = quorate.ExecMany(context.Background(), db, "INSERT INTO large VALUES (?, ?)", func() ([]interface{}, error) {
+		if taken++; taken > 100 {
+			return nil, io.EOF
+		}
+		return []interface{}{"no id", blob}, nil
+	})
+	if err == nil || taken != 4 {
+		t.Errorf("%d rows were taken: %v", taken, err)
+	}
+}
