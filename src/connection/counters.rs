@@ -1,7 +1,7 @@
 //! SQLite's counters of a held connection, such as `last_insert_rowid()`, with `group_commit=on`.
 //!
 //! A group runs a write on another session. So the connection takes `last_insert_rowid()` and `changes()` along when it gives up
-//! its own, adds the result of the write, and gives them to its next session. Only the engine can set them.
+//! its own, adds the result of the write, and gives them to its next session (`pool/carried`). Only the engine can set them.
 //!
 //! `total_changes()` and `PRAGMA data_version` cannot be taken along. Once a statement of a pool is seen to read one of them,
 //! the writes of its held connections join no group. A connection whose write has joined one before may not read the total.
@@ -9,47 +9,7 @@
 use crate::config::GroupCommit;
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::call::Call;
-use crate::pool::driver::{ExecResult, Session, read_rows};
 use crate::sql::History;
-use crate::value::ValueRef;
-
-/// Returns the counters of a session, or `None` if no other one could be given them.
-pub(super) fn take(session: &mut dyn Session, call: &Call<'_>) -> Result<Option<ExecResult>> {
-    let mut counters = None;
-    if (session.single_writer()).is_some_and(|writer| writer.has_turns()) {
-        read_rows(
-            session,
-            "SELECT last_insert_rowid(), changes()",
-            call,
-            |row| {
-                if let [ValueRef::Int(id), ValueRef::Int(changes)] = row {
-                    counters = Some(ExecResult {
-                        last_insert_id: *id,
-                        rows_affected: changes.unsigned_abs(),
-                    });
-                }
-            },
-        )?;
-    }
-    Ok(counters)
-}
-
-/// Gives a session the counters that were taken along, if there are any.
-#[inline]
-pub(super) fn restore(
-    counters: &mut Option<ExecResult>,
-    session: &mut dyn Session,
-    call: &Call<'_>,
-) -> Result<()> {
-    if let Some(taken) = *counters
-        && let Some(writer) = session.single_writer()
-    {
-        writer.set_counters(taken, call)?;
-        *counters = None;
-    }
-    Ok(())
-}
 
 impl Connection {
     /// Fails if a text that is about to run would read a total that lacks the writes of groups.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::GroupCommit;
-use crate::connection::counters;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::TransactionState;
 use crate::connection::{Connection, Found};
@@ -13,6 +12,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::answer::Answer;
 use crate::pool::capabilities::{NO_ROW_ID, Shared, SingleWriter};
+use crate::pool::carried;
 use crate::pool::driver::{Results, RoutingHint, Session, read_rows, schema_version};
 use crate::pool::groups::{Alone, KnownTables, Runner};
 use crate::pool::inner::PoolInner;
@@ -78,7 +78,7 @@ impl Connection {
         let (_running, call) = self.cancel.enter(deadline);
         let session = &mut self.session;
         let leave = || {
-            let taken = |lease: &mut Lease| counters::take(lease.session()?, &call.first_half());
+            let taken = |lease: &mut Lease| carried::take(lease.session()?, &call.first_half());
             match session.lease.as_mut().map(taken) {
                 Some(Ok(Some(counters))) => session.counters = Some(counters),
                 Some(Ok(None)) => return None,

@@ -15,14 +15,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::connection::Found;
 use crate::connection::reporter::Reporter;
 use crate::connection::transaction_state::{Begun, TransactionState};
-use crate::connection::{Found, counters};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::answer::Answer;
+use crate::pool::carried;
 use crate::pool::driver::{ExecResult, NextRow, Results, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
@@ -183,7 +184,7 @@ impl RecoveringSession {
             let was_marked = session.has_session_state();
             // The response time of a statement that was sent before is not that of this call.
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
-            let restored = counters::restore(&mut self.counters, session, call);
+            let restored = carried::restore(&mut self.counters, session, call);
             let error = match restored.and_then(|()| operation(session, call)) {
                 Ok(result) => {
                     if let Some(began) = began {

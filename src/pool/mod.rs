@@ -16,7 +16,7 @@
 //! | `opening` | how new connections are opened, and the statements that run on each |
 //! | `limit` | the limit of the server, where it is below that of the pool |
 //! | `writers` | the calls that wait for the write lock of a dqlite database |
-//! | `groups` | the writes that wait to share a commit there |
+//! | `groups` | the writes that wait to share a commit there; `carried`: the counters of their connections |
 //! | `multiplex` | the calls that share a connection instead of waiting for one |
 //! | `ticket`, `answer` | one statement between its caller and either of these, and its result in memory |
 //! | `announcer` | how a host program that waits by itself learns of such results |
@@ -27,6 +27,7 @@
 pub(crate) mod announcer;
 pub(crate) mod answer;
 pub(crate) mod capabilities;
+pub(crate) mod carried;
 mod checkout;
 pub(crate) mod cluster;
 pub(crate) mod copying;

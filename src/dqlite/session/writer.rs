@@ -41,7 +41,12 @@ impl SingleWriter for DqliteSession {
         self.converse(&request, call).map_err(as_not_sent)?;
         match self.channel.kind() {
             REQUEST_COPY => Ok(()),
-            _ => Err(as_not_sent(self.channel.unexpected("COPY"))),
+            _ => {
+                let error = self.channel.unexpected("COPY");
+                // No statement may run on it without them.
+                self.channel.set_broken();
+                Err(as_not_sent(error))
+            }
         }
     }
 

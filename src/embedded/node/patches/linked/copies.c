@@ -206,8 +206,9 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		return code != SQLITE_OK ? code : put_word(answer, count);
 	}
 	case COPY_COUNTERS:
+		/* As dqlite answers after the loss of the leadership has closed the database. */
 		if (gateway->leader == NULL) {
-			return SQLITE_MISUSE;
+			return SQLITE_NOTFOUND;
 		}
 		sqlite3_set_last_insert_rowid(gateway->leader->conn, (int64_t)first);
 		quorate_set_changes(gateway->leader->conn, (int64_t)count);
