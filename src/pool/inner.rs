@@ -165,10 +165,12 @@ impl PoolInner {
 
     /// Reports whether calls may go to another endpoint than this one, at which they would not wait for a connection.
     pub(super) fn has_room_besides(&self, address: &str) -> bool {
-        let active: Vec<_> = self.endpoints.lock().active.values().cloned().collect();
-        let full = active.iter().filter(|endpoint| endpoint.queue.is_full());
-        let full: Vec<_> = full.map(|endpoint| Arc::clone(&endpoint.address)).collect();
-        self.cluster.has_others(address, &full)
+        let has_room = |other: &Arc<str>| {
+            let endpoint = self.endpoints.lock().active.get(other).cloned();
+            !self.cluster.is_left_out(other) && !endpoint.is_some_and(|one| one.queue.is_full())
+        };
+        self.cluster.has_others(address, &[])
+            && (self.cluster.addresses().iter()).any(|other| **other != *address && has_room(other))
     }
 
     /// Makes an attempt to reach the servers, and retries it until the call ends if all of them may be restarting.

@@ -926,3 +926,31 @@ fn a_call_waits_for_a_busy_instance_but_not_for_an_ejected_one() {
         "{told:?}"
     );
 }
+
+/// The query has been quick while a call waited, so it could share.
+#[test]
+fn a_query_does_not_wait_for_a_round_while_another_instance_has_a_connection() {
+    let cluster = PicodataCluster::start(2);
+    let pool = Pool::open(&format!("{}?pool_max_conns=1", cluster.url(0))).unwrap();
+    pool.ping().unwrap();
+    let ask = || pool.query_row::<(i64,)>("SELECT 1", ()).unwrap();
+    // A round takes only what its connection has prepared.
+    assert_eq!([ask(), ask()], [(1,); 2]);
+    wait_for("the query shares", SOON, || {
+        std::thread::scope(|scope| {
+            let _held = [(); 2].map(|()| pool.acquire().unwrap());
+            scope.spawn(ask);
+            wait_for("the call waits", SOON, || {
+                (pool.stats().waiting > 0).then_some(())
+            });
+        });
+        (pool.stats().multiplexed > 0).then_some(())
+    });
+    let _held = pool.acquire().unwrap();
+    std::thread::scope(|scope| {
+        let asking = scope.spawn(|| (0..20).for_each(|_| assert_eq!(ask(), (1,))));
+        while !asking.is_finished() {
+            assert_eq!(pool.stats().waiting, 0);
+        }
+    });
+}

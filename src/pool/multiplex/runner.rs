@@ -79,7 +79,9 @@ impl PoolInner {
             return None;
         }
         let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
-        if !endpoint.may_share || !endpoint.shared.is_crowded() && !endpoint.queue.is_full() {
+        // By itself the call would go to another instance, and report one whose connections are not opened.
+        let would_wait = || endpoint.queue.is_full() && !self.has_room_besides(&endpoint.address);
+        if !endpoint.may_share || !endpoint.shared.is_crowded() && !would_wait() {
             return None;
         }
         let request = self.admit(sql, params, wanted, queued.deadline)?;
