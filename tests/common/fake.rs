@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
+use std::net::Shutdown;
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -216,9 +217,12 @@ fn play(stream: &mut TcpStream, act: &[Step], shared: &Shared) -> io::Result<boo
                 }
             }
             Step::Pause(time) => thread::sleep(*time),
-            Step::Close => return Ok(false),
+            // Closing alone has no effect while a child of another test has a copy of the socket, between its fork and its exec.
+            Step::Close => return stream.shutdown(Shutdown::Write).map(|()| false),
             Step::Reset => {
                 set_socket_linger(&*stream, Some(Duration::ZERO))?;
+                #[cfg(target_os = "linux")]
+                rustix::net::connect_unspec(&*stream)?;
                 return Ok(false);
             }
             Step::Hang => {
