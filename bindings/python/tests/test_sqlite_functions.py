@@ -6,6 +6,7 @@ import contextvars
 import gc
 import os
 import signal
+import socket
 import sqlite3
 import threading
 import weakref
@@ -250,13 +251,24 @@ def test_a_progress_handler_ends_an_endless_query(module: Any, columns: str) -> 
         pool.submit(use).result()
 
 
-def test_a_connection_that_its_function_refers_to_is_collected() -> None:
+def test_a_connection_that_its_function_refers_to_is_collected(monkeypatch: pytest.MonkeyPatch) -> None:
+    collected, send = threading.Event(), socket.socket.sendall
+
+    def send_and_linger(link: socket.socket, *arguments: Any) -> None:
+        """Keep the thread of the functions where it is when the program is the first to go on."""
+        send(link, *arguments)
+        if threading.current_thread().name == "quorate-functions":
+            collected.wait(60)
+
+    monkeypatch.setattr(socket.socket, "sendall", send_and_linger)
     connection = ours.connect(":memory:")
     connection.create_function("f", 0, connection.cursor)
     reference = weakref.ref(connection)
     del connection
     gc.collect()
-    assert reference() is None
+    is_collected = reference() is None
+    collected.set()
+    assert is_collected
 
 
 def test_a_cluster_refuses_functions(dqlite: str) -> None:

@@ -320,6 +320,8 @@ def _reply(
         # With an answer, the node could still commit the statement.
         callbacks._hang_up()
         return
+    # The answer lets the program go on, and it may drop its connection before this thread runs again.
+    del callbacks
     with suppress(OSError):
         link.sendall(answer, socket.MSG_NOSIGNAL)
 
