@@ -62,6 +62,29 @@ fn a_statement_past_a_limit_of_memory_fails_alone() {
 }
 
 #[test]
+fn a_commit_above_2_gib_fails_and_its_connection_goes_on() {
+    let Some((_cluster, mut client)) = start() else {
+        return;
+    };
+    client.set_timeout(PATIENCE);
+    let fill = |megabytes: u32| {
+        format!("{NUMBERS} INSERT INTO t SELECT zeroblob(1000000) FROM n LIMIT {megabytes}")
+    };
+    // A smaller database would meet the limit of a connection's memory first.
+    let first = format!("CREATE TABLE t (a); {}", fill(200));
+    client.exec(&first).unwrap();
+    client.exec(&format!("BEGIN; {}", fill(2160))).unwrap();
+    let message = refusal(client.exec("COMMIT"));
+    assert!(
+        message.contains("a transaction may change 2 GiB"),
+        "{message}"
+    );
+    client.exec(&format!("BEGIN; {}; COMMIT", fill(1))).unwrap();
+    let count = client.query("SELECT count(*) FROM t").unwrap();
+    assert_eq!(count, [[Cell::Int(201)]]);
+}
+
+#[test]
 fn a_row_above_1_gib_fails_and_its_transaction_goes_on() {
     let Some((_cluster, mut client)) = start() else {
         return;

@@ -131,6 +131,7 @@ REST = [
         "go-compile",
     ),
     *rust_alone(LATER_RUST),
+    alone("large-work", "python3 tests/surface/large.py --megabytes 200"),
     alone("rust-later-alone", rust(",".join(ALL_RUST), selection.rust_in_both("later", "alone"), threads=1), "test-programs"),
     alone("python-alone", f"{MAKE} python-own PYTEST=\"-k '{selection.python_alone()}'\""),
     alone(

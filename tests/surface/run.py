@@ -60,8 +60,7 @@ class Cluster(ExitStack):
         self.outside.mkdir()
         self.nodes: list[subprocess.Popen[bytes]] = []
         self.address = self.add(variables)
-        for _ in range(1, size):
-            self.add(variables, "--join", self.address)
+        self.addresses = [self.address, *(self.add(variables, "--join", self.address) for _ in range(1, size))]
         self.control = self.enter_context(closing(Client(self.address, DEADLINE)))
         self.is_engine = self.control.ask(1, word(0)) == word(ENDS_STATEMENTS)
         self.subject, self.fault, self.peak = "start", "", 0
@@ -83,12 +82,16 @@ class Cluster(ExitStack):
             sys.exit(f"a node has not started: {self.log.read_text()}")
         return address
 
-    def watch(self) -> None:
-        other = self.enter_context(closing(Client(self.address, DEADLINE))).open("other")
-        other.exec("CREATE TABLE t AS SELECT 0 AS a")
+    def note_start(self) -> None:
+        """Note what `check` compares with."""
         self.first_term, self.untouched = self.term(), self.outside.stat().st_mtime_ns
         self.ended = threading.Event()
         self.callback(self.ended.set)
+
+    def watch(self) -> None:
+        other = self.enter_context(closing(Client(self.address, DEADLINE))).open("other")
+        other.exec("CREATE TABLE t AS SELECT 0 AS a")
+        self.note_start()
         threading.Thread(target=self.work, args=[other], daemon=True).start()
         threading.Thread(target=self.cap_memory, daemon=True).start()
 

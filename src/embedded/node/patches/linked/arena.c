@@ -12,11 +12,11 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-/* Memory is taken from the system, and given back, in blocks of so many slots. */
+/* Memory is taken from the system in blocks of so many slots. */
 #define BLOCK_SLOTS 64
 #define BLOCK_SIZE ((size_t)BLOCK_SLOTS * SLOT_SIZE)
-/* The empty blocks that are kept: a WAL needs that many again after each checkpoint. */
-#define SPARE_BLOCKS 32
+/* The free slots that keep their memory: a WAL needs them again after each checkpoint. With twice as many, the others lose it. */
+#define SPARE_SLOTS 2048
 /* The file is mapped in chunks, each with twice the blocks of the one before. */
 #define FIRST_CHUNK 16u
 #define MOST_CHUNKS (sizeof(void *) == 8 ? 20 : 8)
@@ -25,8 +25,7 @@
 
 struct block {
 	/* A bit for each slot. */
-	uint64_t used;
-	bool has_memory;
+	uint64_t used, has_memory;
 };
 
 /* struct robust_list_head of Linux, and its only entry. */
@@ -38,15 +37,19 @@ struct robust_list {
 };
 
 struct arena {
-	/* -1 after the node has ended. */
+	/* -1 and NULL after the node has ended. */
 	int file;
+	struct patches *patches;
 	/* The node, and each of its databases. */
 	unsigned users;
 	char *chunks[MOST_CHUNKS];
 	unsigned chunk_count;
 	struct block *blocks;
 	/* No block before `first_free` has a free slot. */
-	uint32_t block_count, first_free, spare_count;
+	uint32_t block_count, first_free;
+	/* The free slots that have memory. No block from `spare_end` on has one. */
+	uint32_t spare_count, spare_end;
+	bool is_trimming;
 	struct robust_list robust;
 };
 
@@ -99,6 +102,12 @@ static bool add_chunk(struct arena *arena)
 	return true;
 }
 
+static void add_spare(struct arena *arena, uint32_t block, uint32_t count)
+{
+	arena->spare_count += count;
+	arena->spare_end = block < arena->spare_end ? arena->spare_end : block + 1;
+}
+
 /* A write to a part of the file that has no memory could raise SIGBUS, and a file beyond the limit SIGXFSZ. */
 static bool give_memory(struct arena *arena, uint32_t block)
 {
@@ -114,13 +123,38 @@ static bool give_memory(struct arena *arena, uint32_t block)
 	}
 	/* This only saves a fault for each page. */
 	madvise(quorate_arena_at(arena, block * BLOCK_SLOTS), BLOCK_SIZE, POPULATE_WRITE);
-	arena->spare_count++;
-	return arena->blocks[block].has_memory = true;
+	add_spare(arena, block, (uint32_t)__builtin_popcountll(~arena->blocks[block].has_memory));
+	arena->blocks[block].has_memory = UINT64_MAX;
+	return true;
 }
 
-static bool take_memory(struct arena *arena, uint32_t first, uint32_t count)
+/* If this fails, the slots only keep their memory. */
+static void take_memory(struct arena *arena, uint64_t first, uint64_t count)
 {
-	return fallocate(arena->file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)first * (off_t)BLOCK_SIZE, (off_t)count * (off_t)BLOCK_SIZE) == 0;
+	fallocate(arena->file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(first * SLOT_SIZE), (off_t)(count * SLOT_SIZE));
+}
+
+/* Gives the memory of the last free slots to the system, and reports whether more is left to give. */
+static bool trim(void *context, uint64_t until)
+{
+	struct arena *arena = context;
+	while (arena->spare_count > SPARE_SLOTS) {
+		if (uv_hrtime() >= until) {
+			return arena->is_trimming = arena->patches->node->running;
+		}
+		struct block *block = &arena->blocks[--arena->spare_end];
+		uint64_t spare = block->has_memory & ~block->used;
+		arena->spare_count -= (uint32_t)__builtin_popcountll(spare);
+		block->has_memory = block->used;
+		for (unsigned first = 0, end; first < BLOCK_SLOTS; first = end + 1) {
+			for (end = first; end < BLOCK_SLOTS && (spare >> end & 1) != 0; end++) {
+			}
+			if (end > first) {
+				take_memory(arena, (uint64_t)arena->spare_end * BLOCK_SLOTS + first, end - first);
+			}
+		}
+	}
+	return arena->is_trimming = false;
 }
 
 void *quorate_arena_take(struct arena *arena)
@@ -129,12 +163,15 @@ void *quorate_arena_take(struct arena *arena)
 		arena->first_free++;
 	}
 	uint32_t index = arena->first_free;
-	if ((index == arena->block_count && !add_chunk(arena)) || (!arena->blocks[index].has_memory && !give_memory(arena, index))) {
+	if (index == arena->block_count && !add_chunk(arena)) {
 		return NULL;
 	}
 	struct block *block = &arena->blocks[index];
 	unsigned bit = (unsigned)__builtin_ctzll(~block->used);
-	arena->spare_count -= block->used == 0;
+	if ((block->has_memory >> bit & 1) == 0 && !give_memory(arena, index)) {
+		return NULL;
+	}
+	arena->spare_count--;
 	block->used |= UINT64_C(1) << bit;
 	return quorate_arena_at(arena, index * BLOCK_SLOTS + bit);
 }
@@ -145,9 +182,10 @@ void quorate_arena_give_back(struct arena *arena, uint32_t slot)
 	struct block *block = &arena->blocks[index];
 	block->used &= ~(UINT64_C(1) << slot % BLOCK_SLOTS);
 	arena->first_free = index < arena->first_free ? index : arena->first_free;
-	if (block->used == 0 && ++arena->spare_count > SPARE_BLOCKS && take_memory(arena, index, 1)) {
-		block->has_memory = false;
-		arena->spare_count--;
+	add_spare(arena, index, 1);
+	if (arena->spare_count > 2 * SPARE_SLOTS && !arena->is_trimming && arena->patches != NULL &&
+	    !(arena->is_trimming = quorate_begin_slices(arena->patches, trim, arena))) {
+		trim(arena, UINT64_MAX);
 	}
 }
 
@@ -158,13 +196,14 @@ void quorate_describe_process(struct shared_node *node)
 	node->clock = stat("/proc/self/ns/time", &clock) == 0 ? clock.st_ino : 0;
 }
 
-struct arena *quorate_arena_open(bool has_exact_values)
+struct arena *quorate_arena_open(struct patches *patches)
 {
 	struct arena *arena = calloc(1, sizeof *arena);
 	if (arena == NULL) {
 		return NULL;
 	}
 	arena->users = 1;
+	arena->patches = patches;
 	arena->file = memfd_create("quorate-pages", MFD_CLOEXEC);
 	struct shared_node *node = arena->file < 0 ? NULL : quorate_arena_take(arena);
 	if (node == NULL) {
@@ -172,7 +211,7 @@ struct arena *quorate_arena_open(bool has_exact_values)
 		return NULL;
 	}
 	quorate_describe_process(node);
-	node->has_exact_values = has_exact_values;
+	node->has_exact_values = patches->has_exact_values;
 	return arena;
 }
 
@@ -215,9 +254,10 @@ void quorate_arena_release(struct arena *arena)
 void quorate_arena_close(struct arena *arena)
 {
 	if (arena->file >= 0) {
-		take_memory(arena, 0, arena->block_count);
+		take_memory(arena, 0, (uint64_t)arena->block_count * BLOCK_SLOTS);
 		close(arena->file);
 		arena->file = -1;
 	}
+	arena->patches = NULL;
 	quorate_arena_release(arena);
 }

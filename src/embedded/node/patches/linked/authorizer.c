@@ -65,7 +65,7 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	}
 	/* SQLite has one fixed message for each of these codes. */
 	int code = sqlite3_errcode(db) & 0xff;
-	if (is_denied(client, db) || ((code == SQLITE_AUTH || code == SQLITE_READONLY) && client->refusal[0] != '\0')) {
+	if (is_denied(client, db) || (IN(code, SQLITE_AUTH, SQLITE_READONLY, OVER_LIMIT) && client->refusal[0] != '\0')) {
 		return client->refusal;
 	}
 	if (strnlen(message, LONGEST_MESSAGE) < LONGEST_MESSAGE) {

@@ -1,7 +1,7 @@
 /* A request of our own, COPY: the names of a node's databases, and a copy of one in parts. src/dqlite/copies/engine.rs is its client.
  *
- * dqlite tells no names. It answers DUMP by copying the whole database on its loop, into a buffer whose size overflows above
- * 2 GiB. Here a connection pins the pages of one moment, as raft does for a snapshot, and asks for a few of them at a time.
+ * dqlite tells no names, and its DUMP is one answer of at most 2 GiB.
+ * Here a connection pins the pages of one moment, as raft does for a snapshot, and asks for a few of them at a time.
  * A pin delays the checkpoints of its database, and nothing else. All of this runs on the node's loop. */
 #include "patches.h"
 
@@ -18,11 +18,6 @@
 /* The milliseconds after which a pin that is not used is dropped. The WAL would grow for as long as its client hangs. */
 #define PIN_TIMEOUT 120000
 
-struct moment {
-	sqlite3 *connection;
-	struct vfsSnapshot snapshot;
-};
-
 struct pin {
 	/* Only compared: raft may have taken over the connection. */
 	const struct gateway *gateway;
@@ -34,7 +29,7 @@ struct pin {
 	struct pin *next;
 };
 
-static int hold(struct moment *moment, struct db *db)
+int quorate_hold(struct moment *moment, struct db *db)
 {
 	int code = db__open(db, &moment->connection);
 	if (code == SQLITE_OK && (code = VfsAcquireSnapshot(moment->connection, &moment->snapshot)) != SQLITE_OK) {
@@ -44,11 +39,12 @@ static int hold(struct moment *moment, struct db *db)
 	return code;
 }
 
-static void release(struct moment *moment)
+void quorate_release(struct moment *moment)
 {
 	if (moment->connection != NULL) {
 		VfsReleaseSnapshot(moment->connection, &moment->snapshot);
 		sqlite3_close(moment->connection);
+		moment->connection = NULL;
 	}
 }
 
@@ -62,8 +58,8 @@ static void drop_pins(struct patches *patches, const struct gateway *gateway, ui
 			continue;
 		}
 		*place = pin->next;
-		release(&pin->later);
-		release(&pin->pinned);
+		quorate_release(&pin->later);
+		quorate_release(&pin->pinned);
 		free(pin);
 	}
 }
@@ -120,7 +116,7 @@ static int pin_database(struct patches *patches, struct gateway *gateway, const 
 		return put_words(answer, 0, 0);
 	}
 	struct pin *pin = calloc(1, sizeof *pin);
-	int code = pin == NULL ? SQLITE_NOMEM : hold(&pin->pinned, db);
+	int code = pin == NULL ? SQLITE_NOMEM : quorate_hold(&pin->pinned, db);
 	if (code != SQLITE_OK) {
 		free(pin);
 		return code;
@@ -133,7 +129,7 @@ static int pin_database(struct patches *patches, struct gateway *gateway, const 
 	return put_words(answer, pin->pinned.snapshot.page_count, pin->pinned.snapshot.page_size);
 }
 
-static const void *page_of(const struct moment *moment, uint64_t index)
+const void *quorate_page_of(const struct moment *moment, uint64_t index)
 {
 	const struct vfsSnapshot *snapshot = &moment->snapshot;
 	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
@@ -143,8 +139,8 @@ static const void *page_of(const struct moment *moment, uint64_t index)
  * gives it a new address. */
 static uint64_t digest_of(const struct pin *pin, uint64_t index)
 {
-	const void *page = page_of(&pin->pinned, index);
-	if (page != page_of(&pin->later, index)) {
+	const void *page = quorate_page_of(&pin->pinned, index);
+	if (page != quorate_page_of(&pin->later, index)) {
 		return DIGEST_WRITTEN;
 	}
 	return page == NULL ? 1 : XXH64(page, pin->pinned.snapshot.page_size, 0) | 1;
@@ -167,11 +163,11 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	}
 	int code = SQLITE_OK;
 	if (action == COPY_DIGESTS && pin->later.connection == NULL) {
-		code = hold(&pin->later, pin->db);
+		code = quorate_hold(&pin->later, pin->db);
 	}
 	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
 		code = action == COPY_DIGESTS ? put_word(answer, digest_of(pin, index))
-					      : put(answer, page_of(&pin->pinned, index), snapshot->page_size);
+					      : put(answer, quorate_page_of(&pin->pinned, index), snapshot->page_size);
 	}
 	return code;
 }
@@ -179,9 +175,9 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *request)
 {
 	struct moment moment = { 0 };
-	int code = gateway->leader == NULL ? SQLITE_IOERR_NOT_LEADER : hold(&moment, gateway->leader->db);
+	int code = gateway->leader == NULL ? SQLITE_IOERR_NOT_LEADER : quorate_hold(&moment, gateway->leader->db);
 	uint64_t before = moment.snapshot.page_count;
-	release(&moment);
+	quorate_release(&moment);
 	return code != SQLITE_OK ? code : quorate_load(gateway, before, count, request);
 }
 
@@ -241,6 +237,7 @@ bool quorate_copies_handle(const struct request_call *call)
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 {
 	drop_pins(patches, gateway, 0);
+	quorate_dumps_drop(patches, gateway);
 }
 
 static struct patches *patches_of_fsm(struct raft_fsm *fsm)
@@ -261,6 +258,7 @@ static int restore(struct raft_fsm *fsm, struct raft_buffer *snapshot)
 {
 	struct patches *patches = patches_of_fsm(fsm);
 	drop_pins(patches, NULL, UINT64_MAX);
+	quorate_dumps_drop(patches, NULL);
 	return patches->copies_restore(fsm, snapshot);
 }
 

@@ -38,6 +38,25 @@ struct sqlite3_vfs;
 struct vfsTransaction;
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
 
+/* commits.c. The first reports whether a transaction may have so many pages. The second gives the entry for a commit, if the thread of its
+ * statement has made it; without memory, its base is NULL. The third reports whether a commit can be applied now, and may replace its
+ * pages. */
+struct db;
+struct raft_buffer;
+bool quorate_may_commit(unsigned count, unsigned page_size);
+bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
+bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
+/* engine/changes/large-commits.change. The two halves of VfsPoll, and the checksum of the WAL over one page alone. */
+int quorate_take_pages(struct sqlite3 *connection, struct vfsTransaction *commit);
+void quorate_mark_polled(struct sqlite3 *connection);
+void quorate_sum_page(void *page, unsigned size, uint32_t sum[2]);
+
+/* closing.c. The first stops a query whose client has gone, and resumes its request. The second reports whether it has taken over the
+ * connection of SQLite, with its statements. */
+struct leader;
+void quorate_end_query(struct exec *query);
+bool quorate_close_later(struct leader *leader);
+
 /* tables.c. A table may be NULL, and pages then come from the heap. `name` must outlive it. */
 struct page_table *quorate_table_open(const void *configuration, const char *name);
 void quorate_table_close(struct page_table *table);
@@ -50,14 +69,12 @@ void quorate_table_lock(struct page_table *table);
 void quorate_table_unlock(struct page_table *table);
 /* Lets readers find a database whose WAL is empty, unless they can already. */
 void quorate_table_publish(struct page_table *table, void *const *pages, uint32_t count);
-/* A page of the next commit, and the same content at another address. */
+/* A page of the next commit. */
 void quorate_table_write(struct page_table *table, uint32_t number, const void *page);
-void quorate_table_move(struct page_table *table, uint32_t number, const void *page);
 void quorate_table_commit(struct page_table *table, uint32_t page_count);
 
 struct raft;
 struct raft_append_entries;
-struct raft_buffer;
 struct raft_message;
 struct raft_progress;
 

@@ -11,6 +11,8 @@
 #include "src/vfs.h"
 
 #define LOAD_DATA "quorate-load"
+/* They are copied on the loop. The last step of a restore has one for each 1,000 pages of the file, so this is enough for 60 GB. */
+#define MOST_PAGES 16384
 
 WRAPPED(VfsPoll);
 
@@ -22,11 +24,7 @@ struct load {
 static void free_load(void *argument)
 {
 	struct load *load = argument;
-	for (uint32_t i = 0; i < load->pages.n_pages; i++) {
-		sqlite3_free(load->pages.pages[i]);
-	}
-	sqlite3_free(load->pages.pages);
-	sqlite3_free(load->pages.page_numbers);
+	quorate_free_pages(&load->pages);
 	sqlite3_free(load);
 }
 
@@ -55,7 +53,7 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 {
 	struct leader *connection = gateway->leader;
 	unsigned size = gateway->config->vfs.page_size;
-	if (count > request->cap / (size + sizeof count) || sqlite3_txn_state(connection->conn, "main") != SQLITE_TXN_WRITE) {
+	if (count > MOST_PAGES || count > request->cap / (size + sizeof count) || sqlite3_txn_state(connection->conn, "main") != SQLITE_TXN_WRITE) {
 		return SQLITE_MISUSE;
 	}
 	struct load *load = sqlite3_malloc(sizeof *load);

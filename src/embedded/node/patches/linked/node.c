@@ -55,7 +55,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
-	patches->arena = quorate_arena_open(has_exact_values);
+	patches->arena = quorate_arena_open(patches);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
@@ -74,6 +74,7 @@ void quorate_engine_detach(struct patches *patches)
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = NULL;
 	quorate_copies_end(patches);
+	quorate_commits_end(patches);
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);
 	}

@@ -21,6 +21,7 @@
 #include "src/gateway.h"
 #include "src/server.h"
 #include "src/utils.h"
+#include "src/vfs.h"
 
 #define EXPORTED __attribute__((visibility("default")))
 
@@ -34,6 +35,8 @@
 #define STACK_SIZE (8 << 20)
 /* The bytes of a request, or of a row. SQLite's largest value has 1,000,000,000. */
 #define LARGEST_MESSAGE (1 << 30)
+/* The most bytes that the loop copies or frees in one go. */
+#define LARGE_WORK (4 << 20)
 /* The code of a statement that is past a limit. Released drivers take SQLITE_NOMEM with a message of ours for raft's "not leader". */
 #define OVER_LIMIT SQLITE_FULL
 
@@ -135,6 +138,10 @@ struct patches {
 	struct pin *pins;
 	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
+	struct dump *dumps;
+	/* commits.c: the pages of a large entry, and whether slices copy them. */
+	struct staging *staging;
+	bool is_staging;
 };
 
 /* How a node calls the functions of a client's program. */
@@ -213,6 +220,9 @@ struct client {
 	bool has_lost_row;
 	struct memory memory;
 	bool has_blank_tail;
+	/* For the commit of the last statement. */
+	struct raft_buffer entry;
+	bool has_entry;
 	/* Whether the open transaction has had PRAGMA delete_database. */
 	bool deletes_database;
 	/* For WANTS_TYPES. */
@@ -313,7 +323,7 @@ bool quorate_has_new_state(struct client *client, const struct gateway *gateway)
 bool quorate_add_state(struct conn *connection, uv_buf_t *answer);
 
 /* arena.c. Returns NULL if the node can have none. Closing ends the node's use of it. */
-struct arena *quorate_arena_open(bool has_exact_values);
+struct arena *quorate_arena_open(struct patches *patches);
 void quorate_arena_close(struct arena *arena);
 struct arena *quorate_arena_use(struct arena *arena);
 void quorate_arena_release(struct arena *arena);
@@ -350,6 +360,38 @@ bool quorate_copies_handle(const struct request_call *call);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);
+/* The pages of a database at one moment, while it has a connection. Holding returns a code of SQLite. A page that is not used is NULL. */
+struct moment {
+	sqlite3 *connection;
+	struct vfsSnapshot snapshot;
+};
+int quorate_hold(struct moment *moment, struct db *db);
+const void *quorate_page_of(const struct moment *moment, uint64_t index);
+void quorate_release(struct moment *moment);
+
+/* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
+ * NULL makes all fail. */
+bool quorate_dumps_handle(const struct request_call *call);
+void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
+
+/* chores.c. `run` is called on a thread, and then `done` on the loop, which does not end before. */
+struct chore {
+	void (*run)(struct chore *), (*done)(struct chore *);
+	uv_async_t wake;
+	pthread_t thread;
+	bool has_thread;
+};
+void quorate_begin_chore(struct patches *patches, struct chore *chore);
+/* Has each turn of the loop call `step`, until that returns false. It should return by the time `until` of uv_hrtime. This fails if the
+ * node is not running, or without memory. */
+bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);
+/* Like free, but a large block is freed later. */
+void quorate_free(void *block);
+
+/* commits.c. The first is for the thread of a statement that may have committed. */
+void quorate_make_entry(struct client *client);
+void quorate_free_pages(struct vfsTransaction *commit);
+void quorate_commits_end(struct patches *patches);
 
 /* callbacks.c */
 void quorate_callbacks_begin(struct client *client, sqlite3 *db);

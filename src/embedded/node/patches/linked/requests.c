@@ -43,8 +43,10 @@ bool quorate_skip_large_request(struct conn *connection)
 
 void quorate_shrink(struct buffer *buffer)
 {
-	void *data = buffer->n_pages * buffer->page_size > KEPT_BUFFER ? realloc(buffer->data, buffer->page_size) : NULL;
+	void *data = buffer->n_pages * buffer->page_size > KEPT_BUFFER ? malloc(buffer->page_size) : NULL;
 	if (data != NULL) {
+		memcpy(data, buffer->data, buffer->page_size);
+		quorate_free(buffer->data);
 		buffer->data = data;
 		buffer->n_pages = 1;
 	}

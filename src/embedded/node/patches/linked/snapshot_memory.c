@@ -88,7 +88,7 @@ void quorate_discard(void *start, size_t size)
 void __wrap_raft_free(void *memory)
 {
 	if (memory == NULL || memory != spool.base) {
-		return __real_raft_free(memory);
+		return quorate_free(memory);
 	}
 	spool.base = NULL;
 	munmap(memory, spool.size);

@@ -109,6 +109,7 @@ void quorate_run_statement(struct client *client)
 		quorate_callbacks_define(client, db);
 	}
 	quorate_running = NULL;
+	quorate_make_entry(client);
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }
 
@@ -134,7 +135,8 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
 	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && quorate_patches_of(gateway->raft->io) != NULL;
-	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call))) {
+	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
+		       quorate_dumps_handle(call))) {
 		return 0;
 	}
 	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
@@ -202,7 +204,6 @@ static void end_unsent_query(struct transport *transport, int status)
 	if (status == 0 || gateway->req == NULL) {
 		return;
 	}
-	quorate_undo_write(gateway->leader->exec->stmt);
 	bool is_finished;
 	gateway__resume(gateway, &is_finished);
 }

@@ -124,14 +124,6 @@ void quorate_table_write(struct page_table *table, uint32_t number, const void *
 	}
 }
 
-void quorate_table_move(struct page_table *table, uint32_t number, const void *page)
-{
-	struct shared_page *entry = entry_of(table, number);
-	if (entry != NULL) {
-		entry->slot = quorate_arena_slot_of(table->arena, page);
-	}
-}
-
 void quorate_table_commit(struct page_table *table, uint32_t page_count)
 {
 	for (; table != NULL && table->database != NULL && table->last_page > page_count; table->last_page--) {

@@ -17,15 +17,14 @@ bool quorate_may_write(void)
 void quorate_discard_commit(sqlite3 *connection)
 {
 	struct vfsTransaction commit = { 0 };
-	if (VfsPoll(connection, &commit) != SQLITE_OK || commit.n_pages == 0) {
-		return;
+	struct raft_buffer entry;
+	if (quorate_take_entry(connection, &entry)) {
+		raft_free(entry.base);
+		VfsAbort(connection);
+	} else if (VfsPoll(connection, &commit) == SQLITE_OK && commit.n_pages > 0) {
+		quorate_free_pages(&commit);
+		VfsAbort(connection);
 	}
-	for (uint32_t i = 0; i < commit.n_pages; i++) {
-		sqlite3_free(commit.pages[i]);
-	}
-	sqlite3_free(commit.pages);
-	sqlite3_free(commit.page_numbers);
-	VfsAbort(connection);
 }
 
 /* A mere reset would keep a write with RETURNING. */

@@ -1,0 +1,111 @@
+/* Keeps work whose size a client chooses from holding up the loop: it runs on a thread of its own, or on the loop in slices. */
+#include "patches.h"
+
+#include <malloc.h>
+#include <stdlib.h>
+
+#include "src/raft/heap.h"
+
+/* The nanoseconds of a slice. */
+#define SLICE 2000000
+
+WRAPPED(buffer__close);
+WRAPPED(raft_aligned_free);
+
+static void *run_chore(void *argument)
+{
+	struct chore *chore = argument;
+	chore->run(chore);
+	uv_async_send(&chore->wake);
+	return NULL;
+}
+
+static void on_closed(uv_handle_t *wake)
+{
+	struct chore *chore = CONTAINER_OF(wake, struct chore, wake);
+	chore->done(chore);
+}
+
+static void on_run(uv_async_t *wake)
+{
+	struct chore *chore = CONTAINER_OF(wake, struct chore, wake);
+	if (chore->has_thread) {
+		pthread_join(chore->thread, NULL);
+	}
+	uv_close((uv_handle_t *)wake, on_closed);
+}
+
+void quorate_begin_chore(struct patches *patches, struct chore *chore)
+{
+	/* This fails only for the first such handle of a loop, which is dqlite's. */
+	uv_async_init(&patches->node->loop, &chore->wake, on_run);
+	pthread_attr_t attributes;
+	chore->has_thread = false;
+	if (pthread_attr_init(&attributes) == 0) {
+		pthread_attr_setstacksize(&attributes, STACK_SIZE);
+		chore->has_thread = pthread_create(&chore->thread, &attributes, run_chore, chore) == 0;
+		pthread_attr_destroy(&attributes);
+	}
+	if (!chore->has_thread) {
+		run_chore(chore);
+	}
+}
+
+struct slices {
+	uv_idle_t turn;
+	bool (*step)(void *, uint64_t);
+	void *context;
+};
+
+static void run_slice(uv_idle_t *turn)
+{
+	struct slices *slices = (struct slices *)turn;
+	if (!slices->step(slices->context, uv_hrtime() + SLICE)) {
+		uv_close((uv_handle_t *)turn, (uv_close_cb)free);
+	}
+}
+
+bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context)
+{
+	struct slices *slices = patches->node->running ? malloc(sizeof *slices) : NULL;
+	if (slices != NULL) {
+		slices->step = step;
+		slices->context = context;
+		uv_idle_init(&patches->node->loop, &slices->turn);
+		uv_idle_start(&slices->turn, run_slice);
+	}
+	return slices != NULL;
+}
+
+/* While the kernel unmaps a block, no other thread of the process can map anything. So its pages go first, a few at a time. */
+static void *free_slowly(void *block)
+{
+	size_t size = malloc_usable_size(block);
+	for (size_t done = 0; done < size; done += LARGE_WORK) {
+		quorate_discard((char *)block + done, size - done < LARGE_WORK ? size - done : LARGE_WORK);
+	}
+	free(block);
+	return NULL;
+}
+
+void quorate_free(void *block)
+{
+	pthread_t thread;
+	if (block != NULL && malloc_usable_size(block) > 4 * LARGE_WORK && pthread_create(&thread, NULL, free_slowly, block) == 0) {
+		pthread_detach(thread);
+	} else {
+		free(block);
+	}
+}
+
+void __wrap_buffer__close(struct buffer *buffer)
+{
+	quorate_free(buffer->data);
+}
+
+/* Raft's heap is the C library's. */
+void __wrap_raft_aligned_free(size_t alignment, void *block)
+{
+	(void)alignment;
+	quorate_free(block);
+}

@@ -1,0 +1,164 @@
+/* Keeps the bytes of a commit off the loop. engine/changes/large-commits.change calls this.
+ *
+ * The thread of the statement makes the entry of the log. Before a node applies a large entry, it copies the pages to their places, in
+ * slices, and raft asks again until that is done. The WAL then only takes them over. */
+#include "patches.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "src/command.h"
+#include "src/db.h"
+#include "src/raft/log.h"
+#include "src/raft/replication.h"
+#include "src/vfs.h"
+
+/* Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
+#define LARGEST_ENTRY (UINT64_C(2047) << 20)
+
+bool quorate_may_commit(unsigned count, unsigned page_size)
+{
+	bool fits = count * (page_size + (uint64_t)sizeof(uint64_t)) <= LARGEST_ENTRY;
+	if (!fits && quorate_running != NULL) {
+		quorate_refuse(quorate_running, "a transaction may change 2 GiB of pages; split this one");
+	}
+	return fits;
+}
+
+void quorate_free_pages(struct vfsTransaction *commit)
+{
+	for (uint32_t i = 0; i < commit->n_pages; i++) {
+		sqlite3_free(commit->pages[i]);
+	}
+	sqlite3_free(commit->pages);
+	sqlite3_free(commit->page_numbers);
+}
+
+/* The loop must not see the connection as polled before the entry is in the log: it would take another leader's entry for this one. */
+void quorate_make_entry(struct client *client)
+{
+	struct vfsTransaction commit = { 0 };
+	if (quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
+		return;
+	}
+	const struct db *db = client->gateway->leader->db;
+	struct command_frames command = { .filename = db->filename, .is_commit = 1 };
+	command.frames.n_pages = commit.n_pages;
+	command.frames.page_size = (uint16_t)db->config->vfs.page_size;
+	command.frames.page_numbers = commit.page_numbers;
+	command.frames.pages = commit.pages;
+	client->has_entry = true;
+	if (command__encode(COMMAND_FRAMES, &command, &client->entry) != 0) {
+		client->entry.base = NULL;
+	}
+	quorate_free_pages(&commit);
+}
+
+bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)
+{
+	struct client *client = sqlite3_get_clientdata(connection, CLIENT_DATA);
+	if (client == NULL || !client->has_entry) {
+		return false;
+	}
+	client->has_entry = false;
+	*entry = client->entry;
+	quorate_mark_polled(connection);
+	return true;
+}
+
+/* The pages of the entry that raft applies next. */
+struct staging {
+	raft_index index;
+	const void *entry;
+	/* In the entry, they lie side by side. */
+	const char *source;
+	unsigned page_size;
+	uint32_t count, copied;
+	bool has_failed;
+	struct page_table *table;
+	void **pages;
+	uint32_t (*sums)[2];
+};
+
+void quorate_commits_end(struct patches *patches)
+{
+	struct staging *staging = patches->staging;
+	if (staging != NULL) {
+		for (uint32_t i = 0; i < staging->copied; i++) {
+			quorate_page_free(staging->table, staging->pages[i]);
+		}
+		quorate_table_close(staging->table);
+		free(staging->pages);
+		free(staging->sums);
+		free(staging);
+		patches->staging = NULL;
+	}
+}
+
+/* Returns the staging unless its entry has been applied, or has given way to a snapshot. */
+static struct staging *current_staging(struct patches *patches)
+{
+	const struct raft *raft = &patches->node->raft;
+	struct staging *staging = patches->staging;
+	bool is_next = staging != NULL && patches->node->running && staging->index == raft->last_applied + 1;
+	const struct raft_entry *entry = is_next ? logGet(raft->log, staging->index) : NULL;
+	if (entry == NULL || entry->buf.base != staging->entry || (staging->copied > 0 && staging->pages[0] == NULL)) {
+		quorate_commits_end(patches);
+	}
+	return patches->staging;
+}
+
+static bool is_pending(const struct staging *staging)
+{
+	return staging != NULL && !staging->has_failed && staging->copied < staging->count;
+}
+
+static bool copy_pages(void *context, uint64_t until)
+{
+	struct patches *patches = context;
+	struct raft *raft = &patches->node->raft;
+	struct staging *staging = current_staging(patches);
+	while (is_pending(staging) && uv_hrtime() < until) {
+		void *page = quorate_page_new(staging->table, staging->page_size);
+		if (!(staging->has_failed = page == NULL)) {
+			memcpy(page, staging->source + (size_t)staging->copied * staging->page_size, staging->page_size);
+			quorate_sum_page(page, staging->page_size, staging->sums[staging->copied]);
+			staging->pages[staging->copied++] = page;
+		}
+	}
+	if (staging != NULL && !is_pending(staging) && IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER)) {
+		/* If this fails, so does the next try, whose caller deals with it: a leader's tick, or a follower's next message. */
+		replicationApply(raft);
+		quorate_lease_publish(patches);
+	}
+	return patches->is_staging = is_pending(current_staging(patches));
+}
+
+bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size)
+{
+	struct patches *patches = CONTAINER_OF(db->config, struct dqlite_node, config)->loop.data;
+	struct staging *staging = patches == NULL ? NULL : current_staging(patches);
+	if (staging != NULL && staging->copied == staging->count) {
+		commit->pages = staging->pages;
+		commit->sums = staging->sums;
+	}
+	if (staging != NULL) {
+		return !is_pending(staging);
+	}
+	if (patches == NULL || page_size != db->config->vfs.page_size || (uint64_t)commit->n_pages * page_size <= LARGE_WORK ||
+	    (staging = patches->staging = calloc(1, sizeof *staging)) == NULL) {
+		return true;
+	}
+	staging->index = patches->node->raft.last_applied + 1;
+	staging->entry = logGet(patches->node->raft.log, staging->index)->buf.base;
+	staging->source = commit->pages[0];
+	staging->page_size = page_size;
+	staging->count = commit->n_pages;
+	staging->table = quorate_table_open(&db->config->vfs, "");
+	staging->pages = malloc(staging->count * sizeof *staging->pages);
+	staging->sums = malloc(staging->count * sizeof *staging->sums);
+	patches->is_staging = patches->is_staging || quorate_begin_slices(patches, copy_pages, patches);
+	staging->has_failed = staging->table == NULL && patches->arena != NULL;
+	staging->has_failed |= staging->pages == NULL || staging->sums == NULL || !patches->is_staging;
+	return staging->has_failed;
+}

@@ -1,0 +1,107 @@
+/* Answers DUMP in slices. dqlite copies the whole database at once, on its loop. */
+#include "patches.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "src/protocol.h"
+#include "src/request.h"
+
+struct dump {
+	struct patches *patches;
+	/* Its gateway is NULL once the connection is closed. */
+	struct request_call call;
+	struct moment moment;
+	/* Where the next page belongs in the answer, and its index. */
+	char *place;
+	size_t copied;
+	struct dump *next;
+};
+
+static bool copy_pages(void *context, uint64_t until)
+{
+	struct dump *dump = context;
+	const struct vfsSnapshot *pages = &dump->moment.snapshot;
+	bool is_dropped = dump->moment.connection == NULL;
+	for (; !is_dropped && dump->copied < pages->page_count; dump->copied++) {
+		if (uv_hrtime() >= until) {
+			return true;
+		}
+		const void *page = quorate_page_of(&dump->moment, dump->copied);
+		page == NULL ? memset(dump->place, 0, pages->page_size) : memcpy(dump->place, page, pages->page_size);
+		dump->place += pages->page_size;
+	}
+	struct dump **place = &dump->patches->dumps;
+	while (*place != dump) {
+		place = &(*place)->next;
+	}
+	*place = dump->next;
+	quorate_release(&dump->moment);
+	if (dump->call.gateway != NULL && is_dropped) {
+		dump->call.buffer->offset = sizeof(struct message);
+		quorate_answer_failure(&dump->call, SQLITE_ABORT, "the node has installed a snapshot during the dump; try again");
+	} else if (dump->call.gateway != NULL) {
+		dump->call.answer(dump->call.request, 0, DQLITE_RESPONSE_FILES, 0);
+	}
+	free(dump);
+	return false;
+}
+
+/* Lays out the answer: the database, without its pages, and an empty WAL. */
+static bool lay_out(struct dump *dump, const char *name)
+{
+	char wal_buffer[1024];
+	const char *wal = wal_buffer;
+	snprintf(wal_buffer, sizeof wal_buffer, "%.1019s-wal", name);
+	uint64_t files = 2, size = (uint64_t)dump->moment.snapshot.page_count * dump->moment.snapshot.page_size, none = 0;
+	uint64_t total = 3 * sizeof size + text__sizeof(&name) + size + text__sizeof(&wal);
+	char *place = total > SIZE_MAX ? NULL : buffer__advance(dump->call.buffer, (size_t)total);
+	if (place == NULL) {
+		return false;
+	}
+	uint64__encode(&files, &place);
+	text__encode(&name, &place);
+	uint64__encode(&size, &place);
+	dump->place = place;
+	place += size;
+	text__encode(&wal, &place);
+	uint64__encode(&none, &place);
+	return true;
+}
+
+/* dqlite gets each dump that fails, and so gives the errors. */
+bool quorate_dumps_handle(const struct request_call *call)
+{
+	struct cursor cursor = call->request->cursor;
+	struct request_dump request;
+	bool is_dump = call->type == DQLITE_REQUEST_DUMP && call->schema == 0 && request_dump__decode(&cursor, &request) == 0;
+	struct db *db = is_dump ? registry__get(call->gateway->registry, request.filename) : NULL;
+	struct dump *dump = db == NULL ? NULL : malloc(sizeof *dump);
+	if (dump == NULL) {
+		return false;
+	}
+	struct patches *patches = quorate_patches_of(call->gateway->raft->io);
+	size_t start = call->buffer->offset;
+	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
+	if (quorate_hold(&dump->moment, db) != SQLITE_OK || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
+		call->buffer->offset = start;
+		quorate_release(&dump->moment);
+		free(dump);
+		return false;
+	}
+	patches->dumps = dump;
+	return true;
+}
+
+void quorate_dumps_drop(struct patches *patches, struct gateway *gateway)
+{
+	for (struct dump *dump = patches->dumps; dump != NULL; dump = dump->next) {
+		if (gateway == NULL || dump->call.gateway == gateway) {
+			quorate_release(&dump->moment);
+		}
+		if (dump->call.gateway == gateway) {
+			dump->call.gateway = NULL;
+		}
+	}
+}
