@@ -70,8 +70,8 @@ directory-load: engine
 
 bench: engine
 	@scripts/install-deps.sh bench
-	cargo bench --bench dqlite
-	cargo bench --bench postgres
+	cargo bench --bench dqlite $(if $(QUICK),-- --quick)
+	cargo bench --bench postgres $(if $(QUICK),-- --quick)
 	cargo bench --bench topology
 
 bench-backup: build
