@@ -159,8 +159,11 @@ fn a_slow_function_ends_with_its_client_and_stores_nothing() {
          CREATE TABLE j AS {NUMBERS} SELECT jsonb_group_object('k' || i, 1) AS j FROM (SELECT i FROM n LIMIT 200000)"
     );
     other.exec(&schema).unwrap();
+    let terms: String = (0..2000).map(|term| format!("sum({term}), ")).collect();
+    let aggregates = format!("0 IN ({terms}{}0)", "sum(1999), ".repeat(1_000_000));
     // Each takes minutes.
     for call in [
+        &aggregates,
         "TEXT LIKE '%' || repeat('a', 40000) || 'b'",
         "TEXT GLOB '*[' || repeat('b', 40000) || ']'",
         "instr(TEXT, repeat('a', 2000000) || 'b')",

@@ -34,7 +34,7 @@ def wait_for(what: str, condition: Callable[[], bool]) -> None:
 
 
 class Watcher:
-    """Asks a node who leads, which only its loop answers. What that loop computes meanwhile does not depend on the machine's load."""
+    """Asks a node who leads, which only its loop answers. What that computes meanwhile depends little on the load."""
 
     def __init__(self, cluster: Cluster, index: int) -> None:
         self.client = cluster.enter_context(closing(Client(cluster.addresses[index], PATIENCE)))
