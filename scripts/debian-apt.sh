@@ -1,11 +1,9 @@
 # shellcheck shell=sh
-# Sourced by the scripts that fetch from other suites of Debian than the system's. apt gets a state of its own, so nothing of the
-# system changes and no root is needed.
+# Sourced, after engine/debian-mirror.sh, by the scripts that fetch from other suites of Debian than the system's. apt gets a state of its
+# own, so nothing of the system changes and no root is needed.
 #
 # The packages come from the mirror that this system's apt uses for Debian, or from DEBIAN_MIRROR, and apt checks their signatures.
 # The script ends with the status 3 on a system that has no apt, no such mirror, or no keys of Debian.
-
-. "$(dirname "$0")/../engine/debian-mirror.sh"
 
 unavailable() {
     echo "cannot fetch from Debian: $1" >&2

@@ -16,6 +16,7 @@ if [ $# -lt 2 ]; then
     echo "usage: $0 SUITE FOLDER [ARCHITECTURE]" >&2
     exit 2
 fi
+. "$(dirname "$0")/../engine/debian-mirror.sh"
 . "$(dirname "$0")/debian-apt.sh"
 command -v apt-get >/dev/null || unavailable "this system has no apt-get"
 library=lib${DQLITE_FORK:-dqlite}

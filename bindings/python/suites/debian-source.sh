@@ -1,6 +1,7 @@
 #!/bin/sh
 # debian-source.sh PACKAGE FOLDER: downloads the upstream archive of a package of Debian 13 into the folder.
 set -eu
+. "$(dirname "$0")/../../../engine/debian-mirror.sh"
 . "$(dirname "$0")/../../../scripts/debian-apt.sh"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
