@@ -359,6 +359,12 @@ django)
     need_venv
     has chromium && has chromedriver || need "Chromium and its chromedriver" "chromium chromium-driver"
     ;;
+deployments)
+    need_compiler
+    need_venv
+    has uwsgi-core || need "uWSGI with its plugin for Python" "uwsgi-core uwsgi-plugin-python3"
+    [ -e /usr/lib/apache2/modules/mod_wsgi.so ] || need "Apache with mod_wsgi" "apache2-bin libapache2-mod-wsgi-py3"
+    ;;
 wheel | packages)
     need_engine
     need_packages
@@ -433,7 +439,7 @@ all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
+    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
     exit 2
     ;;
 esac

@@ -30,11 +30,16 @@ PROGRAMS = [
     # Its packages on PyPI have no tests.
     Program("peewee", "peewee", "3.17.7", ("tests/__init__.py",), begins_with_file=True, is_from_debian=True),
     Program("sqlite-utils", "sqlite-utils", "4.4", ("tests",)),
+    Program("aiosqlite", "aiosqlite", "0.22.1", ("aiosqlite/tests/smoke.py",), begins_with_file=True),
+    Program("sqlitedict", "sqlitedict", "2.1.0", ("tests",), begins_with_file=True),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
     "it wants a file": r"[Ii]s a directory|IsADirectoryError",
+    # sqlitedict neither opens nor deletes what is not a file.
+    "it asks `os.path.isfile`, or removes the folder": r"file \S+ does not exist|Directory not empty|SqliteDictAutocommitTest",
+    "`load_extension`": r"load_extension is not supported",
     "`set_authorizer`": r"set_authorizer is not supported",
     "ATTACH of a file": r"::test_attach\n(?s:.*)not authorized",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",

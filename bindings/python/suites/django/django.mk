@@ -1,6 +1,6 @@
 # The backend for Django: bindings/python/suites/django. Included by the Makefile.
 
-.PHONY: django-quick suite-django bench-django
+.PHONY: django-quick suite-django deploy-django bench-django
 
 WITH_DJANGO := python3 bindings/python/suites/django/environments.py
 
@@ -17,6 +17,12 @@ suite-django:
 	$(DEBUG_BUILD)
 	SUITE_CASES=15000 $(WITH_DJANGO) all -m pytest -q .
 	python3 bindings/python/suites/django/run.py $(DJANGO)
+
+# SERVERS chooses among gunicorn, uwsgi and mod_wsgi.
+deploy-django:
+	@scripts/install-deps.sh deployments
+	$(DEBUG_BUILD)
+	$(WITH_DJANGO) long-term deployments.py $(SERVERS)
 
 bench-django: engine
 	@scripts/install-deps.sh python

@@ -17,6 +17,7 @@ RELEASES = {"5.2.20": (3, 10), "6.1.4": (3, 12)}
 LONG_TERM = next(iter(RELEASES))
 # What Django needs, what its tests of databases need, and what ours need.
 PACKAGES = ["asgiref", "sqlparse", "docutils", "pillow", "pyyaml", "tblib", "gunicorn", "psycopg[binary]", "pytest"]
+PACKAGES += ["dj-database-url"]
 
 
 def interpreter(oldest: tuple[int, int]) -> str:
