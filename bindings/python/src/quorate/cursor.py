@@ -431,6 +431,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             raise InterfaceError("the cursor was closed")
         self._session._check()
 
+    @property
+    def closed(self) -> bool:
+        """Whether `close` has been called."""
+        return self._closed
+
     def close(self) -> None:
         """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` stay.
 

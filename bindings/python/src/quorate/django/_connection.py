@@ -68,11 +68,16 @@ class Connection(Functions):
 
     def cursor(self) -> Cursor:
         """Return a cursor whose statements have SQLite's own parameters, such as `?`."""
-        return Cursor(self._session, self._callbacks)
+        return Cursor(self._open_session(), self._callbacks)
 
     def django_cursor(self, streams: bool) -> Cursor:
         """Return a cursor whose statements have `%s` or `%(name)s`."""
-        return FormatCursor(self._session, self._callbacks, streams)
+        return FormatCursor(self._open_session(), self._callbacks, streams)
+
+    def _open_session(self) -> Session:
+        if self.closed:
+            raise quorate.ProgrammingError("Cannot operate on a closed database.")
+        return self._session
 
     def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
         return self.cursor().execute(sql, parameters)
