@@ -30,7 +30,8 @@ WALK = {
         within(atomic(), lambda: [db.on_commit(lambda: log.append(1)), x("SELEC")])
         within(atomic(), lambda: db.on_commit(lambda: log.append(2))) | log
     """,
-    "savepoint savepoint_commit savepoint_rollback clean_savepoints get_rollback set_rollback validate_no_broken_transaction": """
+    """savepoint savepoint_commit savepoint_rollback clean_savepoints get_rollback set_rollback
+    validate_no_broken_transaction""": """
         db.savepoint() | db.get_rollback() | log.append(atomic()) | log[0].__enter__() | log.append(db.savepoint())
         x("INSERT INTO p VALUES (2)") | db.savepoint_rollback(log[1]) | x("INSERT INTO p VALUES (3)")
         db.savepoint_commit(log[1])
