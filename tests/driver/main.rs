@@ -1,5 +1,7 @@
 //! Tests for each database.
 
+#[cfg(feature = "postgres")]
+mod beside_postgres;
 mod cancelled_rows;
 mod children;
 mod connecting;
