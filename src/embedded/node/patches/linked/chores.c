@@ -39,13 +39,7 @@ void quorate_begin_chore(struct patches *patches, struct chore *chore)
 {
 	/* This fails only for the first such handle of a loop, which is dqlite's. */
 	uv_async_init(&patches->node->loop, &chore->wake, on_run);
-	pthread_attr_t attributes;
-	chore->has_thread = false;
-	if (pthread_attr_init(&attributes) == 0) {
-		pthread_attr_setstacksize(&attributes, STACK_SIZE);
-		chore->has_thread = pthread_create(&chore->thread, &attributes, run_chore, chore) == 0;
-		pthread_attr_destroy(&attributes);
-	}
+	chore->has_thread = quorate_start_thread(&chore->thread, run_chore, chore);
 	if (!chore->has_thread) {
 		run_chore(chore);
 	}
@@ -90,10 +84,7 @@ static void *free_slowly(void *block)
 
 void quorate_free(void *block)
 {
-	pthread_t thread;
-	if (block != NULL && malloc_usable_size(block) > 4 * LARGE_WORK && pthread_create(&thread, NULL, free_slowly, block) == 0) {
-		pthread_detach(thread);
-	} else {
+	if (block == NULL || malloc_usable_size(block) <= 4 * LARGE_WORK || !quorate_start_thread(NULL, free_slowly, block)) {
 		free(block);
 	}
 }

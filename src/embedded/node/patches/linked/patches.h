@@ -400,6 +400,8 @@ void quorate_callbacks_end(struct client *client);
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches);
+/* Reports whether it has started one. Without `joinable`, it is detached. */
+bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument);
 /* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
 bool quorate_is_brief(const struct client *client, const char *sql);
 /* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */

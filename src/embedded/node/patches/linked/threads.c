@@ -5,6 +5,7 @@
  * more for each statement that is slow. */
 #include "patches.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -77,22 +78,38 @@ static void *serve(void *argument)
 	return NULL;
 }
 
+bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument)
+{
+	pthread_attr_t attributes;
+	pthread_t detached;
+	if (pthread_attr_init(&attributes) != 0) {
+		return false;
+	}
+	pthread_attr_setstacksize(&attributes, STACK_SIZE);
+	pthread_attr_setdetachstate(&attributes, joinable == NULL ? PTHREAD_CREATE_DETACHED : PTHREAD_CREATE_JOINABLE);
+	/* As in src/thread.rs: the caller may be a thread of the program, whose signals the new one must not take. */
+	sigset_t blocked, before;
+	sigfillset(&blocked);
+	for (const int *fault = (const int[]){ SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGSYS, 0 }; *fault != 0; fault++) {
+		sigdelset(&blocked, *fault);
+	}
+	pthread_sigmask(SIG_BLOCK, &blocked, &before);
+	bool is_started = pthread_create(joinable == NULL ? &detached : joinable, &attributes, run, argument) == 0;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	pthread_attr_destroy(&attributes);
+	return is_started;
+}
+
 /* Starts a thread if a statement waits for one and may have it, and reports whether it has. The lock is held. */
 static bool grow(struct patches *patches)
 {
 	struct threads *threads = &patches->threads;
-	pthread_attr_t attributes;
-	pthread_t thread;
-	if (threads->waiting_count <= threads->idle ||
-	    threads->count - threads->slow >= patches->node->config.pool_thread_count || pthread_attr_init(&attributes) != 0) {
+	if (threads->waiting_count <= threads->idle || threads->count - threads->slow >= patches->node->config.pool_thread_count) {
 		return false;
 	}
-	pthread_attr_setstacksize(&attributes, STACK_SIZE);
-	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-	bool is_started = pthread_create(&thread, &attributes, serve, patches) == 0;
+	bool is_started = quorate_start_thread(NULL, serve, patches);
 	threads->count += is_started;
 	threads->idle += is_started;
-	pthread_attr_destroy(&attributes);
 	return is_started;
 }
 
