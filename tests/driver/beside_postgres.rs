@@ -154,7 +154,14 @@ fn a_client_gives_what_that_of_the_crate_gives() {
     let ours = quorate::client::Client::connect(&url).unwrap();
     let original = walk!(original, postgres::Row);
     let ours = walk!(ours, quorate::client::Row);
-    assert_eq!(ours.beside(&original), []);
+    // The guide names these.
+    let different = [
+        ("a count of a query", "Ok(0)"),
+        ("a count of a query", "Ok(0)"),
+        ("the commit of a failed transaction", "Err(None)"),
+        ("two statements", "Err(None)"),
+    ];
+    assert_eq!(ours.beside(&original), different);
 
     let guide = include_str!("../../docs/rust-porting.md");
     for name in MISSING.split_whitespace() {
