@@ -191,7 +191,7 @@ mod tests {
                 if name == "bin" || name == "thread.rs" || name.contains("test") {
                     continue;
                 }
-                // Only threads of a node start these, which inherit their mask.
+                // The engine has the same function, in C.
                 if name == "embedded/node/patches/linked/threads.c" {
                     continue;
                 }
