@@ -185,7 +185,9 @@ fn a_manager_gives_what_that_of_r2d2_postgres_gives() {
                 ("ended", "SELECT pg_terminate_backend(pg_backend_pid())"),
             ] {
                 let mut client = manager.connect().unwrap();
-                log.note(step, client.batch_execute(sql));
+                // The crate gives the server's last error or that of a closed connection, whichever comes first.
+                let has_run = client.batch_execute(sql).is_ok();
+                log.0.push((step, has_run.to_string()));
                 let is_valid = manager.is_valid(&mut client).is_ok();
                 let is_kept = is_valid && !manager.has_broken(&mut client);
                 log.0.push((step, format!("{is_valid} {is_kept}")));
