@@ -290,7 +290,8 @@ fn a_snapshot_is_in_the_memory_of_neither_node_twice() {
             .unwrap()
             .map(|file| file.unwrap().file_name().into_string().unwrap());
         names
-            .filter(|name| name.ends_with(".meta"))
+            // The file is written as `tmp-snapshot-…` first, and must count once.
+            .filter(|name| name.starts_with("snapshot-") && name.ends_with(".meta"))
             .collect::<Vec<_>>()
     };
     // First the follower is new, and then it has the pages of before.
