@@ -32,6 +32,8 @@ PROGRAMS = [
     Program("sqlite-utils", "sqlite-utils", "4.4", ("tests",)),
     Program("aiosqlite", "aiosqlite", "0.22.1", ("aiosqlite/tests/smoke.py",), begins_with_file=True),
     Program("sqlitedict", "sqlitedict", "2.1.0", ("tests",), begins_with_file=True),
+    # The tests of its data layer.
+    Program("coverage.py", "coverage", "7.18.1", ("tests/test_data.py", "tests/test_sqlitedb.py")),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.

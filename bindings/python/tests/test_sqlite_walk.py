@@ -114,6 +114,25 @@ def test_the_same_calls_give_the_same_results(names: str, tmp_path: Path) -> Non
         assert [pair for pair in zip(found, wanted) if pair[0] != pair[1]] == []
 
 
+class Computed(dict[str, Any]):
+    """Like Datasette's parameters, which come from the request."""
+
+    def __getitem__(self, name: str) -> Any:
+        return name.upper() if name.startswith("_") else super().__getitem__(name)
+
+
+@pytest.mark.parametrize("stored", [{}, {"b": 1}, {"_a": "stored"}])
+def test_a_subclass_of_dict_is_asked_for_each_parameter(stored: dict[str, Any]) -> None:
+    for module in (sqlite3, ours):
+        with closing(module.connect(":memory:")) as db:
+            db.execute("CREATE TABLE t (s)")
+            db.execute("INSERT INTO t VALUES (:_a)", Computed(stored))
+            db.executemany("INSERT INTO t VALUES (:_a)", [Computed(stored)] * 2)
+            assert db.execute("SELECT s FROM t").fetchall() == [("_A",)] * 3
+            with pytest.raises(module.ProgrammingError):
+                db.execute("SELECT :_a, :missing", Computed(stored))
+
+
 def test_each_name_is_walked_or_in_the_guide() -> None:
     def public(owner: object) -> set[str]:
         return {name for name in dir(owner) if name[0].islower()}

@@ -551,15 +551,18 @@ def _used_names(operation: str, is_dqlite: bool) -> frozenset[str]:
 
 def _used(parameters: Mapping[str, Any], operation: str, is_dqlite: bool) -> Mapping[str, Any]:
     """Return those of the values that a statement names."""
-    has_defaults = hasattr(parameters, "__missing__")
+    # Such a mapping may have values for names that it does not list.
+    computes = hasattr(parameters, "__missing__") or (
+        isinstance(parameters, dict) and type(parameters).__getitem__ is not dict.__getitem__
+    )
     for name in parameters:
         if not isinstance(name, str):
             raise TypeError(f"the name of a parameter must be a str, not {shown(name)}")
-    if not operation or not (parameters or has_defaults):
+    if not operation or not (parameters or computes):
         return parameters
     used = _used_names(operation, is_dqlite)
-    found = {name: value for name, value in parameters.items() if name.lstrip(":@$") in used}
-    for name in used - {name.lstrip(":@$") for name in found} if has_defaults else ():
+    found = {name: parameters[name] for name in parameters if name.lstrip(":@$") in used}
+    for name in used - {name.lstrip(":@$") for name in found} if computes else ():
         with suppress(KeyError):
             found[name] = parameters[name]
     return found
