@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import Any
@@ -154,3 +155,11 @@ def test_each_name_is_walked_or_in_the_guide() -> None:
     assert public - set(" ".join(WALK).split()) <= set(OTHERS.split())
     guide = (ROOT / "docs/python-porting.md").read_text().partition("## psycopg")[2]
     assert [name for name in OTHERS.split() if f"`{name}" not in guide] == []
+
+
+def test_the_guide_names_what_a_connection_lacks(picodata: str) -> None:
+    """Also the attributes that only an instance has, and the names that a cursor shares."""
+    with quorate.connect(picodata) as ours, psycopg.connect(picodata.partition("?")[0]) as theirs:
+        lacking = [name for name in dir(theirs) if name[0].islower() and not hasattr(ours, name)]
+    guide = (ROOT / "docs/python-porting.md").read_text().partition("## psycopg")[2]
+    assert [name for name in lacking if not re.search(rf"`{name}[`(]", guide)] == []
