@@ -41,9 +41,14 @@ CAUSES = {
     "it wants a file": r"[Ii]s a directory|IsADirectoryError",
     # sqlitedict neither opens nor deletes what is not a file.
     "it asks `os.path.isfile`, or removes the folder": r"file \S+ does not exist|Directory not empty|SqliteDictAutocommitTest",
+    # coverage.py hashes its database, logs its size, and expects SQLite to read a journal or refuse a file that a test wrote.
+    "it reads the file, or writes it or its journal": (
+        r"::test_(skipping_duplicates|debug_output_with_debug_option|reading_\w*with_hostile_journal|open_fails_on_bad_db)"
+    ),
+    "a connection with functions has a thread": r"::test_dead_thread_dbs_are_reaped\n(?s:.*)active_count",
     "`load_extension`": r"load_extension is not supported",
     "`set_authorizer`": r"set_authorizer is not supported",
-    "ATTACH of a file": r"::test_attach\n(?s:.*)not authorized",
+    "ATTACH of another database": r"not authorized: ATTACH",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",
     "`PRAGMA synchronous` and `mmap_size` are the node's": r"test_core::test_pragmas",
     "a NUL in a text": r"has a NUL",
