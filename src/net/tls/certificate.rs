@@ -9,8 +9,10 @@ use x509_parser::extensions::{AuthorityKeyIdentifier, GeneralName};
 use x509_parser::oid_registry as oid;
 use x509_parser::public_key::RSAPublicKey;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
+use x509_parser::x509::X509Name;
 
 use crate::net::tls::algorithms::SIGNATURES;
+use crate::net::tls::names::Name;
 
 /// The sizes of an RSA modulus that ring verifies with, in bytes.
 const RSA_SIZES: std::ops::RangeInclusive<usize> = 256..=1024;
@@ -113,22 +115,22 @@ pub(super) fn verify_signature(
 /// What a certificate or a revocation list says about the certificate of its issuer.
 #[derive(Debug)]
 pub(super) struct IssuerId {
-    pub(super) name: Vec<u8>,
+    pub(super) name: Name,
     key_id: Option<Vec<u8>>,
     serial: Option<Vec<u8>>,
     /// The name of the issuer's own issuer.
-    issued_by: Option<Vec<u8>>,
+    issued_by: Option<Name>,
 }
 
 impl IssuerId {
-    pub(super) fn new(name: &[u8], authority: Option<&AuthorityKeyIdentifier<'_>>) -> Self {
+    pub(super) fn new(name: &X509Name<'_>, authority: Option<&AuthorityKeyIdentifier<'_>>) -> Self {
         let names = authority.and_then(|one| one.authority_cert_issuer.as_ref());
         IssuerId {
-            name: name.to_vec(),
+            name: Name::of(name),
             key_id: authority.and_then(|one| Some(one.key_identifier.as_ref()?.0.to_vec())),
             serial: authority.and_then(|one| Some(one.authority_cert_serial?.to_vec())),
             issued_by: names.into_iter().flatten().find_map(|name| match name {
-                GeneralName::DirectoryName(name) => Some(name.as_raw().to_vec()),
+                GeneralName::DirectoryName(name) => Some(Name::of(name)),
                 _ => None,
             }),
         }
@@ -136,17 +138,17 @@ impl IssuerId {
 
     pub(super) fn of(certificate: &X509Certificate<'_>) -> Self {
         let authority = extension!(certificate, AuthorityKeyIdentifier);
-        IssuerId::new(certificate.issuer().as_raw(), authority)
+        IssuerId::new(certificate.issuer(), authority)
     }
 
     /// Reports whether nothing of it rules `issuer` out.
     pub(super) fn fits(&self, issuer: &X509Certificate<'_>) -> bool {
         let is =
             |said: &Option<Vec<u8>>, real: &[u8]| said.as_ref().is_none_or(|said| said == real);
-        self.name == issuer.subject().as_raw()
+        self.name == Name::of(issuer.subject())
             && extension!(issuer, SubjectKeyIdentifier).is_none_or(|id| is(&self.key_id, id.0))
             && is(&self.serial, issuer.raw_serial())
-            && is(&self.issued_by, issuer.issuer().as_raw())
+            && (self.issued_by.as_ref()).is_none_or(|said| *said == Name::of(issuer.issuer()))
     }
 }
 
@@ -160,6 +162,11 @@ pub(super) fn is_root(certificate: &X509Certificate<'_>) -> bool {
     ]
     .map(|one| one.algorithm.as_bytes().iter().take(5));
     key.eq(signature) && IssuerId::of(certificate).fits(certificate)
+}
+
+/// Reports whether a certificate has the name of its issuer, as that for a new key of a CA has.
+pub(super) fn is_self_issued(certificate: &X509Certificate<'_>) -> bool {
+    Name::of(certificate.subject()) == Name::of(certificate.issuer())
 }
 
 /// Returns the subject alternative names.

@@ -8,6 +8,7 @@
 //! | applies name constraints to alternative names alone | `constraints` |
 //! | reads no revocation list of version 1, which `openssl ca` makes | `revocation` |
 //! | reads no certificate of version 1, and takes none for a peer's that is marked as a CA | these have the three checks alone |
+//! | compares names byte for byte, stops at a CA's other key, and refuses constraints on distinguished names | these too |
 //!
 //! OpenSSL before 3.2 makes version 1 with the commands of PostgreSQL's manual, and `openssl req -x509` marks a self-signed
 //! certificate as a CA.
@@ -24,10 +25,13 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::x509::X509Version;
 
 use crate::net::tls::algorithms::SIGNATURES;
-use crate::net::tls::certificate::{IssuerId, extension, is_root, parse, verify_signature};
+use crate::net::tls::certificate::{
+    IssuerId, extension, is_root, is_self_issued, parse, verify_signature,
+};
 use crate::net::tls::constraints;
 use crate::net::tls::failure::unfit;
 use crate::net::tls::fitness::{self, Purpose};
+use crate::net::tls::names::Name;
 use crate::net::tls::revocation::{self, RevocationList};
 
 /// The number of signatures that a search verifies. A peer may send certificates that all fit each other.
@@ -38,8 +42,8 @@ type Verdict = Result<(), CertificateError>;
 /// The certificates in which a chain may end, and the rules for it.
 #[derive(Debug)]
 pub(super) struct Trust {
-    /// Each with its subject. They are parsed when a chain names them: a system has hundreds.
-    certificates: Vec<(Vec<u8>, CertificateDer<'static>)>,
+    /// Each with its subject, as it is written and as it is compared. They are parsed when a chain names them: a system has hundreds.
+    certificates: Vec<(Vec<u8>, Name, CertificateDer<'static>)>,
     follows_libpq: bool,
     /// If `None`, revocation is not checked.
     lists: Option<Vec<RevocationList>>,
@@ -56,20 +60,21 @@ impl Trust {
 
     /// Adds a certificate. Returns false if it cannot be read.
     pub(super) fn add(&mut self, der: CertificateDer<'static>) -> bool {
-        let Some(subject) = parse(&der).map(|one| one.subject().as_raw().to_vec()) else {
+        let Some(one) = parse(&der) else {
             return false;
         };
-        self.certificates.push((subject, der));
+        let (subject, name) = (one.subject().as_raw().to_vec(), Name::of(one.subject()));
+        self.certificates.push((subject, name, der));
         true
     }
 
     pub(super) fn subjects(&self) -> impl Iterator<Item = &[u8]> {
-        self.certificates.iter().map(|(subject, _)| &**subject)
+        self.certificates.iter().map(|(subject, ..)| &**subject)
     }
 
     fn contains(&self, certificate: &X509Certificate<'_>) -> bool {
         let mut all = self.certificates.iter();
-        all.any(|(_, der)| **der == *certificate.as_raw())
+        all.any(|(.., der)| **der == *certificate.as_raw())
     }
 
     /// Returns the verified chain, which begins with the peer's certificate. `sent` are the others that the peer has sent.
@@ -174,8 +179,8 @@ impl<'a> Search<'a> {
             .trust
             .certificates
             .iter()
-            .filter(|(subject, _)| *subject == id.name);
-        let trusted = named.filter_map(|(_, der)| Some((parse(der)?, true)));
+            .filter(|(_, name, _)| *name == id.name);
+        let trusted = named.filter_map(|(.., der)| Some((parse(der)?, true)));
         let sent = self.sent.iter().filter(|one| !is_trusted && id.fits(one));
         let trusted = trusted.filter(|(one, _)| id.fits(one));
         let mut all: Vec<_> = trusted
@@ -205,7 +210,10 @@ impl<'a> Search<'a> {
             return Ok(false);
         };
         let is_version_1 = own.version() == X509Version::V1 && own.extensions().is_empty();
-        if is_version_1 || own.is_ca() && self.trust.follows_libpq {
+        if is_version_1
+            || own.is_ca() && self.trust.follows_libpq
+            || !own.is_ca() && is_beyond_webpki(&self.chain)
+        {
             return Ok(false);
         }
         // It needs the chain up to a trusted certificate, and up to the last one with name constraints.
@@ -250,6 +258,17 @@ impl<'a> Search<'a> {
             ),
         })
     }
+}
+
+/// Reports whether webpki would refuse a chain for a reason that is no fault. One with a critical policy is left to it, and refused.
+fn is_beyond_webpki(chain: &[X509Certificate<'_>]) -> bool {
+    let mut links = chain.iter().zip(chain.iter().skip(1));
+    let is_unusual = links.any(|(one, issuer)| {
+        one.issuer().as_raw() != issuer.subject().as_raw()
+            || one.is_ca() && is_self_issued(one)
+            || constraints::limits_distinguished_names(issuer)
+    });
+    is_unusual && !chain.iter().any(fitness::has_critical_policy)
 }
 
 /// Reads bytes as a certificate and as a revocation list in every way, and checks that nothing is trusted without a ca.

@@ -8,8 +8,9 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, GeneralSubtree, NameConstraints};
 use x509_parser::x509::AttributeTypeAndValue;
 
-use crate::net::tls::certificate::{alternative_names, extension};
+use crate::net::tls::certificate::{alternative_names, extension, is_self_issued};
 use crate::net::tls::failure::unfit;
+use crate::net::tls::names::Name;
 
 pub(super) const VIOLATION: &str = "has a name that the name constraints of its ca do not allow: have it issued for other names, or by another ca";
 
@@ -19,14 +20,20 @@ pub(super) fn check(
     is_validated: bool,
     reads_common_name: bool,
 ) -> Result<(), CertificateError> {
-    for (index, certificate) in chain.iter().enumerate() {
+    // The constraints do not apply to a CA's certificate for its own new key.
+    let named =
+        (chain.iter().enumerate()).filter(|(index, one)| *index == 0 || !is_self_issued(one));
+    for (index, certificate) in named {
         let (subject, alternatives) = (certificate.subject(), alternative_names(certificate));
         let is_dns = |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(_));
         let is_host = index == 0 && reads_common_name && !alternatives.iter().any(is_dns);
         let above = chain.iter().skip(index + 1);
         for limits in above.filter_map(|issuer| extension!(issuer, NameConstraints)) {
             let whole = [GeneralName::DirectoryName(subject.clone())];
-            let mut names = alternatives.iter().chain(&whole);
+            let has_subject = subject.iter_rdn().next().is_some();
+            let mut names = alternatives
+                .iter()
+                .chain(whole.iter().filter(|_| has_subject));
             if !is_validated && !names.all(|name| allows_name(limits, name))
                 || !texts(subject.iter_email())
                     .all(|one| one.is_some_and(|one| allows_address(limits, one)))
@@ -58,11 +65,36 @@ fn allows_name(limits: &NameConstraints<'_>, name: &GeneralName<'_>) -> bool {
         GeneralName::DNSName(name) if !name.contains('*') => allows_host(limits, name),
         GeneralName::RFC822Name(address) => allows_address(limits, address),
         GeneralName::IPAddress(address) => allows_ip(limits, address),
+        GeneralName::DirectoryName(name) => allows_distinguished_name(limits, &Name::of(name)),
         GeneralName::Invalid(..) => false,
         _ => !all.any(|base| {
             matches!(base, GeneralName::Invalid(..)) || discriminant(base) == discriminant(name)
         }),
     }
+}
+
+pub(super) fn limits_distinguished_names(issuer: &X509Certificate<'_>) -> bool {
+    extension!(issuer, NameConstraints).is_some_and(|limits| {
+        let mut all = bases(&limits.permitted_subtrees).chain(bases(&limits.excluded_subtrees));
+        all.any(|base| matches!(base, GeneralName::DirectoryName(_)))
+    })
+}
+
+fn allows_distinguished_name(limits: &NameConstraints<'_>, name: &Name) -> bool {
+    // Another type of string must be no way around an exclusion.
+    let is_unclear = |base: &GeneralName<'_>| match base {
+        GeneralName::DirectoryName(base) => {
+            name.has_other_type() || Name::of(base).has_other_type()
+        }
+        _ => false,
+    };
+    let mut all = bases(&limits.permitted_subtrees).chain(bases(&limits.excluded_subtrees));
+    !all.any(|base| matches!(base, GeneralName::Invalid(..)))
+        && !bases(&limits.excluded_subtrees).any(is_unclear)
+        && allows(limits, |base| match base {
+            GeneralName::DirectoryName(base) => Some(name.is_within(&Name::of(base))),
+            _ => None,
+        })
 }
 
 fn bases<'c>(

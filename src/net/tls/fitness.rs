@@ -9,7 +9,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{ExtendedKeyUsage, KeyUsage, NSCertType};
 use x509_parser::x509::X509Version;
 
-use crate::net::tls::certificate::{extension, is_root};
+use crate::net::tls::certificate::{extension, is_root, is_self_issued};
 use crate::net::tls::failure::{date, unfit};
 
 /// The extensions that the checks read: the key identifiers, the usages, the alternative names, the basic and the name
@@ -80,9 +80,15 @@ pub(super) fn check(
             continue;
         }
         check_issuer(certificate, index + 1 == chain.len(), below)?;
-        below += u32::from(certificate.subject() != certificate.issuer());
+        below += u32::from(!is_self_issued(certificate));
     }
     Ok(())
+}
+
+/// Reports whether a certificate insists on a policy, which no check here enforces.
+pub(super) fn has_critical_policy(certificate: &X509Certificate<'_>) -> bool {
+    let mut critical = certificate.extensions().iter().filter(|one| one.critical);
+    critical.any(|one| POLICIES.contains(&&*one.oid.to_id_string()))
 }
 
 pub(super) fn check_dates(

@@ -16,6 +16,7 @@ mod connector;
 mod constraints;
 mod failure;
 mod fitness;
+mod names;
 mod pem;
 mod revocation;
 mod session;

@@ -19,8 +19,11 @@ use x509_parser::oid_registry::{
 use x509_parser::revocation_list::CertificateRevocationList;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::tls::certificate::{IssuerId, extension, is_root, verify_signature};
+use crate::net::tls::certificate::{
+    IssuerId, extension, is_root, is_self_issued, verify_signature,
+};
 use crate::net::tls::failure::{date, unfit};
+use crate::net::tls::fitness::has_critical_policy;
 use crate::net::tls::pem::Source;
 
 /// The name of a list in errors.
@@ -167,10 +170,7 @@ impl RevocationList {
         let entries = || list.iter_revoked_certificates();
         Some(RevocationList {
             der: der.to_vec(),
-            issuer: IssuerId::new(
-                list.issuer().as_raw(),
-                extension!(list, AuthorityKeyIdentifier),
-            ),
+            issuer: IssuerId::new(list.issuer(), extension!(list, AuthorityKeyIdentifier)),
             begin: list.last_update().timestamp(),
             end: list.next_update().map_or(i64::MAX, |time| time.timestamp()),
             serials: entries().map(|entry| entry.raw_serial().to_vec()).collect(),
@@ -250,7 +250,25 @@ pub(super) fn check(
     let now = now.as_secs().cast_signed();
     let is_current = |list: &&RevocationList| (list.begin..list.end).contains(&now);
     let root = chain.last().filter(|last| is_root(last));
-    for (certificate, issuer) in chain.iter().zip(chain.iter().skip(1).chain(root)) {
+    let links = chain.iter().zip(chain.iter().skip(1).chain(root));
+    for (index, (certificate, issuer)) in links.enumerate() {
+        // A CA that has changed its key may sign its lists with the other one, which stands above it in the chain.
+        let above = chain
+            .iter()
+            .skip(index + 1)
+            .zip(chain.iter().skip(index + 2));
+        let other_keys =
+            above.map_while(|(one, its_issuer)| is_self_issued(one).then_some(its_issuer));
+        // As in `chain`, that leniency is not for a chain whose policies would have to be enforced.
+        let other_keys = other_keys.filter(|_| !chain.iter().any(has_critical_policy));
+        let has_list = |signer: &&X509Certificate<'_>| {
+            lists.iter().any(|list| list.covers(certificate, signer))
+        };
+        let issuer = [issuer]
+            .into_iter()
+            .chain(other_keys)
+            .find(has_list)
+            .unwrap_or(issuer);
         let covering = || lists.iter().filter(|list| list.covers(certificate, issuer));
         let Some(newest) = covering().filter(is_current).map(|list| list.begin).max() else {
             let problem = match covering().max_by_key(|list| list.begin) {

@@ -78,6 +78,72 @@ fn refusals(trusted: &str, identity: &Identity, follows_libpq: bool) -> [Option<
 }
 
 #[test]
+fn an_issuer_is_found_in_another_spelling_and_with_another_key() {
+    let root = ca("Big Root", None, |_| {});
+    let respelled = |name: &str| {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        let key = KeyPair::from_pem(&root.key().serialize_pem()).unwrap();
+        let mut identity = issue(&CertifiedIssuer::self_signed(params, key).unwrap());
+        let end = identity.cert_pem.rfind("-----BEGIN").unwrap();
+        identity.cert_pem.truncate(end);
+        identity
+    };
+    let new_key = issue(&ca("Big Root", Some(&root), |ca| {
+        ca.use_authority_key_identifier_extension = true
+    }));
+    let impostor = issue(&ca("Big Root", None, |_| {}));
+    for libpq in [false, true] {
+        for identity in [&respelled(" BIG   root "), &new_key] {
+            assert_eq!(refusals(&root.pem(), identity, libpq), [None, None]);
+        }
+        for identity in [&respelled("BigRoot"), &impostor] {
+            assert!(
+                refusals(&root.pem(), identity, libpq)
+                    .iter()
+                    .all(Option::is_some)
+            );
+        }
+    }
+}
+
+#[test]
+fn constraints_on_distinguished_names_are_applied() {
+    for (name, is_permitted, is_accepted) in [
+        ("RCGEN  self signed cert", true, true),
+        ("other", true, false),
+        ("RCGEN  self signed cert", false, false),
+        ("other", false, true),
+    ] {
+        let wrap = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
+        let attribute = [&[6, 3, 85, 4, 3][..], &wrap(0x13, name.as_bytes())].concat();
+        let tags = [
+            0x30,
+            0x31,
+            0x30,
+            0xa4,
+            0x30,
+            0xa1 - u8::from(is_permitted),
+            0x30,
+        ];
+        let limits = tags.iter().fold(attribute, |inner, tag| wrap(*tag, &inner));
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, "root");
+        params.custom_extensions = vec![CustomExtension::from_oid_content(&[2, 5, 29, 30], limits)];
+        let root = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        for refusal in refusals(&root.pem(), &issue(&root), true) {
+            assert_eq!(
+                refusal.is_none(),
+                is_accepted,
+                "{name} {is_permitted}: {refusal:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn an_unfit_issuer_is_refused_by_clients_and_by_nodes() {
     let changes: [(Change, &str); 7] = [
         (
