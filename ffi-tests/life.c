@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 /* The descriptor to which the last process of a cell writes a byte if all went well. */
@@ -137,6 +138,28 @@ static void denies_memfd(void) { deny(SYS_memfd_create); }
 
 static void denies_aio(void) { deny(SYS_io_setup); }
 
+/* Without the privilege, there is none to drop. */
+static void drops_privileges(void)
+{
+    if (geteuid() == 0) CHECK(system("chown -R 65534:65534 .") == 0 && setgid(65534) == 0 && setuid(65534) == 0);
+}
+
+static void tell_verdict(void) { _exit(write(VERDICT, "", 1) != 1); }
+
+/* The last thread of a process runs the handlers of exit. */
+static void ends_main_thread(void)
+{
+    close_pool();
+    OK(write_row(PATIENCE_MS));
+    close_pool();
+    /* A process whose other threads stay has no verdict. */
+    timer_t timer;
+    CHECK(timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGKILL}, &timer) == 0);
+    CHECK(timer_settime(timer, 0, &(struct itimerspec){.it_value.tv_sec = PATIENCE_MS / 1000}, NULL) == 0);
+    CHECK(atexit(tell_verdict) == 0);
+    pthread_exit(NULL);
+}
+
 static const struct event {
     const char *name;
     void (*happen)(void);
@@ -152,6 +175,8 @@ static const struct event {
     {"exec-with-port", executes, NULL, true},
     {"chdir", changes_directory, NULL, false},
     {"pthread_cancel", cancels_thread, NULL, false},
+    {"pthread_exit", ends_main_thread, NULL, false},
+    {"setuid", drops_privileges, NULL, false},
     {"stack", has_small_stack, NULL, false},
     {"descriptors", limits_descriptors, "ulimit -n", false},
     {"memfd", denies_memfd, "allow memfd_create", false},
@@ -165,7 +190,7 @@ static void finish(const char *words)
     quorate_status status = write_row(PATIENCE_MS);
     if (!status || !words || !strstr(quorate_error_text(error, NULL), words)) OK(status);
     close_pool();
-    _exit(write(VERDICT, "", 1) != 1);
+    tell_verdict();
 }
 
 /* Starts a cell, and returns the descriptor of its verdict. */

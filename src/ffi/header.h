@@ -65,7 +65,7 @@
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed. But if a node has run inside the
- * process, four idle threads of libuv stay, so the program must end with exit, not with pthread_exit.
+ * process on a system's libdqlite, four idle threads of libuv stay: end such a program with exit, not pthread_exit.
  *
  * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
  * function that 0.1.0 does not have names the version that added it.

@@ -17,7 +17,11 @@ EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(co
 EXPORTED int quorate_engine_pages(struct patches *patches);
 WRAPPED(convertToUnavailable);
 WRAPPED(leader__init);
+WRAPPED(uv_loop_close);
 WRAPPED(uv_loop_init);
+
+/* thread-pool.change */
+void quorate_count_loop(int is_open);
 
 atomic_bool quorate_is_used;
 
@@ -25,7 +29,22 @@ atomic_bool quorate_is_used;
 int __wrap_uv_loop_init(uv_loop_t *loop)
 {
 	loop->data = NULL;
-	return __real_uv_loop_init(loop);
+	int code = __real_uv_loop_init(loop);
+	if (code == 0) {
+		quorate_count_loop(true);
+	}
+	return code;
+}
+
+/* dqlite closes a loop once, whatever the result. One with requests stays counted, since the pool may be working on them. */
+int __wrap_uv_loop_close(uv_loop_t *loop)
+{
+	bool is_idle = loop->active_reqs.count == 0;
+	int code = __real_uv_loop_close(loop);
+	if (is_idle) {
+		quorate_count_loop(false);
+	}
+	return code;
 }
 
 struct patches *quorate_patches_of(struct raft_io *io)
