@@ -65,7 +65,7 @@
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
  * stays in memory; its threads end moments after the last handle is freed. But if a node has run inside the
- * process, four idle threads of libuv stay, so the program must end with exit, not with pthread_exit.
+ * process on a system's libdqlite, four idle threads of libuv stay: end such a program with exit, not pthread_exit.
  *
  * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
  * function that 0.1.0 does not have names the version that added it.
@@ -2167,6 +2167,7 @@ quorate_status quorate_config_new(const char *url,
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled. See docs/exactly-once.md
+ * - `consistency` (default leader): what makes sure that a statement sees every acknowledged write: `leader` trusts the server that answers, `linearizable` has a majority confirm it. That is for dqlite, and for queries of Picodata (docs/picodata.md), but not for PostgreSQL.
  * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of Picodata and a remote dqlite; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
  * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
  * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
@@ -2176,7 +2177,6 @@ quorate_status quorate_config_new(const char *url,
  * - `busy_timeout` (default 5s): how long a statement outside of a transaction and of a batch is retried while another connection holds the lock; 0 is no retry
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
- * - `consistency` (default leader): what makes sure that a statement sees every acknowledged write: `leader` trusts the leader, `linearizable` has a majority of the voters confirm it first
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and times; `off` returns the integers and texts that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes

@@ -173,8 +173,13 @@ pub fn statements(data: &[u8]) {
             }
         }
     }
-    if let Some(cast) = sql::with_cast_doubles(text, |_| true) {
+    let doubles = sql::bare_doubles(text, false, |_| true);
+    if let Some(cast) = sql::with_casts(text, &doubles, |index| index % 2 == 0) {
         assert!(cast.len() > text.len());
+    }
+    if let Some(mut write) = sql::BlockWrite::of(text) {
+        write.check_ranges(&[true; 4]);
+        assert!(!write.computes());
     }
     let numbered = sql::with_numbered_marks(text);
     assert_eq!(sql::with_numbered_marks(&numbered), numbered);

@@ -114,7 +114,7 @@ impl Pool {
             }
             Database::Picodata => Box::new(Servers::new(&config, Arc::clone(&cluster))?),
         };
-        let backend = match config.pool.exactly_once {
+        let backend = match config.has_receipts() {
             true => Box::new(ReceiptBackend::new(&config, backend)),
             false => backend,
         };

@@ -25,7 +25,6 @@ pub(crate) struct DqliteConfig {
     pub(crate) busy_timeout: Duration,
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
-    pub(crate) consistency: Consistency,
     pub(crate) max_staleness: Option<Duration>,
     pub(crate) convert_types: bool,
     pub(crate) max_message: u32,
@@ -99,7 +98,6 @@ impl fmt::Debug for DqliteConfig {
             .field("busy_timeout", &self.busy_timeout)
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
-            .field("consistency", &self.consistency)
             .field("max_staleness", &self.max_staleness)
             .field("convert_types", &self.convert_types)
             .field("max_message", &self.max_message)
@@ -115,15 +113,6 @@ impl fmt::Debug for DqliteConfig {
             .field("lookup", &self.lookup)
             .finish()
     }
-}
-
-/// What makes sure that a statement sees every write that was acknowledged before its call began.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Consistency {
-    /// The leader, by its own means.
-    Leader,
-    /// A majority of the voters, after the call began.
-    Linearizable,
 }
 
 /// The process in which the node of a directory is started.
@@ -197,10 +186,6 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
         |_| None,
     ),
     field!("group_commit", dqlite.group_commit, group_commit),
-    words!("consistency", dqlite.consistency, "leader or linearizable", [
-        "leader" => Consistency::Leader,
-        "linearizable" => Consistency::Linearizable
-    ]),
     field!("max_staleness", dqlite.max_staleness, limit),
     field!("convert_types", dqlite.convert_types, switch),
     field!("max_message", dqlite.max_message, message_size),

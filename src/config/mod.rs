@@ -14,9 +14,7 @@ mod tests;
 mod text;
 mod url;
 
-pub(crate) use crate::config::dqlite::{
-    Consistency, DqliteConfig, LookupConfig, NodeOptions, NodeProcess,
-};
+pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 
@@ -100,7 +98,17 @@ pub(crate) struct PoolConfig {
     pub(crate) on_connect: OnConnect,
     pub(crate) session_reset: SessionReset,
     pub(crate) exactly_once: bool,
+    pub(crate) consistency: Consistency,
     pub(crate) multiplexing: Multiplexing,
+}
+
+/// What makes sure that a statement sees every write that was acknowledged before its call began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Consistency {
+    /// The leader, by its own means.
+    Leader,
+    /// A majority, after the call began.
+    Linearizable,
 }
 
 /// Which statements share a connection instead of waiting for one.
@@ -211,6 +219,7 @@ impl Config {
                 on_connect: OnConnect::default(),
                 session_reset: SessionReset::Auto,
                 exactly_once: false,
+                consistency: Consistency::Leader,
                 multiplexing: Multiplexing::Reads,
             },
             statement_cache: 128,
@@ -232,7 +241,6 @@ impl Config {
                 busy_timeout: Duration::from_secs(5),
                 transaction_mode: TransactionMode::Immediate,
                 group_commit: GroupCommit::Pool,
-                consistency: Consistency::Leader,
                 max_staleness: None,
                 convert_types: true,
                 max_message: 64 * 1024 * 1024,
@@ -478,6 +486,15 @@ impl Config {
     /// Returns the SQL dialect of the database.
     pub(crate) fn dialect(&self) -> Dialect {
         self.database.dialect()
+    }
+
+    /// Reports whether queries are confirmed by receipts, as `consistency=linearizable` does it on Picodata.
+    pub(crate) fn confirms_by_receipts(&self) -> bool {
+        self.database == Database::Picodata && self.pool.consistency == Consistency::Linearizable
+    }
+
+    pub(crate) fn has_receipts(&self) -> bool {
+        self.pool.exactly_once || self.confirms_by_receipts()
     }
 
     /// Returns the option with which no statement can share a connection, and the reason.

@@ -12,7 +12,9 @@ use crate::config::entry::{
     positive_count, switch, text, word, words,
 };
 use crate::config::postgres::Scheme;
-use crate::config::{Config, Database, Multiplexing, SessionReset, bad, dqlite, node, postgres};
+use crate::config::{
+    Config, Consistency, Database, Multiplexing, SessionReset, bad, dqlite, node, postgres,
+};
 use crate::error::{Error, Result};
 use crate::net::tls::TlsMode;
 use crate::sql::Placeholders;
@@ -141,6 +143,10 @@ const SHARED: &[OptionEntry] = &[
         "explicit" => SessionReset::Explicit
     ]),
     field!("exactly_once", pool.exactly_once, switch),
+    words!("consistency", pool.consistency, "leader or linearizable", [
+        "leader" => Consistency::Leader,
+        "linearizable" => Consistency::Linearizable
+    ]),
     field!("multiplexing", pool.multiplexing, multiplexing),
     field!("log_slow", hook.slow, limit),
     field!("report_values", hook.has_values, switch),

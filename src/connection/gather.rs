@@ -32,7 +32,8 @@ const MAX_ROWS: usize = 256;
 const MAX_PARAMETERS: usize = 4096;
 const MAX_BYTES: usize = 1 << 20;
 
-const BY_OPTION: &str = "the pool has sharding=off, topology=off or exactly_once=on";
+const BY_OPTION: &str =
+    "the pool has sharding=off, topology=off, exactly_once=on or consistency=linearizable";
 const OTHER_FORM: &str =
     "the statement is not INSERT INTO … VALUES with one row, or has a subquery or DO UPDATE";
 const NO_MASTER: &str = "a master has failed, has no free connection, or is excluded by role or tier; before 26.2, the user also \
@@ -147,7 +148,7 @@ impl Connection {
             return Ok(None);
         }
         let own = &pool.config.postgres;
-        if !own.sharding || !own.topology || pool.config.pool.exactly_once {
+        if !own.sharding || !own.topology || pool.config.has_receipts() {
             explain_single_rows(&pool, BY_OPTION);
             return Ok(None);
         }

@@ -61,7 +61,7 @@ impl Prober {
         let dialer = Dialer::new(tls, config.dial.clone(), config.dial_timeout)
             .with_keepalive(&config.keepalive)
             .with_shortcut(config.shortcut.clone());
-        let confirmations = (config.dqlite.consistency == Consistency::Linearizable)
+        let confirmations = (config.pool.consistency == Consistency::Linearizable)
             .then(|| Arc::new(Confirmations::new(dialer.clone(), &config.dqlite.lookup)));
         Ok(Prober {
             dialer,

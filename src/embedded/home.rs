@@ -20,7 +20,7 @@ use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{Directory, is_sqlite_file};
 use crate::embedded::port;
-use crate::embedded::private::{Anchor, is_private, stop};
+use crate::embedded::private::{Anchor, is_private, name_in_errors, stop};
 use crate::embedded::runner::{self, Runner, limits};
 use crate::embedded::thread::start_thread;
 use crate::embedded::throwaway::Throwaway;
@@ -173,8 +173,11 @@ impl DirectoryUser {
             }
             (Some(Runner::Here(_)), Some(node)) => node.clone(),
             (Some(Runner::Host(link)), Some(node)) if !link.has_ended() => node.clone(),
-            _ => home.find_node(&mut state, config)?,
+            _ => (home.find_node(&mut state, config)).inspect_err(|error| {
+                name_in_errors(error.node().unwrap_or_default(), &home.path)
+            })?,
         };
+        name_in_errors(&address, &home.path);
         state.users += 1;
         let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
         let checks_port = config.tls.mode() != TlsMode::Disable && !state.is_port_checked;
@@ -585,7 +588,7 @@ fn check_staleness(config: &Config) -> Result<()> {
             "max_staleness needs a replica on this machine: open the directory of a node, as in \
              dqlite:///var/lib/app/main, or omit the option"
         }
-        Some(_) if dqlite.consistency == Consistency::Linearizable => {
+        Some(_) if config.pool.consistency == Consistency::Linearizable => {
             "max_staleness allows stale reads, and consistency=linearizable rules them out: omit one of the two"
         }
         _ => return Ok(()),

@@ -10,8 +10,8 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::embedded::app::files::{INFO, store_path};
 use crate::embedded::app::{App, AppBuilder};
-use crate::embedded::node::may_pass_leadership;
-use crate::error::{Error, ErrorKind, Result};
+use crate::embedded::node::{PRIVATE, may_pass_leadership};
+use crate::error::{Error, ErrorKind, Result, show_as_directory};
 use crate::node_store::{NodeStore, YamlNodeStore};
 
 /// How long the last user of a node waits for the node's duties to be handed over before it is closed.
@@ -31,6 +31,13 @@ pub(super) fn describe(config: &Config, path: &Path) -> AppBuilder {
 /// Reports whether a node at this address is out of reach of other nodes.
 pub(super) fn is_private(address: &str) -> bool {
     address.starts_with('@')
+}
+
+/// Makes errors name a directory, if the address of its node is none that a user has chosen.
+pub(super) fn name_in_errors(address: &str, directory: &Path) {
+    if address.starts_with(PRIVATE) {
+        show_as_directory(address, directory);
+    }
 }
 
 /// Returns the size of the files in a directory, on which the time for a start depends.

@@ -1,6 +1,7 @@
 //! The error type of the library: what went wrong, what happened to the statement, and which node reported it.
 
 mod kind;
+mod places;
 mod rows;
 
 use std::error::Error as StdError;
@@ -9,6 +10,7 @@ use std::{fmt, io};
 
 pub(crate) use crate::error::kind::Fields;
 pub use crate::error::kind::{ErrorField, ErrorKind, Outcome};
+pub(crate) use crate::error::places::show_as_directory;
 pub use crate::error::rows::{RowOutcome, RowOutcomes, RowRange};
 
 /// The result of every fallible call of this library.
@@ -432,7 +434,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let detail = &*self.detail;
         if let Some(node) = &detail.node {
-            write!(f, "{node}: ")?;
+            write!(f, "{}: ", places::shown(node))?;
         }
         write!(f, "{}", detail.kind.as_str())?;
         if !detail.message.is_empty() {
@@ -446,7 +448,7 @@ impl fmt::Display for Error {
             }
         }
         for cause in &detail.causes {
-            write!(f, "; {}: {}", cause.node, cause.error)?;
+            write!(f, "; {}: {}", places::shown(&cause.node), cause.error)?;
         }
         Ok(())
     }

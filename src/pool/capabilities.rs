@@ -113,13 +113,38 @@ pub(crate) trait PicodataTexts {
         call: &Call<'_>,
     ) -> Result<Option<Arc<str>>>;
 
-    /// Returns the only bucket of a write, as the server computes it (26.2). Runs nothing of it.
-    fn bucket(
+    /// Returns the buckets of a statement, as the server computes them (26.2). Runs nothing of it.
+    fn buckets(
         &mut self,
         sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
-    ) -> Result<Option<usize>>;
+    ) -> Result<Buckets>;
+
+    /// Returns for each column of `query` whether it is an integer. The answer is kept for as long as the server finds the
+    /// plan current that [`buckets`](Self::buckets) has just used for `write`.
+    fn integer_columns(
+        &mut self,
+        write: &Text<'_>,
+        query: &str,
+        call: &Call<'_>,
+    ) -> Result<Box<[bool]>>;
+
+    /// Waits until the instance has applied all that raft had committed when this call began.
+    fn barrier(&mut self, call: &Call<'_>) -> Result<()>;
+}
+
+/// Where a statement of Picodata reads and writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Buckets {
+    /// It names no sharded table.
+    Global,
+    /// Its condition rules out every bucket.
+    Empty,
+    /// The tier, if the server has named it, and the number of the bucket.
+    One(Option<Arc<str>>, usize),
+    /// Several, or the server does not tell.
+    Other,
 }
 
 /// What a database reports about where the rows of its tables are stored.

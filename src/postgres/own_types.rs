@@ -9,6 +9,7 @@
 //! the integers beside it, which costs them their index and, beyond 2^53, their digits.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use postgres_types::Type;
 
@@ -28,6 +29,8 @@ enum When {
     /// If it is a number or a time, because no derived type is known.
     Underived,
     Always,
+    /// On Picodata, a double without a fraction; see `picodata::doubles`.
+    Whole,
 }
 
 /// What becomes of a parameter, in all of its places.
@@ -136,6 +139,12 @@ impl OwnTypes {
         OwnTypes(parameters(text, dialect).filter_map(when).collect())
     }
 
+    /// Returns the rule that declares these parameters as doubles where their values are whole.
+    pub(crate) fn if_whole(indexes: BTreeSet<usize>) -> Self {
+        let when = |index| (index, When::Whole, Reach::default());
+        OwnTypes(indexes.into_iter().map(when).collect())
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -161,6 +170,7 @@ impl OwnTypes {
                     None => own_type(value, false),
                 },
                 When::Always => own_type(value, true),
+                When::Whole => (is_whole(value) == Some(true)).then(|| Type::FLOAT8.oid()),
             };
             own.map(|own| (*index, own))
         })
@@ -172,6 +182,18 @@ fn parameters(text: &str, dialect: Dialect) -> impl Iterator<Item = (usize, (Usa
     let usages = sql::usages(text, dialect);
     let reaches = Reach::all(text, dialect, &usages);
     usages.into_iter().zip(reaches).enumerate()
+}
+
+/// Reports whether a value, as a double, has no fraction. Returns `None` if it is no number.
+pub(crate) fn is_whole(value: ValueRef<'_>) -> Option<bool> {
+    match value.untyped() {
+        ValueRef::Int(_) => Some(true),
+        ValueRef::Float(number) => Some(number.fract() == 0.0),
+        ValueRef::Text(text) | ValueRef::Decimal(text) => {
+            Some(text.trim().parse::<f64>().ok()?.fract() == 0.0)
+        }
+        _ => None,
+    }
 }
 
 /// Returns the number of a value's type. `is_exact` chooses as psycopg does.

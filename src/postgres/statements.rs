@@ -1,8 +1,8 @@
 //! The statement that the server has prepared from a text.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use postgres_types::Type;
 
@@ -43,6 +43,8 @@ pub(crate) struct Prepared {
     pub(crate) kind: Kind,
     /// The tier of its sharded tables, if Picodata has named one.
     pub(crate) tier: Option<Arc<str>>,
+    /// If it explains a write of Picodata, which of the written columns are integers, once that was asked.
+    pub(crate) integer_columns: OnceLock<Box<[bool]>>,
     /// The server that has prepared it.
     pub(crate) server: Server,
     /// The names of the parameters, if the text has them.
@@ -56,6 +58,9 @@ pub(crate) struct Prepared {
     /// Which values need their own types, if it is the first statement of its text; and the types that it has declared.
     pub(crate) own_types: OwnTypes,
     declared: Box<[Declared]>,
+    /// See [`Typing::is_for_fractions`]. Values that encode themselves cannot be told apart.
+    #[cfg(feature = "postgres")]
+    is_for_fractions: bool,
 }
 
 impl Cached for Arc<Prepared> {
@@ -168,6 +173,8 @@ pub(crate) struct Typing {
     pub(crate) key: Option<String>,
     /// Whether a savepoint around the description is only released, so that its locks and its error stay.
     pub(crate) releases: bool,
+    /// Whether Picodata would cut the fractions off later values if it ran with a whole double.
+    pub(crate) is_for_fractions: bool,
 }
 
 impl Prepared {
@@ -211,9 +218,12 @@ impl Prepared {
                 .without(&asked.typing.declared, &asked.typing.fitted),
             own_types: asked.typing.rule.unwrap_or_default(),
             declared: asked.typing.declared.into(),
+            #[cfg(feature = "postgres")]
+            is_for_fractions: asked.typing.is_for_fractions,
             params,
             kind: asked.kind,
             tier: None,
+            integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
         })
@@ -230,6 +240,12 @@ impl Prepared {
                 let values = self.bind(params)?;
                 let types = self.params.iter();
                 (self.template).write(self.server, types, &values, requests.messages)?;
+            }
+            #[cfg(feature = "postgres")]
+            StatementParams::Own(_) if self.is_for_fractions => {
+                let text = "a block of Picodata cannot insert a value of the crate postgres as a distribution key of the type \
+                            double; use the methods of Connection";
+                return Err(Error::new(ErrorKind::Unsupported, text));
             }
             #[cfg(feature = "postgres")]
             StatementParams::Own(values) => {

@@ -11,7 +11,7 @@
 //! | `settle` | how the leader is asked about a commit, and kept from applying it later |
 //! | `activity` | whether a transaction needs a receipt |
 //! | `session` | the session that adds the receipts |
-//! | `blocks` | all this for Picodata, which has no transactions |
+//! | `blocks` | all this for Picodata, which has no transactions; there, receipts also confirm queries |
 
 mod activity;
 pub(crate) mod blocks;
@@ -24,7 +24,7 @@ pub(crate) mod token;
 use std::sync::Arc;
 
 use crate::config::Config;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::Instances;
@@ -41,12 +41,20 @@ impl ReceiptBackend {
         ReceiptBackend(Arc::new(Store::new(config, backend)))
     }
 
-    fn wrap(&self, endpoint: &str, session: Box<dyn Session>) -> Box<dyn Session> {
+    fn wrap(&self, endpoint: &str, session: Box<dyn Session>) -> Result<Box<dyn Session>> {
         let store = Arc::clone(&self.0);
-        match session.has_transactions() {
+        Ok(match session.has_transactions() {
+            true if store.config.confirms_by_receipts() => {
+                session.close();
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    "consistency=linearizable is for dqlite and Picodata, since a PostgreSQL primary cannot prove that it was not \
+                     replaced; leave it out, and read with target_session_attrs=primary",
+                ));
+            }
             true => Box::new(ReceiptSession::new(session, endpoint, store)),
             false => Box::new(BlockSession::new(session, endpoint, store)),
-        }
+        })
     }
 }
 
@@ -56,7 +64,7 @@ impl Backend for ReceiptBackend {
         if let Some(route) = &mut route
             && let Some(session) = route.session.take()
         {
-            route.session = Some(self.wrap(&route.endpoint, session));
+            route.session = Some(self.wrap(&route.endpoint, session)?);
         }
         Ok(route)
     }
@@ -71,7 +79,7 @@ impl Backend for ReceiptBackend {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
-        Ok(self.wrap(endpoint, self.0.backend.connect(endpoint, attempt, call)?))
+        self.wrap(endpoint, self.0.backend.connect(endpoint, attempt, call)?)
     }
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {

@@ -4,24 +4,67 @@
 //! with the type of that value (`backend/sql/ir.rs`), and finds this SQL again by a hash that it computes once for a text.
 //! So all later values of the parameter become integers. A cast in the text is applied to the value before all that
 //! (`cast_constants`), and the key of an INSERT is found behind it (`ir/sharding_key.rs`).
+//!
+//! But the server also hashes a key by the type of its value (`as_key_def_part`), and some builds of Tarantool give 3.0 and 3
+//! different buckets. A row has that of 3, unless its INSERT has computed a value or had a fraction in the same column. So a whole
+//! double that may be looked up as a key gets a sum, which the server does not fold, and then it searches all buckets. A block has
+//! only one, so there it stays bare.
+
+use std::ops::Range;
 
 use crate::sql::marks::opened;
 use crate::sql::token::{Token, TokenKind};
 
 const CAST: &str = "::double";
+const UNROUTED: &str = "::double + 0";
 
-/// Returns Picodata's `sql` with a cast after each parameter for whose index `is_double` holds, or `None` if it needs none.
-pub(crate) fn with_cast_doubles(sql: &str, is_double: impl Fn(usize) -> bool) -> Option<String> {
-    let (open, tokens) = opened(sql);
-    if inserts_constants(&open, &tokens) {
-        return None;
+/// A placeholder of a double that has no cast.
+pub(crate) struct BareDouble {
+    /// The index of its parameter.
+    pub(crate) index: usize,
+    end: usize,
+    /// If it may choose a bucket: what follows it for a whole value.
+    if_whole: Option<&'static str>,
+    /// A block refuses to insert a distribution key that has a cast.
+    may_refuse_cast: bool,
+}
+
+impl BareDouble {
+    pub(crate) fn may_be_key(&self) -> bool {
+        self.if_whole.is_some()
     }
-    let (mut ends, mut marks, mut takes_casts) = (Vec::new(), 0, true);
+}
+
+/// Returns the places in Picodata's `sql` that may lose a fraction, of the parameters for whose index `is_double` holds.
+/// `is_global` says that the statement names no sharded table.
+pub(crate) fn bare_doubles(
+    sql: &str,
+    is_global: bool,
+    is_double: impl Fn(usize) -> bool,
+) -> Vec<BareDouble> {
+    let (open, tokens) = opened(sql);
+    if !is_global && inserts_constants(&open, &tokens) {
+        return Vec::new();
+    }
+    let places = Places::of(&open, &tokens);
+    let is_block = (tokens.first()).is_some_and(|first| first.is_word(&open, "do"));
+    let (mut found, mut marks, mut takes_casts) = (Vec::new(), 0, true);
     for (at, token) in tokens.iter().enumerate() {
         let text = token.text(&open);
         let mut note = |index: usize, end: usize| {
             if takes_casts && is_double(index) && !is_cast(open.get(end..).unwrap_or_default()) {
-                ends.push(end);
+                let used = places.use_of(at).filter(|_| !is_global);
+                let if_whole = match (used, is_block) {
+                    (Some(_), true) => Some(""),
+                    (Some(Use::Compared), false) => Some(UNROUTED),
+                    _ => None,
+                };
+                found.push(BareDouble {
+                    index,
+                    end,
+                    if_whole,
+                    may_refuse_cast: is_block && used == Some(Use::Inserted),
+                });
             }
         };
         match token.kind {
@@ -48,13 +91,141 @@ pub(crate) fn with_cast_doubles(sql: &str, is_double: impl Fn(usize) -> bool) ->
             _ => {}
         }
     }
-    let last = *ends.last()?;
+    found
+}
+
+/// Returns `sql` with casts at these places, or `None` if it stays as it is. `is_whole` takes the index of a parameter.
+pub(crate) fn with_casts(
+    sql: &str,
+    places: &[BareDouble],
+    is_whole: impl Fn(usize) -> bool,
+) -> Option<String> {
+    with_added(sql, places, is_whole, CAST)
+}
+
+/// Returns the text to try if the server refuses that one, if there is any. In place of some casts it has a tab, so that values
+/// with a fraction have a text, and thereby a plan, of their own.
+pub(crate) fn with_fewer_casts(
+    sql: &str,
+    places: &[BareDouble],
+    is_whole: impl Fn(usize) -> bool,
+) -> Option<String> {
+    let has_other_form =
+        (places.iter()).any(|place| place.may_refuse_cast && !is_whole(place.index));
+    with_added(sql, places, is_whole, "\t").filter(|_| has_other_form)
+}
+
+fn with_added(
+    sql: &str,
+    places: &[BareDouble],
+    is_whole: impl Fn(usize) -> bool,
+    if_refused: &str,
+) -> Option<String> {
     let (mut text, mut start) = (String::new(), 0);
-    for end in ends {
-        text.extend([sql.get(start..end)?, CAST]);
-        start = end;
+    for place in places {
+        let other = if place.may_refuse_cast {
+            if_refused
+        } else {
+            CAST
+        };
+        let added = place.if_whole.filter(|_| is_whole(place.index));
+        text.extend([sql.get(start..place.end)?, added.unwrap_or(other)]);
+        start = place.end;
     }
-    Some(text + sql.get(last..)?)
+    let is_changed = text.len() > start;
+    is_changed.then_some(text + sql.get(start..)?)
+}
+
+/// What happens to a value that nothing is computed with.
+#[derive(Clone, Copy, PartialEq)]
+enum Use {
+    Inserted,
+    /// By `=` or IN.
+    Compared,
+}
+
+/// What a statement does with the values outside of all parentheses.
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    /// The VALUES of an INSERT.
+    Rows,
+    /// After SET or LET, where `=` compares nothing.
+    Assignments,
+    Other,
+}
+
+/// The surroundings of each token.
+struct Places<'a> {
+    sql: &'a str,
+    tokens: &'a [Token],
+    /// The innermost parenthesis that is open before it, and its part.
+    around: Vec<(Option<usize>, Part)>,
+    /// For an opening parenthesis, the closing one.
+    closes: Vec<usize>,
+}
+
+impl<'a> Places<'a> {
+    fn of(sql: &'a str, tokens: &'a [Token]) -> Self {
+        let (mut around, mut closes) = (Vec::new(), vec![0; tokens.len()]);
+        let (mut open, mut part, mut inserts) = (Vec::new(), Part::Other, false);
+        for (at, token) in tokens.iter().enumerate() {
+            let is = |words: &[&str]| words.iter().any(|word| token.is_word(sql, word));
+            around.push((open.last().copied(), part));
+            match token.kind {
+                TokenKind::Open => open.push(at),
+                TokenKind::Close => {
+                    if let Some(close) = open.pop().and_then(|open| closes.get_mut(open)) {
+                        *close = at;
+                    }
+                }
+                TokenKind::Semicolon => (part, inserts) = (Part::Other, false),
+                _ if is(&["insert"]) => inserts = true,
+                _ if is(&["values"]) && inserts && open.is_empty() => part = Part::Rows,
+                _ if is(&["set", "let"]) => part = Part::Assignments,
+                _ if is(&["where", "on"]) => part = Part::Other,
+                _ => {}
+            }
+        }
+        Places {
+            sql,
+            tokens,
+            around,
+            closes,
+        }
+    }
+
+    fn is(&self, at: usize, texts: &[&str]) -> bool {
+        let text = self.tokens.get(at).map_or(";", |one| one.text(self.sql));
+        texts.iter().any(|one| text.eq_ignore_ascii_case(one))
+    }
+
+    /// Returns the use of a token that is all of a value in a row of an INSERT, in the list of an IN, or on a side of `=`.
+    fn use_of(&self, at: usize) -> Option<Use> {
+        const BEFORE: [&str; 6] = ["(", "where", "on", "and", "or", "having"];
+        const AFTER: [&str; 11] = [
+            ")", ";", "and", "or", "where", "group", "order", "limit", "union", "except", "option",
+        ];
+        let mut operand: Range<usize> = at..at + 1;
+        // A parameter, a row of them, and parentheses around either.
+        for _ in 0..4 {
+            let &(open, part) = self.around.get(operand.start)?;
+            let (before, after) = (operand.start.wrapping_sub(1), operand.end);
+            let is_side = self.is(before, &["="])
+                && !self.is(before.wrapping_sub(1), &["<", ">", "!"])
+                && self.is(after, &AFTER)
+                || self.is(after, &["="]) && self.is(before, &BEFORE);
+            if part == Part::Rows && open.is_none() {
+                return Some(Use::Inserted);
+            }
+            if self.is(before, &["in"]) || is_side && part != Part::Assignments {
+                return Some(Use::Compared);
+            }
+            let is_listed = self.is(before, &["(", ","]) && self.is(after, &[",", ")"]);
+            let open = open.filter(|_| is_listed)?;
+            operand = open..self.closes.get(open)? + 1;
+        }
+        None
+    }
 }
 
 /// Reports whether the text after a parameter casts it to a double.
@@ -96,7 +267,11 @@ mod tests {
 
     /// Casts the first and the third parameter.
     fn cast(sql: &str) -> Option<String> {
-        with_cast_doubles(sql, |index| index == 0 || index == 2)
+        with_casts(
+            sql,
+            &bare_doubles(sql, false, |index| index == 0 || index == 2),
+            |_| false,
+        )
     }
 
     #[test]
@@ -109,7 +284,7 @@ mod tests {
             "INSERT INTO t VALUES ($1^, lower($2))",
             "INSERT INTO t VALUES (($1^), $2)",
             "INSERT INTO t SELECT * FROM (VALUES ($1^))",
-            "DO $$ BEGIN INSERT INTO t VALUES ($1^, '$$'); END$$",
+            "DO $$ BEGIN INSERT INTO t VALUES ($1^, '$$', $1^ / 2); END$$",
             "DO $$ BEGIN INSERT INTO t VALUES ($1^) ON CONFLICT (a) DO UPDATE SET b = b + $3; UPDATE t SET b = $3^; END $$",
         ] {
             let wanted = marked.replace('^', CAST);
@@ -123,6 +298,44 @@ mod tests {
         ] {
             assert_eq!(cast(plain), None, "{plain}");
         }
+    }
+
+    #[test]
+    fn a_row_for_a_global_table_gets_casts() {
+        let sql = "INSERT INTO t VALUES (?, ?)";
+        let places = bare_doubles(sql, true, |index| index == 1);
+        assert_eq!(
+            with_casts(sql, &places, |_| true).unwrap(),
+            "INSERT INTO t VALUES (?, ?::double)"
+        );
+    }
+
+    #[test]
+    fn a_key_is_a_value_that_nothing_is_computed_with() {
+        // `^` marks the keys.
+        for marked in [
+            "SELECT ?, (?) / 2 FROM t WHERE k=?^ AND ?^ = k OR k = (?^) AND k > ? AND k >= ? ORDER BY 1",
+            "SELECT 1 FROM t WHERE k IN (?^, ? / 2, (?^)) AND (a, k) = (1, ?^) AND (?^, 1) = (k, a);",
+            "SELECT 1 FROM t WHERE k = ? / 2 OR k = (?) / 2 OR 2 / ? = k OR 2 / (?) = k OR abs(?) = k OR k = coalesce(?, 1)",
+            "SELECT a / 2 FROM (VALUES (?)) JOIN t ON k = ?^",
+            "UPDATE t SET a = ?, b = ? WHERE k = ?^",
+            "INSERT INTO t VALUES (?, abs(?)), (?, ? / 2)",
+            "INSERT INTO t SELECT a / 2 FROM (VALUES (?))",
+        ] {
+            let sql = marked.replace('^', "");
+            let places = bare_doubles(&sql, false, |_| true);
+            let text = with_casts(&sql, &places, |_| true).unwrap();
+            assert_eq!(text.replace(UNROUTED, "^").replace(CAST, ""), marked);
+        }
+        let block = "DO $$ BEGIN LET a = (?); LET b = (SELECT ? FROM t WHERE k = ?); INSERT INTO t VALUES (?, a); END $$";
+        let places = bare_doubles(block, false, |_| true);
+        let cast = block.replacen('?', "?::double", 2);
+        assert_eq!(with_casts(block, &places, |_| true), Some(cast));
+        assert_eq!(with_fewer_casts(block, &places, |_| true), None);
+        let marked = block
+            .replacen('?', "?::double", 3)
+            .replace("(?, a)", "(?\t, a)");
+        assert_eq!(with_fewer_casts(block, &places, |_| false), Some(marked));
     }
 
     #[test]

@@ -39,6 +39,7 @@
 //! reject it. A NUL is a token like any other illegal byte. SQLite stops reading there, so a caller must
 //! refuse such a text first.
 
+mod block_read;
 mod block_write;
 mod commits;
 mod copy;
@@ -81,12 +82,13 @@ mod written;
 )]
 pub(crate) mod against_sqlite;
 
+pub(crate) use crate::sql::block_read::BlockRead;
 pub(crate) use crate::sql::block_write::BlockWrite;
 pub(crate) use crate::sql::commits::Commits;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
-pub(crate) use crate::sql::doubles::with_cast_doubles;
+pub(crate) use crate::sql::doubles::{bare_doubles, with_casts, with_fewer_casts};
 pub(crate) use crate::sql::facts::{Facts, Writes};
 pub(crate) use crate::sql::flow::{Fate, Flow, Function, Path, Slot, flows, relations};
 pub(crate) use crate::sql::marks::with_numbered_marks;

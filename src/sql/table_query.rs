@@ -1,5 +1,8 @@
 //! A query for the rows of one table, in parts from which those for its pages are made.
 
+use std::mem;
+use std::ops::Range;
+
 use crate::sql::dialect::Dialect;
 use crate::sql::tables::table_at;
 use crate::sql::token::{Token, TokenKind, Tokens};
@@ -75,6 +78,21 @@ impl<'a> Clauses<'a> {
             depth -= usize::from(token.kind == TokenKind::Close);
             depth == 0 && token.is_word(self.sql, word)
         })
+    }
+
+    /// Splits tokens at the commas outside of all parentheses and brackets.
+    pub(super) fn list(&self, tokens: Range<usize>) -> Vec<Range<usize>> {
+        let (mut items, mut start, mut depth) = (Vec::new(), tokens.start, 0_isize);
+        for at in tokens.clone() {
+            match self.text(at, at + 1) {
+                Some("(" | "[") => depth += 1,
+                Some(")" | "]") => depth -= 1,
+                Some(",") if depth == 0 => items.push(mem::replace(&mut start, at + 1)..at),
+                _ => {}
+            }
+        }
+        items.push(start..tokens.end);
+        items
     }
 
     /// Returns the text of the tokens from `start` to before `end`; `None` if there are none.

@@ -7,7 +7,8 @@ the options take turns; `run.py matrix --all-options` runs every cell with each.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import NamedTuple
 
 from protocol import Failure, Reply, Runner
@@ -25,6 +26,15 @@ class Subject(NamedTuple):
     @property
     def kind(self) -> str:
         return (self.value.partition("'")[0] or "text") if "'" in self.value else "number"
+
+
+class Cell(NamedTuple):
+    subject: Subject
+    position: str
+    ask: Callable[[Runner], Reply]
+    wanted: Reply
+    # The verdicts other than `equal` that the manual allows.
+    documented: set[str]
 
 
 def texts(value: str, column: str, low: str, same: str, high: str, peer: str = "") -> Subject:
@@ -187,8 +197,8 @@ def call(runner: Runner, verb: str, text: str = "", values: str = "") -> Reply:
     return runner.read()[0]
 
 
-def must(runner: Runner, verb: str, text: str = "") -> None:
-    if (reply := call(runner, verb, text)).is_error:
+def must(runner: Runner, verb: str, text: str = "", values: str = "") -> None:
+    if (reply := call(runner, verb, text, values)).is_error:
         raise Failure(f"{verb} {text}: {reply}")
 
 
@@ -212,28 +222,45 @@ def judge(runner: Runner, table: Table, subject: Subject) -> dict[tuple[str, str
     return {position: reply for position, reply in found.items() if not reply.is_error}
 
 
-def run(database: str, url: str, runners: dict[str, Runner], all_options: bool) -> set[str]:
+def cells(database: str, runner: Runner) -> list[Cell]:
+    found = []
+    for number, subject in enumerate(SUBJECTS[database]):
+        table = Table(database, f"matrix{number}")
+        for (what, sql), wanted in judge(runner, table, subject).items():
+            ask = partial(table.answer, subject=subject, what=what, sql=sql)
+            found.append(Cell(subject, f"{what} of {sql}", ask, wanted, documented(database, subject, what, sql)))
+    return found
+
+
+class Matrix(NamedTuple):
+    database: str
+    options: list[str]
+    # Creates the tables, and asks the judge.
+    cells: Callable[[Runner], list[Cell]]
+
+
+def run(matrix: Matrix, url: str, runners: dict[str, Runner], all_options: bool) -> set[str]:
     """Print the counts and the faults, and return the languages that have any."""
-    options, first = OPTIONS[database], next(iter(runners.values()))
+    database, options, first = matrix.database, matrix.options, next(iter(runners.values()))
     must(first, "open", f"{url}?placeholders=question&{options[0]}")
-    tables = {subject: Table(database, f"matrix{number}") for number, subject in enumerate(SUBJECTS[database])}
-    cells = [(one, *cell) for one, table in tables.items() for cell in judge(first, table, one).items()]
+    every = matrix.cells(first)
     must(first, "close")
     counts, failed = Counter[str](), set()
     for shift, (language, runner) in enumerate(runners.items()):
         for turn, option in enumerate(options):
             must(runner, "open", f"{url}?placeholders=question&{option}")
-            for subject, (what, sql), wanted in cells if all_options else cells[(shift + turn) % len(options) :: len(options)]:
+            chosen = every if all_options else every[(shift + turn) % len(options) :: len(options)]
+            for subject, position, ask, wanted, allowed in chosen:
                 # Go has no such types.
                 if language == "go" and subject.kind in ("decimal", "date"):
                     continue
-                came = tables[subject].answer(runner, subject, what, sql)
+                came = ask(runner)
                 is_equal = came == wanted or came.text == "index"
                 verdict = "equal" if is_equal else "refused" if came.is_error else "different"
                 counts[verdict] += 1
-                if not is_equal and verdict not in documented(database, subject, what, sql):
+                if not is_equal and verdict not in allowed:
                     failed.add(language)
-                    cell = f"{subject.value} beside {subject.column} {subject.rows[1]}, {what} of {sql}"
+                    cell = f"{subject.value} beside {subject.column} {subject.rows[1]}, {position}"
                     print(f"FAILED {cell} [{database}, {language}, {option}]\n  got {came}, with a literal {wanted}")
             must(runner, "close")
     print(f"matrix [{database}]:", ", ".join(f"{counts[one]} {one}" for one in ("equal", "refused", "different")), flush=True)

@@ -11,10 +11,12 @@ import tempfile
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import completeness
 import matrix
+import matrix_picodata
 import servers
 from case_files import DATABASES, Case, read_cases
 from not_run import report
@@ -25,6 +27,10 @@ from trial import Meeting, Trial
 # The values of `{limit}`, in milliseconds. On a busy machine a short limit can pass before the call has reached the fault, so
 # a case that uses it fails only if it fails with each. Every repetition is reported.
 LIMITS = (250, 1500, 8000)
+MATRICES = {name: matrix.Matrix(name, options, partial(matrix.cells, name)) for name, options in matrix.OPTIONS.items()}
+# The stand-in computes with SQLite, so it can judge no value.
+if os.environ.get("QUORATE_PICODATA"):
+    MATRICES["picodata"] = matrix.Matrix("picodata", matrix_picodata.OPTIONS, matrix_picodata.cells)
 
 
 def is_timed(case: Case) -> bool:
@@ -54,7 +60,8 @@ class Suite:
                 self.run_case(case, database, server, proxies)
             if has_matrix:
                 url = server.url.format(hosts=server.addresses[0], t="matrix")
-                failed = matrix.run(database, url, {language: both[0] for language, both in self.runners.items()}, all_options)
+                firsts = {language: both[0] for language, both in self.runners.items()}
+                failed = matrix.run(MATRICES[database], url, firsts, all_options)
                 for language, counts in self.counts.items():
                     counts["failed" if language in failed else "passed"] += 1
         finally:
@@ -132,7 +139,7 @@ def main() -> int:
             named = [case for case in named if not arguments.timed or is_timed(case) == (arguments.timed == "only")]
             wants_matrix = arguments.timed != "only" and any(text in "matrix" for text in arguments.text)
             for database in arguments.database or DATABASES:
-                has_matrix = wants_matrix and database in matrix.SUBJECTS
+                has_matrix = wants_matrix and database in MATRICES
                 if (chosen := [case for case in named if database in case.databases]) or has_matrix:
                     suite.run(database, chosen, has_matrix, arguments.all_options)
         finally:

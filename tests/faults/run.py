@@ -1,7 +1,7 @@
 """The fault campaign: clients in four languages write while servers and network fail, and every call is accounted for.
 
     python3 tests/faults/run.py DATABASE [--seconds 60] [--seed 1] [--clients python,rust,go,c] [--repeat-unknown]
-        [--timeout 2] [--exactly-once] [--multiplexing]
+        [--timeout 2] [--exactly-once] [--multiplexing] [--linearizable]
 
 DATABASE is `dqlite`, `postgres`, or `picodata-tables`: three PostgreSQL servers with the tables of a Picodata cluster.
 `picodata` is a real one, of the program QUORATE_PICODATA, in the layout QUORATE_PICODATA_LAYOUT (bindings/testing/cluster.py).
@@ -29,6 +29,8 @@ At the end other programs than the driver read the tables, and these counts must
     stuck     a client whose calls all fail for six seconds, although the faults are over
 
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
+
+With `--linearizable` the clients have `consistency=linearizable`.
 
 With `--multiplexing` the clients have `multiplexing=on` and two connections to a server, and that in Rust has more threads.
 
@@ -120,6 +122,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         url += f"{'&' if '?' in url else '?'}timeout={arguments.timeout}s&acquire_timeout=0"
         if arguments.exactly_once:
             url += "&exactly_once=on" + "&group_commit=on" * url.startswith("dqlite")
+        url += "&consistency=linearizable" * arguments.linearizable
         url += "&multiplexing=on&pool_max_conns=2" * arguments.multiplexing
         seconds = arguments.seconds + CALM
         clients_end = time.monotonic() + seconds
@@ -176,6 +179,7 @@ def main() -> int:
     parser.add_argument("--repeat-unknown", action="store_true")
     parser.add_argument("--timeout", type=int, default=2, help="the time limit of each call, in seconds")
     parser.add_argument("--exactly-once", action="store_true")
+    parser.add_argument("--linearizable", action="store_true")
     parser.add_argument("--multiplexing", action="store_true")
     arguments = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="quorate-faults-"))

@@ -432,3 +432,21 @@ fn a_directory_that_cannot_be_opened_returns_the_cause() {
     let pool = Pool::open(&format!("dqlite:///main?store={}", store.display())).unwrap();
     pool.exec("CREATE TABLE t (n)", ()).unwrap();
 }
+
+#[test]
+fn an_error_names_the_directory() {
+    let directory = TempDir::new();
+    let path = directory.path().canonicalize().unwrap();
+    for process in ["caller", "auto"] {
+        let place = path.join(process);
+        let pool = Pool::open(&format!(
+            "dqlite://{}/app?node_process={process}",
+            place.display()
+        ))
+        .unwrap();
+        let error = pool.exec("SELEC", ()).unwrap_err();
+        pool.close().unwrap();
+        let start = format!("{}: database error", place.display());
+        assert!(error.to_string().starts_with(&start), "{error}");
+    }
+}

@@ -51,6 +51,42 @@ fn single_statements_and_batches_keep_fractions() {
 }
 
 #[test]
+fn a_global_table_keeps_fractions() {
+    let (_cluster, pool) = start(1, "");
+    pool.exec(format!("{CREATE} DISTRIBUTED GLOBALLY"), ())
+        .unwrap();
+    for (id, price) in [(1, 20.0), (2, 19.99)] {
+        pool.exec("INSERT INTO item VALUES (?, ?, '')", (id, price))
+            .unwrap();
+    }
+    assert_eq!(prices(&pool), [20.0, 19.99]);
+}
+
+#[test]
+fn a_whole_double_that_may_be_a_key_chooses_no_bucket() {
+    for options in ["", "statement_cache=0"] {
+        let (cluster, pool) = start(1, options);
+        pool.exec(CREATE, ()).unwrap();
+        pool.exec("INSERT INTO item VALUES (1, 20, ''), (2, 19.99, '')", ())
+            .unwrap();
+        let find = "SELECT id FROM item WHERE price = $1";
+        let mut batch = Batch::new();
+        for (id, price) in [(1, 20.0), (2, 19.99), (1, 20.0)] {
+            assert_eq!(pool.query_row::<i64>(find, (price,)).unwrap(), id);
+            batch.queue(find, (price,)).unwrap();
+        }
+        let mut results = pool.send_batch(&batch).unwrap();
+        assert_eq!(
+            [(); 3].map(|()| results.query_row::<i64>().unwrap()),
+            [1, 2, 1]
+        );
+        let runs = cluster.counters(0).runs;
+        let counts = ["::double + 0", "::double"].map(|end| runs[&format!("{find}{end}")]);
+        assert_eq!(counts, [4, 2], "{options}");
+    }
+}
+
+#[test]
 fn the_batch_that_creates_the_table_keeps_fractions() {
     let (_cluster, pool) = start(1, "");
     let mut batch = Batch::new();

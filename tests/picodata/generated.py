@@ -2,7 +2,8 @@
 
     python3 tests/picodata/with_cluster.py 2x2 python3 tests/picodata/generated.py [--seed 1] [--cases 100]
 
-Many rows are gathered, and sent one by one. A statement has parameters, has them as literals, and has a receipt.
+Many rows are gathered, and sent one by one. A statement has parameters, has them as literals, has a receipt, and is for a global
+table. Keys that are equal are given in several forms.
 """
 
 from __future__ import annotations
@@ -26,9 +27,16 @@ os.environ["QUORATE_LIBRARY"] = str(ROOT / "target/debug/libquorate.so")
 import quorate  # noqa: E402
 
 START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+
+
+def integer(chance: Random) -> int:
+    is_extreme = chance.random() < 0.3
+    return chance.choice([2**63 - 1, 2**62, -(2**63)]) if is_extreme else chance.randint(-(9**9), 9**9) >> chance.randrange(30)
+
+
 # For each type: its values, and expressions of one.
 TYPES: dict[str, tuple[Callable[[Random], object], list[str]]] = {
-    "int": (lambda chance: chance.randint(-(9**9), 9**9) >> chance.randrange(30), ["? + 1", "?::int * 2", "abs(?::int)"]),
+    "int": (integer, ["? + 1", "?::int * 2", "abs(?::int)"]),
     "double": (lambda chance: chance.randint(-40, 40) / chance.choice([1, 1, 4, 10]), ["?::double * 2", "?::double + 0.5"]),
     "decimal": (lambda chance: Decimal(chance.randint(-999, 999)).scaleb(-chance.randrange(4)), ["?::decimal + 1"]),
     "text": (lambda chance: "".join(chance.choices("aB é'?$1,)(", k=chance.randrange(6))), ["lower(?)", "? || '?'"]),
@@ -42,6 +50,7 @@ WAYS: dict[str, dict[str, object]] = {
     "single": {"sharding": "off"},
     "literal": {},
     "receipt": {"exactly_once": True},
+    "global": {},
 }
 Typed = tuple[str, object]
 
@@ -81,6 +90,7 @@ def statement(chance: Random) -> tuple[str, list[Typed]]:
             *2 * [(sql, [key, *(value(chance, kind) for kind in kinds)])],
             (f"UPDATE generated SET a_{kind} = {operand} WHERE id = ?", [one, key]),
             ("UPDATE generated SET a_double = a_double + ? WHERE id = ?", [value(chance, "double"), key]),
+            ("UPDATE generated SET a_int = coalesce(a_int, 1) + ? WHERE id = ?", [value(chance, "int"), key]),
             (f"DELETE FROM generated WHERE id = ? AND a_{kind} <> ({operand})", [key, one]),
             (f"SELECT id, a_{kind} FROM generated WHERE a_{kind} > ({operand})", [one]),
         ]
@@ -95,7 +105,9 @@ class Comparison(logging.Handler):
         logging.getLogger("quorate").addHandler(self)
         for way, pool in self.pools.items():
             pool.exec(f"DROP TABLE IF EXISTS generated_{way}")
-            pool.exec(f"CREATE TABLE generated_{way} (id INT PRIMARY KEY, {COLUMNS})")
+            pool.exec(
+                f"CREATE TABLE generated_{way} (id INT PRIMARY KEY, {COLUMNS})" + " DISTRIBUTED GLOBALLY" * (way == "global")
+            )
         self.pools["usual"].wait_balanced()
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -136,6 +148,26 @@ class Comparison(logging.Handler):
             pool.exec(f"DELETE FROM generated_{way}")
 
 
+def compare_keys(comparison: Comparison, chance: Random, cases: int) -> None:
+    forms: dict[str, Callable[[int], object]] = {
+        "decimal": lambda key: chance.choice([key, Decimal(key), Decimal(f"{key}.0"), Decimal(f"{key}.00"), float(key)]),
+        "double": lambda key: chance.choice([key, float(key), key + 0.5]),
+        "datetime": lambda key: (
+            (START + timedelta(days=key)).astimezone(timezone(timedelta(hours=chance.randrange(3)))).isoformat()
+        ),
+    }
+    ways = ("usual", "single")
+    for kind, form in forms.items():
+        for way in ways:
+            comparison.pools[way].exec(f"DROP TABLE generated_{way}")
+            comparison.pools[way].exec(f"CREATE TABLE generated_{way} (id {kind} PRIMARY KEY, n INT)")
+        for _ in range(cases):
+            sql = f"INSERT INTO generated VALUES (?, ?) ON CONFLICT DO {chance.choice(['NOTHING', 'REPLACE'])}"
+            rows = [[form(chance.randrange(8)), number] for number in range(40)]
+            comparison.compare("loads of keys", f"{sql}, {kind}", {way: comparison.run(way, sql, rows) for way in ways})
+            comparison.clear()
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
@@ -146,18 +178,22 @@ def main() -> int:
         (sql, kinds), count = insert(chance), chance.randint(16, 48)
         keys = chance.choices(range(count), k=count) if "CONFLICT" in sql else chance.sample(range(1000), count)
         rows = [[key, *(value(chance, kind)[1] for kind in kinds)] for key in keys]
+        # A load that fails is compared by tests/picodata/many.rs.
+        rows = [[cell >> 3 if type(cell) is int and abs(cell) >= 2**62 else cell for cell in row] for row in rows]
         comparison.compare("loads", sql, {way: comparison.run(way, sql, rows) for way in ("usual", "single")})
         comparison.counts["rows"] += count
         comparison.clear()
     for _ in range(3 * arguments.cases):
         sql, values = statement(chance)
-        found = {way: comparison.run(way, sql, [[item for _, item in values]]) for way in ("usual", "receipt")}
+        found = {way: comparison.run(way, sql, [[item for _, item in values]]) for way in ("usual", "receipt", "global")}
         found["literal"] = comparison.run("literal", with_literals(sql, values), [[]])
         comparison.compare("statements", f"{sql} <- {values}", found)
+    logging.getLogger("quorate").removeHandler(comparison)
+    compare_keys(comparison, chance, arguments.cases // 10)
     counts = comparison.counts
     print(
         f"seed {arguments.seed}:",
-        ", ".join(f"{counts[what]} {what}" for what in ("loads", "rows", "statements", "errors", "differ")),
+        ", ".join(f"{counts[what]} {what}" for what in ("loads", "rows", "statements", "loads of keys", "errors", "differ")),
     )
     return int(counts["differ"] + counts["not gathered"] > 0)
 

@@ -4,6 +4,7 @@ mod batches;
 mod doubles;
 mod faults;
 mod guard;
+mod linearizable;
 mod many;
 mod on_postgres;
 mod outcomes;

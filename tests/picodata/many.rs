@@ -318,6 +318,23 @@ fn conflicts_are_gathered_only_if_the_key_decides_the_bucket() {
 }
 
 #[test]
+fn keys_whose_bucket_depends_on_their_form_are_not_gathered() {
+    let (cluster, pool) = ready(1, "");
+    for (table, kind, ends, gathered) in [
+        ("alike", "DECIMAL", [".0", ".0"], 64),
+        ("unlike", "DECIMAL", [".0", ".00"], 0),
+        ("doubles", "DOUBLE", [".0", ".0"], 0),
+    ] {
+        pool.exec(format!("CREATE TABLE {table} (id {kind} PRIMARY KEY)"), ())
+            .unwrap();
+        let insert = format!("INSERT INTO {table} VALUES ($1) ON CONFLICT DO REPLACE");
+        let keys = (0..64).map(|row| (format!("{}{}", row / 2, ends[row % 2]),));
+        pool.acquire().unwrap().exec_many(&insert, keys).unwrap();
+        assert_eq!(rows_by_instance(&cluster, table), [gathered], "{table}");
+    }
+}
+
+#[test]
 fn a_new_table_of_the_same_name_has_its_own_types() {
     let (cluster, pool) = ready(1, "pool_max_conns=1");
     load(&pool, INSERT, 1..=32).unwrap();

@@ -25,6 +25,7 @@ test-picodata:
 		QUORATE_PICODATA_LAYOUT=$$layout python3 tests/faults/run.py picodata --seconds $(SECONDS) --seed $(SEED) || status=1; \
 	done; \
 	QUORATE_PICODATA_LAYOUT=1x3s python3 tests/faults/run.py picodata --seconds $(SECONDS) --seed $(SEED) --exactly-once || status=1; \
+	QUORATE_PICODATA_LAYOUT=1x3s python3 tests/faults/run.py picodata --seconds $(SECONDS) --seed $(SEED) --linearizable || status=1; \
 	exit $$status
 
 # On the cluster that QUORATE_TEST_PICODATA names.

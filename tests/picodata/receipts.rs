@@ -144,6 +144,31 @@ fn results_and_errors_are_those_of_the_write_alone() {
 }
 
 #[test]
+fn a_refusal_in_the_block_is_never_unknown() {
+    let (cluster, pool) = start();
+    let refusal = |text| {
+        let storage = "Error on replicaset r1: Failed to execute '.proc_sql_execute': sbroad";
+        let rolled_back = "invalid transaction: transaction rolled-back";
+        Fault::Refuse("XX000", format!("sbroad: {storage}: {rolled_back}: {text}"))
+    };
+    let alone = "UPDATE counter SET n = n + 1 WHERE id = 1";
+    let sent_alone = || cluster.counters(1).runs.get(alone).copied();
+    cluster.inject(
+        1,
+        BLOCK,
+        refusal("Failed to execute SQL statement: integer is overflowed"),
+        1,
+    );
+    let error = pool.exec(alone, ()).unwrap_err();
+    assert_eq!((error.outcome(), sent_alone()), (Outcome::Rejected, None));
+
+    // Any other refusal may be one of blocks only.
+    cluster.inject(1, BLOCK, refusal("blocks cannot"), 1);
+    assert_eq!(pool.execute(alone, ()).unwrap(), 1);
+    assert_eq!((counter(&pool), sent_alone()), (1, Some(1)));
+}
+
+#[test]
 fn other_writes_stay_unknown_and_run_once() {
     let (cluster, pool) = start();
     pool.exec(

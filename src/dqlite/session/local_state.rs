@@ -25,7 +25,7 @@ impl LocalReads {
         Some(Arc::new(LocalReads {
             replica: config.replica.clone()?,
             database: config.name.clone(),
-            trusts_lease: config.dqlite.consistency != Consistency::Linearizable,
+            trusts_lease: config.pool.consistency != Consistency::Linearizable,
             staleness: (config.dqlite.max_staleness).map(|bound| (bound, Arc::default())),
             count,
         }))

@@ -3,6 +3,7 @@
 //! This needs a map on which all instances agree, but not one that is settled: an instance places a row by its own map,
 //! so while all have the same one, it makes no difference to the row which of them receives it.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,11 +31,15 @@ const NO_KEY: &str = "the server names no distribution key for the statement: it
                       parameter of its own, or the server is older than 26.1";
 const NO_MAP: &str =
     "the instances do not agree on where the buckets are, or one is offline; see wait_balanced";
-const NO_BUCKET: &str = "a value of the distribution key is a double with a fraction, or has another type than its column";
+const NO_BUCKET: &str = "a value of the distribution key has another type than its column";
+/// The hash of one with a fraction depends on the build of Tarantool, which no server reports. That of a whole one depends on the
+/// other rows of its statement (`calculate_unified_types`).
+const DOUBLE: &str = "a column of the distribution key is a double";
 const NO_RIGHTS: &str = "ON CONFLICT needs the keys of the table; as an administrator, run GRANT READ ON TABLE _pico_table TO the \
                          user, and the same for _pico_index";
 const NO_ORDER: &str =
     "the distribution key is not a part of the primary key, so ON CONFLICT could keep another row";
+const SPELLINGS: &str = "a key is given in two forms, such as 1.0 and 1.00, or a time as a string, so ON CONFLICT could keep another row";
 
 impl Sharding {
     /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. That must be known
@@ -62,6 +67,12 @@ impl Sharding {
             }
         }
         let key = &described.key;
+        if (key.key.iter()).any(|(_, key_type)| *key_type == KeyType::Double) {
+            return Ok(Err(DOUBLE));
+        }
+        if plan.insert.resolves_conflicts && !has_one_spelling(&key.key, &plan.rows) {
+            return Ok(Err(SPELLINGS));
+        }
         Ok(key.tier.as_ref().ok_or(NO_KEY).and_then(|tier| {
             if plan.is_first {
                 let rows = u32::try_from(plan.rows.len()).unwrap_or(u32::MAX);
@@ -135,15 +146,39 @@ impl Sharding {
 /// The uuid of a replicaset, and the indexes of its rows.
 type Part = (Arc<str>, Vec<usize>);
 
-/// Returns the value that the server reads from a text for a column of another type, as CSV files have them. Returns
-/// `None` for a double with a fraction: its hash depends on the build of Tarantool, which no server reports.
+/// Returns the value that the server reads from a text for a column of another type, as CSV files have them.
 fn as_stored(value: &Value, key_type: KeyType) -> Option<ValueRef<'_>> {
     match (value, key_type) {
-        (Value::Float(number), KeyType::Double) if number.fract() != 0.0 => None,
         (Value::Text(text), KeyType::Integer) => text.parse().ok().map(ValueRef::Int),
         (Value::Text(text), KeyType::Uuid) => text.parse().ok().map(ValueRef::Uuid),
         _ => Some(value.as_ref()),
     }
+}
+
+/// Reports whether keys that the server takes for equal are also the same bytes, and so have the same bucket.
+fn has_one_spelling(key: &[(usize, KeyType)], rows: &[Vec<Value>]) -> bool {
+    key.iter().all(|(parameter, key_type)| {
+        let mut values =
+            (rows.iter()).filter_map(|row| Some(row.get(*parameter)?.as_ref().untyped()));
+        let mut spellings = HashMap::new();
+        match key_type {
+            // A string keeps its offset.
+            KeyType::Datetime => values.all(|value| !matches!(value, ValueRef::Text(_))),
+            KeyType::Decimal => values.all(|value| {
+                let number = match value {
+                    ValueRef::Int(number) => number as f64,
+                    ValueRef::Float(number) => number,
+                    ValueRef::Decimal(text) | ValueRef::Text(text) => {
+                        text.trim().parse().unwrap_or(0.0)
+                    }
+                    _ => 0.0,
+                };
+                // Adding zero makes -0 positive. Decimals that only share their nearest float count as equal too.
+                *spellings.entry((number + 0.0).to_bits()).or_insert(value) == value
+            }),
+            _ => true,
+        }
+    })
 }
 
 /// Checks that two rows of a table that have the same primary key have the same bucket.

@@ -79,7 +79,7 @@ impl Timings {
         Timings {
             // The writes of dqlite share a commit instead.
             shares_all: mode == Multiplexing::On && config.database != Database::Dqlite,
-            has_receipts: config.pool.exactly_once,
+            has_receipts: config.has_receipts(),
             shares_locally: mode == Multiplexing::On
                 || config.database != Database::Dqlite
                 || config.dial.is_some(),

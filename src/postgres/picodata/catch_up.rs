@@ -24,7 +24,7 @@ use crate::sql::{Keyword, Text, is_call, may_name_several_tables, written_table}
 
 const APPLIED: &str =
     "SELECT pico_instance_health_status(pico_instance_uuid())['raft']['appliedIndex']::int";
-const BARRIER: &str = "SET quorate_catch_up = 1";
+pub(super) const BARRIER: &str = "SET quorate_catch_up = 1";
 /// The first and the longest pause before the instance is asked again.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 /// How long an instance gets to catch up before the call goes to another one, and to tell its index after a write.

@@ -5,16 +5,50 @@ use std::borrow::Cow;
 
 use postgres_types::Type;
 
-use crate::sql::with_cast_doubles;
+use crate::postgres::own_types::{OwnTypes, is_whole};
+use crate::postgres::statements::ToDescribe;
+use crate::sql::{bare_doubles, with_casts, with_fewer_casts};
 use crate::value::ValueRef;
 
-/// Returns the text to send in place of one whose parameters have these type numbers, if it needs casts.
+fn is_double(types: &[u32]) -> impl Fn(usize) -> bool {
+    |index| types.get(index) == Some(&Type::FLOAT8.oid())
+}
+
+/// Returns the text to send for any values, in place of one on sharded tables whose parameters have these type numbers, if it
+/// needs casts.
 pub(crate) fn cast(text: &str, types: &[u32]) -> Option<String> {
-    let double = Type::FLOAT8.oid();
-    if !types.contains(&double) {
-        return None;
+    with_casts(text, &bare_doubles(text, false, is_double(types)), |_| {
+        false
+    })
+}
+
+/// Returns the texts to prepare in place of one that needs casts: the first, and one for when the server refuses that.
+///
+/// The first statement of a text gets the rule by which whole doubles that may be keys have another one. That one declares their
+/// types.
+pub(crate) fn other_texts(
+    asked: &mut ToDescribe<'_>,
+    types: &[u32],
+    is_global: bool,
+) -> [Option<String>; 2] {
+    if !types.contains(&Type::FLOAT8.oid()) {
+        return [None, None];
     }
-    with_cast_doubles(text, |index| types.get(index) == Some(&double))
+    let places = bare_doubles(&asked.text, is_global, is_double(types));
+    let typing = &mut asked.typing;
+    typing.rule.get_or_insert_with(|| {
+        let keys = places.iter().filter(|place| place.may_be_key());
+        OwnTypes::if_whole(keys.map(|place| place.index).collect())
+    });
+    let is_declared = |index| {
+        (typing.declared)
+            .binary_search_by_key(&index, |one| one.0)
+            .is_ok()
+    };
+    [
+        with_casts(&asked.text, &places, is_declared),
+        with_fewer_casts(&asked.text, &places, is_declared),
+    ]
 }
 
 /// Returns the text to send with `values` if the types of its parameters are not known, so that a cast could change them.
@@ -22,13 +56,7 @@ pub(crate) fn cast(text: &str, types: &[u32]) -> Option<String> {
 /// The server has a plan for each exact text (`query_id`). So white space at the end tells which values have a fraction:
 /// a plan then gets only whole values for a parameter, or none.
 pub(crate) fn by_fractions<'a>(text: Cow<'a, str>, values: &[ValueRef<'_>]) -> Cow<'a, str> {
-    let has_fraction = |value: &ValueRef<'_>| match value {
-        ValueRef::Float(number) => number.fract() != 0.0,
-        ValueRef::Text(text) | ValueRef::Decimal(text) => {
-            (text.trim().parse()).is_ok_and(|number: f64| number.fract() != 0.0)
-        }
-        _ => false,
-    };
+    let has_fraction = |value: &ValueRef<'_>| is_whole(*value) == Some(false);
     if !values.iter().any(has_fraction) {
         return text;
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
+use crate::pool::capabilities::Buckets;
 use crate::pool::driver::take_rows;
 use crate::postgres::picodata::outcome::is_change_of_master;
 use crate::postgres::session::PostgresSession;
@@ -16,28 +17,28 @@ use crate::value::ValueRef;
 use crate::value::params::Params;
 
 impl PostgresSession {
-    /// Returns the only bucket of a write, as the server computes it. Nothing of the write runs.
-    pub(super) fn bucket_of(&mut self, write: &Run<'_>, call: &Call<'_>) -> Result<Option<usize>> {
-        let explain = format!("EXPLAIN (BUCKETS) {}", write.sql.as_str());
-        let sql = &match write.sql.is_numbered() {
+    /// Returns the buckets of a statement, as the server computes them. Nothing of it runs.
+    pub(super) fn buckets_of(&mut self, run: &Run<'_>, call: &Call<'_>) -> Result<Buckets> {
+        let explain = explained(run.sql);
+        let sql = &match run.sql.is_numbered() {
             true => Text::known(&explain, Facts::QUERY),
             false => Text::new(&explain),
         };
         self.begin(call)?;
-        let (known, mut bucket) = (self.statements.get(sql).map(Arc::clone), None);
-        let started = self.run_for_rows(&Run::new(sql, write.given), known, call);
-        let read = started.and_then(|_| {
+        let (known, mut buckets) = (self.statements.get(sql).map(Arc::clone), Buckets::Other);
+        let started = self.run_for_rows(&Run::new(sql, run.given), known, call);
+        let read = started.and_then(|plan| {
             take_rows(self, call, |row| {
-                if let [ValueRef::Text(line)] = row {
-                    bucket = bucket.or(only_number(line));
+                if let ([ValueRef::Text(line)], Buckets::Other) = (row, &buckets) {
+                    buckets = parse(line, plan.tier.as_ref()).unwrap_or(Buckets::Other);
                 }
             })
         });
         match read {
             Err(error) if matches!(error.kind(), ErrorKind::Database | ErrorKind::Unsupported) => {
-                Ok(None)
+                Ok(Buckets::Other)
             }
-            read => read.map(|()| bucket),
+            read => read.map(|()| buckets),
         }
     }
 
@@ -56,12 +57,12 @@ impl PostgresSession {
         let facts = self.facts_of(write.sql);
         facts.verb.is_dml()
             && !facts.has_several()
-            && (self.bucket_of(write, call))
+            && (self.buckets_of(write, call))
                 .inspect_err(|other| {
                     (self.options.logger)
                         .debug(format_args!("asking for the bucket of a write: {other}"));
                 })
-                .is_ok_and(|bucket| bucket.is_some())
+                .is_ok_and(|buckets| matches!(buckets, Buckets::One(..)))
     }
 
     /// The same for the statement of a batch behind which the server has skipped the rest.
@@ -86,8 +87,18 @@ impl PostgresSession {
     }
 }
 
+pub(super) fn explained(sql: &str) -> String {
+    format!("EXPLAIN (BUCKETS) {sql}")
+}
+
 /// Reads `buckets = [134]`. Several have commas, and an estimate has `<=`.
-fn only_number(line: &str) -> Option<usize> {
-    let number = line.trim().strip_prefix("buckets = [")?.strip_suffix(']')?;
-    number.parse().ok()
+fn parse(line: &str, tier: Option<&Arc<str>>) -> Option<Buckets> {
+    match (line.trim().strip_prefix("buckets = ")?, tier) {
+        ("any" | "[]", None) => Some(Buckets::Global),
+        ("[]", Some(_)) => Some(Buckets::Empty),
+        (list, tier) => {
+            let number = list.strip_prefix('[')?.strip_suffix(']')?.parse().ok()?;
+            Some(Buckets::One(tier.cloned(), number))
+        }
+    }
 }

@@ -344,6 +344,25 @@ pub(crate) fn is_change_of_master(error: &Error) -> bool {
         && text_proves(told, Reach::OneRow)
 }
 
+/// Returns the error of a write that is known to concern one bucket, whose only part may have been refused.
+pub(crate) fn of_one_bucket(error: Error) -> Error {
+    let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
+    let is_refused = error.sqlstate() == Some(INTERNAL_ERROR) && text_proves(told, Reach::OneRow);
+    match error.outcome() {
+        Outcome::Unknown if is_refused => error.with_outcome(Outcome::Rejected),
+        _ => error,
+    }
+}
+
+/// Reports whether a block has failed for values with which its statements also fail alone.
+pub(crate) fn is_about_values(error: &Error) -> bool {
+    let text = error.message();
+    let reason = text.strip_prefix("Failed to execute SQL statement: ");
+    matches!(reason, Some("integer is overflowed" | "division by zero"))
+        || text.starts_with("Type mismatch: can not convert integer(-")
+            && text.ends_with(") to unsigned")
+}
+
 /// Reports whether the server has failed to read or plan a text. PostgreSQL has the class 42 for that.
 pub(super) fn is_not_planned(error: &Error) -> bool {
     let told = Unwrapped::of(error.detail().unwrap_or(error.message()));

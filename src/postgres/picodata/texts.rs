@@ -3,13 +3,17 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use postgres_types::Type;
+
 use crate::error::Result;
 use crate::net::call::Call;
-use crate::pool::capabilities::PicodataTexts;
+use crate::pool::capabilities::{Buckets, PicodataTexts};
+use crate::postgres::picodata::catch_up::BARRIER;
+use crate::postgres::picodata::one_bucket::explained;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
-use crate::sql::{ParameterList, Text, with_numbered_marks};
+use crate::sql::{Facts, ParameterList, Text, with_numbered_marks};
 use crate::value::params::ParamsRef;
 use crate::value::{Value, ValueRef};
 
@@ -50,12 +54,40 @@ impl PicodataTexts for PostgresSession {
         Ok(prepared.tier.clone())
     }
 
-    fn bucket(
+    fn buckets(
         &mut self,
         sql: &Text<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
-    ) -> Result<Option<usize>> {
-        self.bucket_of(&Run::new(sql, StatementParams::Values(params)), call)
+    ) -> Result<Buckets> {
+        self.buckets_of(&Run::new(sql, StatementParams::Values(params)), call)
+    }
+
+    fn integer_columns(
+        &mut self,
+        write: &Text<'_>,
+        query: &str,
+        call: &Call<'_>,
+    ) -> Result<Box<[bool]>> {
+        let plan = self.statements.get(&explained(write)).map(Arc::clone);
+        if let Some(known) = plan.as_ref().and_then(|plan| plan.integer_columns.get()) {
+            return Ok(known.clone());
+        }
+        self.begin(call)?;
+        let query = &Text::known(query, Facts::QUERY);
+        self.statements.remove(query);
+        let described = self.look_up(query, ParamsRef::Positional(&[]), call)?;
+        let columns = &described.shape.columns;
+        let is_integer = |index| columns.type_number(index) == Some(Type::INT8.oid());
+        let integers: Box<[_]> = (0..columns.len()).map(is_integer).collect();
+        if let Some(plan) = plan {
+            plan.integer_columns.get_or_init(|| integers.clone());
+        }
+        Ok(integers)
+    }
+
+    fn barrier(&mut self, call: &Call<'_>) -> Result<()> {
+        self.begin(call)?;
+        self.run_internal(BARRIER, call)
     }
 }

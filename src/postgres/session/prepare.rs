@@ -174,24 +174,40 @@ impl PostgresSession {
         said: &mut [Result<Response, Failure>],
         call: &Call<'_>,
     ) -> Result<()> {
-        let (mut again, mut places) = (Vec::new(), Vec::new());
-        for (asked, said) in asked.iter_mut().zip(said) {
-            let types = said.as_ref().map_or(&[][..], |said| &said.params);
-            if let Some(text) = doubles::cast(&asked.text, types) {
-                asked.text = text.into();
-                again.push(asked.clone());
-                places.push(said);
+        let texts = asked
+            .iter_mut()
+            .zip(&*said)
+            .map(|(asked, said)| match said {
+                Ok(first) => {
+                    doubles::other_texts(asked, &first.params, first.tables == Tables::Global)
+                }
+                Err(_) => [None, None],
+            });
+        let mut texts: Vec<_> = texts.collect();
+        for is_last in [false, true] {
+            let (mut again, mut places) = (Vec::new(), Vec::new());
+            for ((asked, said), [first, last]) in asked.iter_mut().zip(&mut *said).zip(&mut texts) {
+                let text = if is_last {
+                    last.take_if(|_| said.is_err())
+                } else {
+                    first.take()
+                };
+                if let Some(text) = text {
+                    (asked.text, asked.typing.is_for_fractions) = (text.into(), is_last);
+                    again.push(asked.clone());
+                    places.push(said);
+                }
             }
-        }
-        if again.is_empty() {
-            return Ok(());
-        }
-        let names: Vec<_> = again.iter().filter_map(|one| one.name.as_deref()).collect();
-        for (place, said) in places
-            .into_iter()
-            .zip(self.ask(&again, &names, false, call)?)
-        {
-            *place = said;
+            if again.is_empty() {
+                break;
+            }
+            let names: Vec<_> = again.iter().filter_map(|one| one.name.as_deref()).collect();
+            for (place, said) in places
+                .into_iter()
+                .zip(self.ask(&again, &names, false, call)?)
+            {
+                *place = said;
+            }
         }
         Ok(())
     }

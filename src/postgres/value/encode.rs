@@ -231,9 +231,7 @@ pub(crate) fn write_value(
         return Ok(false);
     }
     let value = match (value, kind) {
-        (ValueRef::Decimal(text), &Type::INT2 | &Type::INT4 | &Type::INT8)
-            if server == Server::Postgres =>
-        {
+        (ValueRef::Decimal(text), &Type::INT2 | &Type::INT4 | &Type::INT8) => {
             exact_integer(text).map_or(value, ValueRef::Int)
         }
         _ => value,

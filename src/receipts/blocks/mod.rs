@@ -15,8 +15,9 @@
 //! | `table` | the table of a tier, and its statements |
 //! | `token` | which write of which receipt an error is about |
 //! | `settle` | how a lost answer is settled |
-//! | `session` | the session that adds the receipts; `write`: the steps of one write |
+//! | `session` | the session that adds the receipts; `write`: the steps of one write; `read`: those of a linearizable query |
 
+mod read;
 pub(super) mod receipts;
 pub(super) mod session;
 pub(crate) mod settle;

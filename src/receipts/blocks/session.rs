@@ -51,6 +51,27 @@ impl BlockSession {
         }
     }
 
+    fn writer(&mut self) -> Writer<'_> {
+        Writer {
+            store: &self.store,
+            session: &mut *self.inner,
+            endpoint: &self.endpoint,
+        }
+    }
+
+    fn is_linearizable(&self) -> bool {
+        self.store.config.confirms_by_receipts()
+    }
+
+    /// Starts a statement whose rows are read next.
+    fn start(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
+        match self.write(sql, params, call)? {
+            Some(_) => Ok(()),
+            None if self.is_linearizable() => self.writer().read(sql, params, call),
+            None => self.inner.query(sql, params, call),
+        }
+    }
+
     /// Runs a text if it can have a receipt, and returns its result then.
     fn write(
         &mut self,
@@ -59,15 +80,13 @@ impl BlockSession {
         call: &Call<'_>,
     ) -> Result<Option<ExecResult>> {
         self.last = None;
-        let mut writer = Writer {
-            store: &self.store,
-            session: &mut *self.inner,
-            endpoint: &self.endpoint,
-        };
-        let written = writer.write(sql, params, call).inspect_err(|error| {
-            self.is_given_up |=
-                (error.kind(), error.outcome()) == (ErrorKind::Disconnected, Outcome::Rejected);
-        })?;
+        let written = self
+            .writer()
+            .write(sql, params, call)
+            .inspect_err(|error| {
+                self.is_given_up |=
+                    (error.kind(), error.outcome()) == (ErrorKind::Disconnected, Outcome::Rejected);
+            })?;
         self.is_settled |= matches!(written, Written::Settled(_));
         let (Written::Changed(rows_affected) | Written::Settled(rows_affected)) = written else {
             return Ok(None);
@@ -94,8 +113,9 @@ impl BlockSession {
         }
     }
 
-    fn only_reads(&self, sql: &Text<'_>) -> bool {
-        self.store.backend.texts().facts(sql).is_select()
+    /// Reports whether a text goes to the server as it is.
+    fn is_plain_read(&self, sql: &Text<'_>) -> bool {
+        !self.is_linearizable() && self.store.backend.texts().facts(sql).is_select()
     }
 
     /// Runs the next statement of a batch like a call of its own.
@@ -108,11 +128,7 @@ impl BlockSession {
             self.is_given_up = true;
         }
         let sql = &Text::new(&item.sql);
-        item.params
-            .with_values(|params| match self.write(sql, params, call)? {
-                Some(_) => Ok(()),
-                None => self.inner.query(sql, params, call),
-            })?;
+        (item.params).with_values(|params| self.start(sql, params, call))?;
         if !self.columns().is_empty() {
             return Ok(BatchStep::Rows);
         }
@@ -196,10 +212,7 @@ impl Session for BlockSession {
 
     fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
         self.unsent.clear();
-        match self.write(sql, params, call)? {
-            Some(_) => Ok(()),
-            None => self.inner.query(sql, params, call),
-        }
+        self.start(sql, params, call)
     }
 
     fn query_first(
@@ -212,7 +225,7 @@ impl Session for BlockSession {
     }
 
     fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
-        self.only_reads(sql)
+        self.is_plain_read(sql)
             .then(|| self.inner.submit(sql, params))?
     }
 
@@ -225,7 +238,7 @@ impl Session for BlockSession {
         self.unsent.clear();
         if items
             .iter()
-            .all(|item| self.only_reads(&Text::new(&item.sql)))
+            .all(|item| self.is_plain_read(&Text::new(&item.sql)))
         {
             return self.inner.start_batch(items, call);
         }
@@ -249,14 +262,16 @@ impl Session for BlockSession {
     lacks!(single_writer: SingleWriter, deferred_begin: DeferredBegin, joined_commit: JoinedCommit);
     lacks!(gathered_inserts: GatheredInserts, postgres_protocol: PostgresProtocol);
 
-    /// Only queries are sent that way, which need no receipt.
+    /// Only queries are sent that way, which need no receipt unless they are to be confirmed.
     fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
-        self.inner.pipeline()
+        let is_plain = !self.is_linearizable();
+        self.inner.pipeline().filter(|_| is_plain)
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {
         self.last = None;
-        self.inner.typed_params()
+        let is_plain = !self.is_linearizable();
+        self.inner.typed_params().filter(|_| is_plain)
     }
 
     fn copying(&mut self) -> Option<&mut dyn Copying> {

@@ -43,7 +43,8 @@ fn ask(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result
     if session.has_transactions() {
         return Err(expired());
     }
-    let close = Table::new(&token.tier, Vec::new()).close();
+    let table = Table::new(&token.tier, Vec::new());
+    let close = table.close();
     let params = [token.key, token.receipt.id].map(ValueRef::Int);
     let mut found = None;
     let closed = read_with(session, &Text::known(&close, BLOCK), &params, call, |row| {
@@ -74,7 +75,8 @@ fn ask(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result
             .then_some(Some(changed))
             .ok_or_else(expired);
     }
-    if is_same_master || is_synchronous(session, token, call)? {
+    if is_same_master || is_synchronous(session, &table.status(token.key, token.receipt.id), call)?
+    {
         return Ok(None);
     }
     Err(Error::new(
@@ -86,10 +88,14 @@ fn ask(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result
 
 /// Reports whether the master of a receipt confirms its transactions with a majority. It then owns the queue of those that wait,
 /// and does not complain of that (`http_server/health.rs`). Unlike the tables of the cluster, this needs no right.
-fn is_synchronous(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result<bool> {
-    let query = Table::new(&token.tier, Vec::new()).status(token.key, token.receipt.id);
+/// `query` is that for its [status](Table::status).
+pub(super) fn is_synchronous(
+    session: &mut dyn Session,
+    query: &str,
+    call: &Call<'_>,
+) -> Result<bool> {
     let mut status = Json::Null;
-    read_rows(session, &query, call, |row| {
+    read_rows(session, query, call, |row| {
         if let [ValueRef::Json(text)] = row {
             status = serde_json::from_str(text).unwrap_or_default();
         }

@@ -2,12 +2,13 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{Session, read_rows, read_with};
 use crate::receipts::table::{KEPT, NAME};
-use crate::sql::{BlockWrite, Facts, Keyword, Text, Work, Writes};
+use crate::sql::{BlockRead, BlockWrite, Facts, Keyword, Text, Work, Writes};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
@@ -27,6 +28,8 @@ pub(in crate::receipts) struct Table {
     name: String,
     /// A key for each bucket, from the first on.
     keys: Vec<i64>,
+    /// Whether the tier was found to confirm its transactions with a majority.
+    pub(super) is_synchronous: AtomicBool,
 }
 
 fn quoted(name: &str) -> String {
@@ -49,7 +52,12 @@ impl Table {
             tier => quoted(&format!("{NAME}_{tier}")),
         };
         let tier = Arc::clone(tier);
-        Table { tier, name, keys }
+        Table {
+            tier,
+            name,
+            keys,
+            is_synchronous: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn key(&self, bucket: usize) -> Option<i64> {
@@ -78,7 +86,7 @@ impl Table {
             return error;
         }
         let text = format!(
-            "the option exactly_once needs its table of receipts; as an administrator, run {first}GRANT READ ON TABLE {} TO the \
+            "the option exactly_once needs its table of receipts, as does consistency=linearizable; as an administrator, run {first}GRANT READ ON TABLE {} TO the \
              user, and the same with WRITE",
             self.name
         );
@@ -103,6 +111,7 @@ impl Table {
                 statements,
                 count,
                 options,
+                ..
             },
         ) = (&self.name, write);
         let (receipt, number) = (
@@ -114,6 +123,23 @@ impl Table {
              LET quorate_changed = ({count}); IF quorate_master = quorate_here THEN RETURN QUERY SELECT quorate_changed; \
              {statements} UPDATE {name} SET number = ${number}, changed = quorate_changed, used = CURRENT_TIMESTAMP \
              WHERE {receipt}; END IF; END $$ {options}"
+        );
+        text.trim_end().to_owned()
+    }
+
+    /// Returns the block that runs a query with `others` parameters, and touches a receipt whose key and id follow them. Unless
+    /// that is open and of this master, the block violates a constraint, so that no rows always means an empty result.
+    pub(super) fn confirming(
+        &self,
+        BlockRead { query, options }: &BlockRead,
+        others: usize,
+    ) -> String {
+        let (name, place, id) = (&self.name, others + 1, others + 2);
+        let receipt = format!("place = ${place} AND id = ${id}");
+        let text = format!(
+            "DO $$ BEGIN {HERE} LET quorate_master = (SELECT master FROM {name} WHERE {receipt} AND is_open AND master = quorate_here); \
+             RETURN QUERY {query}; UPDATE {name} SET used = CURRENT_TIMESTAMP WHERE {receipt}; IF quorate_master IS NULL THEN \
+             INSERT INTO {name} VALUES (${place}, ${id}, 0, 0, false, quorate_master, CURRENT_TIMESTAMP); END IF; END $$ {options}"
         );
         text.trim_end().to_owned()
     }

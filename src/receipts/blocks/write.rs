@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
+use crate::pool::capabilities::{Buckets, PicodataTexts};
 use crate::pool::driver::{Session, read_with};
+use crate::postgres::picodata::outcome::{is_about_values, of_one_bucket};
 use crate::receipts::blocks::settle::settle;
 use crate::receipts::blocks::table::{BLOCK, Table, is_missing};
 use crate::receipts::blocks::token::BlockToken;
@@ -19,7 +21,7 @@ use crate::value::{Value, ValueRef};
 const TRIAL: &str =
     "DO $$ BEGIN LET a = (SELECT 1); IF a = 1 THEN RETURN QUERY SELECT a; END IF; END $$";
 /// How many receipts a write tries. One is of no use once its master has changed, or its bucket has moved.
-const ATTEMPTS: usize = 3;
+pub(super) const ATTEMPTS: usize = 3;
 
 /// What has become of a write.
 pub(super) enum Written {
@@ -42,6 +44,12 @@ fn is_refusal(error: &Error) -> bool {
         && matches!(error.kind(), ErrorKind::Database | ErrorKind::Unsupported)
 }
 
+/// Returns the error after the last of the attempts.
+pub(super) fn unsteady() -> Error {
+    let text = "the master of the statement's bucket keeps changing, or the bucket is being moved; try again";
+    Error::new(ErrorKind::Busy, text).with_outcome(Outcome::Rejected)
+}
+
 impl Writer<'_> {
     pub(super) fn write(
         &mut self,
@@ -51,41 +59,67 @@ impl Writer<'_> {
     ) -> Result<Written> {
         let facts = self.store.backend.texts().facts(sql);
         let is_write = (facts.verb.is_dml() || facts.verb == Keyword::Do) && !facts.has_several();
-        let Some(texts) = self.session.picodata_texts().filter(|_| is_write) else {
+        if !is_write {
             return Ok(Written::Without);
-        };
-        let tier = texts.check(sql, params, call)?;
-        let (text, values) = texts.numbered(sql, params)?;
+        }
+        let tier = self.texts()?.check(sql, params, call)?;
+        let (text, values) = self.texts()?.numbered(sql, params)?;
         self.check_server(call)?;
-        let Some(tier) = tier else {
+        if tier.is_none() {
             return Ok(self.without("its table is global"));
-        };
-        let Some(write) = BlockWrite::of(&text) else {
-            return Ok(
-                self.without("it has ON CONFLICT, a subquery or no condition, or it returns rows")
-            );
+        }
+        let Some(mut write) = BlockWrite::of(&text) else {
+            return Ok(self.without(
+                "it has ON CONFLICT, a subquery, a computed array or no condition, or it returns rows",
+            ));
         };
         let values: Vec<_> = values.iter().map(Value::as_ref).collect();
-        let Some(bucket) = self.bucket(&text, &values, call)? else {
+        let Buckets::One(Some(tier), bucket) = self.buckets(&text, &values, call)? else {
             return Ok(self.without("its rows are not known to be of one bucket"));
         };
-        let table = self.table(&tier, call).map_err(Error::into_rolled_back)?;
+        if write.computes() {
+            let sql = &Text::numbered(&text, self.store.backend.texts());
+            let integers = self.texts()?.integer_columns(sql, &write.columns, call)?;
+            write.check_ranges(&integers);
+        }
+        let (table, key) = self.place(&tier, bucket, call)?;
+        match self.write_in_block(&table, key, (&write, &values), call) {
+            // Alone, it gets the error that it has without the option, or none.
+            Err(error) if is_refusal(&error) && !is_about_values(&error) => {
+                (self.store.config.logger).debug(format_args!(
+                    "exactly_once: the block of a write was refused: {error}"
+                ));
+                (self.store).explain_lack("the server refuses it in a block with its receipt");
+                let alone = self
+                    .session
+                    .exec(sql, params, call)
+                    .map_err(of_one_bucket)?;
+                Ok(Written::Changed(alone.rows_affected))
+            }
+            written => written,
+        }
+    }
+
+    pub(super) fn texts(&mut self) -> Result<&mut dyn PicodataTexts> {
+        let other = || Error::new(ErrorKind::Internal, "the session is not one with Picodata");
+        self.session.picodata_texts().ok_or_else(other)
+    }
+
+    /// Returns the table of receipts of a tier, and the key for a bucket.
+    pub(super) fn place(
+        &mut self,
+        tier: &Arc<str>,
+        bucket: usize,
+        call: &Call<'_>,
+    ) -> Result<(Arc<Table>, i64)> {
+        let table = self.table(tier, call).map_err(Error::into_rolled_back)?;
         let key = table.key(bucket).ok_or_else(|| {
             Error::new(
                 ErrorKind::Protocol,
                 "the server has named a bucket that its tier lacks",
             )
         })?;
-        match self.write_in_block(&table, key, (&write, &values), call) {
-            // Alone, it gets the error that it has without the option, or none.
-            Err(error) if is_refusal(&error) => {
-                (self.store.config.logger).debug(format_args!(
-                    "exactly_once: the block of a write was refused: {error}"
-                ));
-                Ok(self.without("the server refuses it in a block with its receipt"))
-            }
-            written => written,
-        }
+        Ok((table, key))
     }
 
     fn without(&self, reason: &'static str) -> Written {
@@ -93,8 +127,14 @@ impl Writer<'_> {
         Written::Without
     }
 
-    fn check_server(&mut self, call: &Call<'_>) -> Result<()> {
+    pub(super) fn check_server(&mut self, call: &Call<'_>) -> Result<()> {
         match self.session.prepare(&Text::known(TRIAL, BLOCK), call) {
+            Err(error) if is_refusal(&error) && !self.store.config.pool.exactly_once => {
+                Err(Error::new(
+                    ErrorKind::Config,
+                    "consistency=linearizable needs Picodata 26.2 or later; leave it out, or upgrade the cluster",
+                ))
+            }
             Err(error) if is_refusal(&error) => Err(Error::new(
                 ErrorKind::Config,
                 "the option exactly_once needs Picodata 26.2 or later; leave it out, and give each row a key by which a second \
@@ -104,18 +144,15 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns the only bucket of a write, as the server computes it.
-    fn bucket(
+    pub(super) fn buckets(
         &mut self,
         text: &str,
         values: &[ValueRef<'_>],
         call: &Call<'_>,
-    ) -> Result<Option<usize>> {
+    ) -> Result<Buckets> {
         let sql = &Text::numbered(text, self.store.backend.texts());
-        let texts = self.session.picodata_texts();
-        texts.map_or(Ok(None), |texts| {
-            texts.bucket(sql, ParamsRef::Positional(values), call)
-        })
+        self.texts()?
+            .buckets(sql, ParamsRef::Positional(values), call)
     }
 
     fn table(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<Arc<Table>> {
@@ -134,7 +171,7 @@ impl Writer<'_> {
     }
 
     /// Inserts the row of a new receipt, and deletes that of an `old` one.
-    fn new_receipt(
+    pub(super) fn new_receipt(
         &mut self,
         table: &Table,
         key: i64,
@@ -215,8 +252,7 @@ impl Writer<'_> {
                 }
             }
         }
-        let text = "the master of the write's bucket keeps changing, or the bucket is being moved; try again";
-        Err(Error::new(ErrorKind::Busy, text).with_outcome(Outcome::Rejected))
+        Err(unsteady())
     }
 
     /// The receipt is not used again.

@@ -33,6 +33,7 @@ pub fn plan(
         }
         _ => return Err(syntax(sql, 0, "Query")),
     };
+    let body = without_range_checks(body);
     let numbers = words.iter().filter_map(|word| match word.kind {
         Kind::Param(number) => Some(number),
         _ => None,
@@ -89,6 +90,21 @@ pub fn plan(
     Ok(block)
 }
 
+/// Drops `- -MIN + -MIN`. SQLite has no integers above 2^63 - 1, and would go on with a float.
+fn without_range_checks(words: &[Token]) -> Vec<Token> {
+    const MIN: &str = "9223372036854775808";
+    let check = ["-", "-", MIN, "+", "-", MIN];
+    let mut kept: Vec<Token> = Vec::new();
+    for word in words {
+        kept.push(word.clone());
+        let start = kept.len().saturating_sub(check.len());
+        if kept[start..].iter().map(|word| &word.text).eq(check) {
+            kept.truncate(start);
+        }
+    }
+    kept
+}
+
 /// Runs a block in one transaction.
 pub fn run(
     engine: &mut Engine,
@@ -113,6 +129,13 @@ pub fn run(
     engine.write("BEGIN", &[]);
     let rows = rows_of(engine, steps, params.to_vec());
     engine.write(if rows.is_ok() { "COMMIT" } else { "ROLLBACK" }, &[]);
+    let rows = rows.map_err(|failure| match failure {
+        Failure::Other(error) if error.message.ends_with("got nil") => PgError::sql(
+            "invalid transaction: transaction rolled-back: Failed to execute SQL statement: NOT NULL constraint failed: a column",
+        )
+        .into(),
+        other => other,
+    });
     rows.map(|rows| {
         if block.columns.is_empty() {
             Outcome::Done

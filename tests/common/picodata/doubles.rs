@@ -8,8 +8,9 @@ use super::lexer::{Kind, Token};
 use super::plan::Plan;
 use super::types::Type;
 
-/// Returns the indexes of the doubles that are used without a cast. An INSERT of bare values runs no SQL, and has none.
-pub fn loose(words: &[Token], types: &[Option<Type>]) -> Vec<usize> {
+/// Returns the indexes of the doubles that are used without a cast. An INSERT of bare values into a sharded table runs no SQL,
+/// and has none.
+pub fn loose(words: &[Token], types: &[Option<Type>], is_sharded: bool) -> Vec<usize> {
     let rows = words.iter().skip_while(|word| !word.is("values")).skip(1);
     let is_bare = |word: &Token| {
         matches!(word.kind, Kind::Param(_) | Kind::Number | Kind::Text)
@@ -18,7 +19,7 @@ pub fn loose(words: &[Token], types: &[Option<Type>]) -> Vec<usize> {
                 .any(|one| word.is(one))
     };
     let mut rows = rows.take_while(|word| !word.is("on")).peekable();
-    if words[0].is("insert") && rows.peek().is_some() && rows.all(is_bare) {
+    if is_sharded && words[0].is("insert") && rows.peek().is_some() && rows.all(is_bare) {
         return Vec::new();
     }
     let is_cast = |at: usize| matches!(&words[at + 1..], [cast, kind, ..] if (cast.is("::") || cast.is("as")) && kind.is("double"));

@@ -159,6 +159,7 @@ impl Engine {
                     .and_then(|key| bucket(key, params, 3000))
                 {
                     Some(bucket) => format!("buckets = [{bucket}]"),
+                    None if plan.tier.is_none() => "buckets = any".to_owned(),
                     None => "buckets <= [1-3000]".to_owned(),
                 };
                 Ok(Outcome::Rows(vec![vec![Value::Text(line)]]))

@@ -218,7 +218,7 @@ pub fn statement(
     let sharded = tables.iter().find(|table| !table.distributed_by.is_empty());
     plan.bucket_key = sharded.and_then(|table| buckets::key(&words, table));
     plan.tier = sharded.map(|table| table.tier.clone());
-    plan.loose_doubles = super::doubles::loose(&words, &scope.params);
+    plan.loose_doubles = super::doubles::loose(&words, &scope.params, sharded.is_some());
     plan.action = action(engine, sql, &mut words)?;
     if let Action::Query(text) = &plan.action {
         plan.columns = columns(engine, &words, &scope, text)?;

@@ -129,9 +129,15 @@ def unrecorded_statements(recorded: set[str]) -> set[str]:
             pool.exec("INSERT INTO pair VALUES (?, ?, 0)", (1, "a"))
             pool.exec("UPDATE pair SET n = n + 1 WHERE a = ? AND b = ?", (1, "a"))
             pool.scan("SELECT n FROM pair").close()
-            # Receipts are removed in the background, and the answer for raft's index is recorded with that of its write.
-            others = "opcode_max|SELECT CURRENT_TIMESTAMP|appliedIndex"
-            return {text for text in recorder.texts - recorded if not re.search(others, text)}
+    with stand_in("1") as addresses:
+        alone = Recorder(HOST, addresses[0])
+        url = f"picodata://admin:{PASSWORD}@{alone.address}?sslmode=disable"
+        with quorate.Pool(url, topology="off", consistency="linearizable") as pool:
+            pool.exec("CREATE TABLE pair (a INT, b TEXT, n INT, PRIMARY KEY (a, b)) DISTRIBUTED BY (a)")
+            pool.query("SELECT n FROM pair WHERE a = ? AND b = ?", (1, "a")).close()
+    # Receipts are removed in the background, and the answer for raft's index is recorded with that of its write.
+    others = "opcode_max|SELECT CURRENT_TIMESTAMP|appliedIndex"
+    return {text for text in (recorder.texts | alone.texts) - recorded if not re.search(others, text)}
 
 
 def check(paths: list[Path]) -> int:
