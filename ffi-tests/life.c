@@ -138,6 +138,34 @@ static void denies_memfd(void) { deny(SYS_memfd_create); }
 
 static void denies_aio(void) { deny(SYS_io_setup); }
 
+/* The child outlives the node. */
+static void keeps_a_child(void)
+{
+    int ends[2];
+    char byte;
+    CHECK(pipe(ends) == 0);
+    if (fork() == 0) {
+        close(VERDICT);
+        close(ends[1]);
+        _exit(read(ends[0], &byte, 1) != 0);
+    }
+    close_pool();
+}
+
+/* The library must leave these numbers to the program. */
+static void closes_standard_descriptors(void)
+{
+    close_pool();
+    int errors = dup(STDERR_FILENO);
+    for (int descriptor = 0; descriptor <= STDERR_FILENO; descriptor++) close(descriptor);
+    OK(write_row(PATIENCE_MS));
+    struct stat file;
+    for (int descriptor = 0; descriptor <= STDERR_FILENO; descriptor++) {
+        CHECK(fstat(descriptor, &file) != 0 || S_ISCHR(file.st_mode));
+        CHECK(dup2(errors, descriptor) == descriptor);
+    }
+}
+
 /* Without the privilege, there is none to drop. */
 static void drops_privileges(void)
 {
@@ -169,6 +197,8 @@ static const struct event {
 } EVENTS[] = {
     {"fork", forks, NULL, false},
     {"closefrom", closes_descriptors, NULL, false},
+    {"child", keeps_a_child, NULL, false},
+    {"stdio", closes_standard_descriptors, NULL, false},
     {"daemon", daemonizes, NULL, false},
     {"daemon-with-port", daemonizes, NULL, true},
     {"exec", executes, NULL, false},

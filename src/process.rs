@@ -11,7 +11,7 @@
 
 use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
-use std::os::fd::{BorrowedFd, RawFd};
+use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, AtomicU64, Ordering};
 
@@ -188,6 +188,18 @@ impl<T: Default + Sync + 'static> PerProcess<T> {
                 }
             }
         }
+    }
+}
+
+/// Opens /dev/null in place of a closed standard input or output, as SQLite does. A file of a node must not get such a number: the
+/// program would print into it, or replace it when it becomes a daemon.
+pub(crate) fn occupy_standard_descriptors() {
+    use rustix::fs::{Mode, OFlags, open};
+    // Without a free descriptor, there is no gap to fill.
+    while let Ok(null) = open("/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())
+        && null.as_raw_fd() <= libc::STDERR_FILENO
+    {
+        std::mem::forget(null);
     }
 }
 

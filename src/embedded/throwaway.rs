@@ -38,6 +38,7 @@ pub(super) struct Throwaway {
 impl Throwaway {
     /// Returns the directory of the database `name`, which is new unless this process has it open.
     pub(super) fn named(name: &str) -> Result<Arc<Throwaway>> {
+        crate::process::occupy_standard_descriptors();
         let parent = std::env::temp_dir();
         let mut open = OPEN.get().lock();
         let open = open.get_or_insert_with(|| {

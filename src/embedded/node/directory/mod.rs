@@ -99,6 +99,7 @@ impl Directory {
     /// libdqlite cannot be undone completely.
     pub(crate) fn make(path: &Path) -> Result<PathBuf> {
         linux::require()?;
+        crate::process::occupy_standard_descriptors();
         if path.as_os_str().as_bytes().contains(&0) {
             return Err(Error::new(
                 ErrorKind::Config,

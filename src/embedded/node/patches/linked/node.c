@@ -36,11 +36,17 @@ int __wrap_uv_loop_init(uv_loop_t *loop)
 	return code;
 }
 
-/* dqlite closes a loop once, whatever the result. One with requests stays counted, since the pool may be working on them. */
+/* A node that has run is not destroyed, so its loop is closed when it is detached. dqlite may do so a second time. A loop with
+ * requests stays counted, since the pool may be working on them. */
 int __wrap_uv_loop_close(uv_loop_t *loop)
 {
+	static char closed;
+	if (loop->data == &closed) {
+		return 0;
+	}
 	bool is_idle = loop->active_reqs.count == 0;
 	int code = __real_uv_loop_close(loop);
+	loop->data = &closed;
 	if (is_idle) {
 		quorate_count_loop(false);
 	}
@@ -97,6 +103,7 @@ void quorate_engine_detach(struct patches *patches)
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);
 	}
+	__wrap_uv_loop_close(&patches->node->loop);
 	free(patches);
 }
 
