@@ -147,7 +147,9 @@ fn is_computed(clauses: &Clauses<'_>, value: Range<usize>) -> bool {
         }
         _ => !matches!(text(at), "*" | "/" | "||"),
     };
-    value.len() > 1 && !value.clone().all(is_constant)
+    // The server folds only one cast, and checks the range then.
+    let casts = value.clone().filter(|at| is_type(*at)).count();
+    value.len() > 1 && (casts > 1 || !value.clone().all(is_constant))
 }
 
 /// Returns the statements between BEGIN and END, unless they return rows or skip conflicts.
@@ -216,7 +218,7 @@ mod tests {
                 "SELECT * FROM t",
             ),
             (
-                "INSERT INTO public.t (b, a) VALUES (<2 * $1>, NULL)",
+                "INSERT INTO public.t (b, a) VALUES (<2 * $1>, <$2::text::int>)",
                 "SELECT b, a FROM public.t",
             ),
         ] {

@@ -82,6 +82,13 @@ impl<'a> Text<'a> {
         Text::known(sql, facts)
     }
 
+    /// The same for a block of Picodata, in which a string may contain `$$`.
+    pub(crate) fn numbered_block(sql: &'a str, texts: &Texts) -> Self {
+        let mut facts = texts.facts(&Text::new("DO $$ $$"));
+        facts.is_numbered = true;
+        Text::known(sql, facts)
+    }
+
     /// Reports whether its parameters are those of the server, whichever style the program has chosen.
     pub(crate) fn is_numbered(&self) -> bool {
         (self.facts.get()).is_some_and(|facts| facts.is_own || facts.is_numbered)

@@ -81,7 +81,7 @@ class Table:
         is_number, has_null = (self.subject.kind in ("number", "decimal"), "NULL" in self.low)
         conditions = [one for one in CONDITIONS + OF_NUMBERS * is_number if not (has_null and "id = 1" in one)]
         yield from (("rows", one) for one in conditions)
-        writes = [one for one in WRITES if not (self.kind == "global" and "DO $$" in one or has_null and "{low}" in one)]
+        writes = [one for one in WRITES if not (self.kind == "global" and "DO $$" in one) and not (has_null and "{low}" in one)]
         yield from (("write", one) for one in writes)
         if self.kind == "key":
             yield "change", "UPDATE {t} SET id = 2 WHERE v = ?"

@@ -2,8 +2,8 @@
 
     python3 tests/picodata/with_cluster.py 2x2 python3 tests/picodata/generated.py [--seed 1] [--cases 100]
 
-Many rows are gathered, and sent one by one. A statement has parameters, has them as literals, has a receipt, and is for a global
-table. Keys that are equal are given in several forms.
+Many rows are gathered, and sent one by one. A statement has parameters, has them as literals, has a receipt, and is for
+a global table. Keys that are equal are given in several forms.
 """
 
 from __future__ import annotations

@@ -108,6 +108,9 @@ fn a_query_without_a_majority_returns_no_rows_and_may_be_retried() {
         error.kind() == ErrorKind::Busy && error.is_retryable(),
         "{error}"
     );
+    let text = "encoding error: out of range integral type conversion attempted";
+    cluster.inject(0, BLOCK, Fault::RunAndRefuse("XX000", text.into()), 1);
+    assert!(!pool.query_row::<i64>(READ, [1]).unwrap_err().is_retryable());
     cluster.inject(0, BLOCK, Fault::RunAndClose, 1);
     assert_eq!(pool.query_row::<i64>(READ, [1]).unwrap(), 7);
 }

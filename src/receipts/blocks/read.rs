@@ -10,6 +10,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::Buckets;
 use crate::pool::driver::read_with;
+use crate::postgres::picodata::outcome::is_about_result;
 use crate::receipts::blocks::settle::is_synchronous;
 use crate::receipts::blocks::table::{Table, is_missing};
 use crate::receipts::blocks::write::{ATTEMPTS, Writer, unsteady};
@@ -76,7 +77,7 @@ impl Writer<'_> {
         call: &Call<'_>,
     ) -> Result<()> {
         let (blocks, sql) = (&self.store.blocks, table.confirming(read, values.len()));
-        let sql = &Text::numbered(&sql, self.store.backend.texts());
+        let sql = &Text::numbered_block(&sql, self.store.backend.texts());
         let (mut free, mut old) = (blocks.take(table, key), None);
         for _ in 0..ATTEMPTS {
             let receipt = match free.take() {
@@ -137,6 +138,9 @@ impl Writer<'_> {
 /// Returns the error of a block as that of its query, which writes nothing and may be sent again.
 fn as_of_query(error: Error) -> Error {
     match (error.kind(), error.outcome()) {
+        (ErrorKind::Database, Outcome::Unknown) if is_about_result(&error) => {
+            error.with_outcome(Outcome::Rejected)
+        }
         // The master was lost, or has found no majority.
         (ErrorKind::Database, Outcome::Unknown) => error.with_kind(ErrorKind::Busy),
         _ => error,

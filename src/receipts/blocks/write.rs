@@ -216,7 +216,7 @@ impl Writer<'_> {
         call: &Call<'_>,
     ) -> Result<Written> {
         let (blocks, sql) = (&self.store.blocks, table.around(write, values.len()));
-        let sql = &Text::numbered(&sql, self.store.backend.texts());
+        let sql = &Text::numbered_block(&sql, self.store.backend.texts());
         let (mut free, mut old) = (blocks.take(table, key), None);
         for _ in 0..ATTEMPTS {
             let receipt = match free.take() {
