@@ -81,10 +81,17 @@ WALK = {
         list(db.iterdump()) | db.serialize()[:16] | db.backup(db) | db.backup(None) | log.append(m.connect(":memory:"))
         db.backup(log[0]) | log[0].execute("SELECT * FROM t").fetchall() | log.pop().close() | log.append(m.connect(":memory:"))
         log[0].deserialize(db.serialize()) | log[0].execute("SELECT * FROM t").fetchall() | log.pop().close()
+        x("CREATE TABLE z (a)") | x("CREATE INDEX i ON t (s, n)") | x("ANALYZE") | list(db.iterdump())
+        log.append(m.connect(":memory:")) | log[0].executescript("".join(db.iterdump()))
+        log[0].execute("SELECT * FROM sqlite_stat1").fetchall() | log.pop().close()
     """,
     "sqlite_errorcode sqlite_errorname": """
         x("INSERT INTO t VALUES (9, 'a')") | x("INSERT OR FAIL INTO t VALUES (8, 'x'), (9, 'a')")
         x("UPDATE t SET s = json('{' || s)") | x("INSERT OR ROLLBACK INTO t VALUES (9, 'a')") | db.in_transaction
+        x("SELECT s FROM t ORDER BY s COLLATE missing") | x("INSERT INTO nowhere VALUES (1)") | db.in_transaction
+        x("INSERT INTO t (z) VALUES (1)") | x("INSERT INTO t VALUES (1)") | x("DELETE FROM t WHERE") | db.in_transaction
+        x("UPDATE t SET s = = 1") | db.in_transaction | x("UPDATE t SET s = json('{' || s)") | db.in_transaction
+        x("DELETE FROM nowhere") | db.in_transaction
     """,
 }
 CALLBACKS = {"create_function", "create_aggregate", "create_window_function", "create_collation", "set_progress_handler"}

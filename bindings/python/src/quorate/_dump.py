@@ -11,6 +11,7 @@ from quorate._statements import RECEIPTS_TABLE, quoted
 
 Query = Callable[[str, tuple[Any, ...]], Iterable[tuple[Any, ...]]]
 
+_STATISTICS = "sqlite_stat1"
 _OBJECTS = (
     "SELECT type, name, sql FROM main.sqlite_master "
     f"WHERE sql IS NOT NULL AND name LIKE ? AND name <> '{RECEIPTS_TABLE}' ORDER BY rowid"
@@ -35,7 +36,13 @@ def dump(query: Query, pattern: str | None) -> Iterator[str]:
         yield "PRAGMA foreign_keys=OFF;"
     yield "BEGIN TRANSACTION;"
     yield from (f"{sql};" for sql in virtual.values())
-    for name in stored:
+    has_statistics = any(name == _STATISTICS for _, name, _ in objects)
+    for name in sorted([*stored, _STATISTICS]) if has_statistics else stored:
+        if name == _STATISTICS:
+            # Only ANALYZE can create this table.
+            yield 'ANALYZE "sqlite_master";'
+            yield from (row for row in _rows(query, name) if f"VALUES('{RECEIPTS_TABLE}'," not in row)
+            continue
         if any(name.startswith(f"{owner}_") for owner in virtual):
             # A virtual table has created the tables that hold its data.
             yield tables[name].replace("CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1) + ";"

@@ -29,6 +29,8 @@ from quorate.rows import RowFactory, tuple_row
 # The PostgreSQL function that refuses a prepared statement whose table has changed its columns since. Outside of a
 # transaction, the library prepares the statement again.
 _OUT_OF_DATE = "RevalidateCachedQuery"
+# SQLite's code for a COMMIT outside of a transaction.
+_NO_TRANSACTION = 1
 
 
 class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
@@ -142,6 +144,36 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._written = False
         self._end("COMMIT", library.quorate_transaction_commit)
         self._call_notify_handlers()
+
+    def _commit_as_sqlite(self) -> None:
+        """Commit, but keep the transaction if SQLite refuses and keeps it, as for a deferred foreign key. The library's
+        commit would roll it back."""
+        self._check()
+        with self._turn:
+            if self._has_transaction():
+                self._keep_open_rows()
+            if self._blocks or not self._has_transaction():
+                self.commit()
+                return
+            is_kept = False
+            try:
+                self._exec("COMMIT")
+            except errors.Error as error:
+                if error.code == _NO_TRANSACTION:
+                    # It has ended before, and the statements since then were applied.
+                    errors.mark_unknown(error)
+                is_kept = error.code is not None and error.outcome == errors.Outcome.REJECTED and self._can_go_on()
+                raise
+            finally:
+                if not is_kept:
+                    self._free_transaction()
+
+    def _can_go_on(self) -> bool:
+        """Return whether the transaction has outlived an error. The library asks the server before the next statement."""
+        with suppress(errors.Error):
+            self._exec("SELECT 1 WHERE 0")
+            return self._has_transaction()
+        return False
 
     def rollback(self) -> None:
         """Roll back the transaction. Do nothing if none is open. NotSupportedError on Picodata, which has no

@@ -29,6 +29,9 @@ WALK = {
         within(atomic(), db.commit) | within(atomic(), db.validate_no_atomic_block) | db.run_and_clear_commit_hooks()
         within(atomic(), lambda: [db.on_commit(lambda: log.append(1)), x("SELEC")])
         within(atomic(), lambda: db.on_commit(lambda: log.append(2))) | log
+        db.set_autocommit(False) | x("INSERT INTO c VALUES (1, 5)") | db.commit() | db.connection.in_transaction
+        x("INSERT INTO p VALUES (5)") | db.commit() | db.set_autocommit(True) | x("SELECT * FROM c")
+        within(atomic(), lambda: x("INSERT INTO c VALUES (2, 6)")) | db.connection.in_transaction | x("SELECT * FROM c")
     """,
     """savepoint savepoint_commit savepoint_rollback clean_savepoints get_rollback set_rollback
     validate_no_broken_transaction""": """

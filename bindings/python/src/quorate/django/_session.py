@@ -147,15 +147,18 @@ class Session:
         self._check()
         journal, began = self._journal, monotonic()
         try:
-            self.native.commit()
+            self.native._commit_as_sqlite()
         except quorate.Error as error:
             if journal is None:
                 raise
             # It does not matter whether a transaction was committed that has only read.
             if not (journal.only_reads and _is_loss(error)):
-                self._recover(error, self.native.commit, began, is_query=False)
+                self._recover(error, self.native._commit_as_sqlite, began, is_query=False)
         finally:
-            self._journal, self._lost = None, None
+            self._lost = None
+            # A refused commit has changed nothing, so the steps of a transaction that stays open can still be run again.
+            if self.native._transaction is None:
+                self._journal = None
             self._forget_types()
 
     def rollback(self) -> None:

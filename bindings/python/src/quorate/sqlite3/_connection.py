@@ -103,10 +103,9 @@ class Connection(Session):
     @isolation_level.setter
     def isolation_level(self, value: str | None) -> None:
         self._open()
-        level = _checked_level(value)
-        if level is None:
+        self._level = _checked_level(value)
+        if value is None:
             self.commit()
-        self._level = level
 
     @property
     def autocommit(self) -> bool | int:

@@ -22,6 +22,10 @@ LEGACY_TRANSACTION_CONTROL: Final = -1
 
 # SQLite answers with the current journal mode if it cannot change it. The driver would refuse the statement.
 _SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['"]?\w+['"]?\s*\)?[\s;]*""", re.IGNORECASE)
+# SQLite has one code for a statement that it cannot compile and for many that fail while they run.
+_NOT_COMPILED = re.compile(
+    r"no such (table|column|function|collation)|table .* has (no column named|\d+ columns)|near .*: syntax error|incomplete"
+)
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
@@ -68,7 +72,7 @@ class Session(Functions):
         if native.in_transaction:
             self._tell(word)
             with translated:
-                native.commit() if word == "COMMIT" else native.rollback()
+                native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
 
     def _keep_open(self) -> None:
         native = self._open()
@@ -92,9 +96,11 @@ class Session(Functions):
             except errors.IntegrityError:
                 self._follow_rollback()
                 raise
-            except (ProgrammingError, errors.DataError) as error:
+            except (errors.ProgrammingError, errors.DataError) as error:
                 # In sqlite3, a statement that cannot run takes no lock.
-                if has_begun and error.outcome != errors.Outcome.UNKNOWN:
+                is_malformed = _NOT_COMPILED.match(error._code_message or "")
+                cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
+                if has_begun and cannot_run and error.outcome != errors.Outcome.UNKNOWN:
                     with suppress(errors.Error):
                         self._open().rollback()
                 raise
