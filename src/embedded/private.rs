@@ -1,6 +1,7 @@
 //! The app behind a connection string, in whichever process it runs: its options, its stop, and whether its files are
 //! still there.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -11,8 +12,10 @@ use crate::config::Config;
 use crate::embedded::app::files::{INFO, store_path};
 use crate::embedded::app::{App, AppBuilder};
 use crate::embedded::node::{PRIVATE, may_pass_leadership};
-use crate::error::{Error, ErrorKind, Result, show_as_directory};
+use crate::error::{Error, ErrorKind, Result, name_nodes_by};
+use crate::lock::Mutex;
 use crate::node_store::{NodeStore, YamlNodeStore};
+use crate::process::PerProcess;
 
 /// How long the last user of a node waits for the node's duties to be handed over before it is closed.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,10 +36,14 @@ pub(super) fn is_private(address: &str) -> bool {
     address.starts_with('@')
 }
 
-/// Makes errors name a directory, if the address of its node is none that a user has chosen.
+/// Makes errors name a directory, if the address of its node is a random one that tells a reader nothing.
 pub(super) fn name_in_errors(address: &str, directory: &Path) {
+    /// By address. An entry stays, since an error may outlive its pool.
+    static DIRECTORIES: PerProcess<Mutex<HashMap<String, String>>> = PerProcess::new();
     if address.starts_with(PRIVATE) {
-        show_as_directory(address, directory);
+        let shown = directory.display().to_string();
+        DIRECTORIES.get().lock().insert(address.to_owned(), shown);
+        name_nodes_by(|address| DIRECTORIES.get().lock().get(address).cloned());
     }
 }
 

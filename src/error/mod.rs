@@ -10,7 +10,7 @@ use std::{fmt, io};
 
 pub(crate) use crate::error::kind::Fields;
 pub use crate::error::kind::{ErrorField, ErrorKind, Outcome};
-pub(crate) use crate::error::places::show_as_directory;
+pub(crate) use crate::error::places::name_nodes_by;
 pub use crate::error::rows::{RowOutcome, RowOutcomes, RowRange};
 
 /// The result of every fallible call of this library.

@@ -1,22 +1,17 @@
-//! What the text of an error calls a node. An embedded database has a socket with a random name, which tells a reader nothing.
+//! What the text of an error calls a node.
 
-use std::collections::HashMap;
-use std::path::Path;
+use std::sync::OnceLock;
 
-use crate::lock::Mutex;
-use crate::process::PerProcess;
+type Names = fn(&str) -> Option<String>;
 
-/// The directories, by the addresses of their nodes. An entry stays, since an error may outlive its pool.
-static DIRECTORIES: PerProcess<Mutex<HashMap<String, String>>> = PerProcess::new();
+static NAMES: OnceLock<Names> = OnceLock::new();
 
-/// Makes errors show a directory in place of the address of its node.
-pub(crate) fn show_as_directory(address: &str, directory: &Path) {
-    let shown = directory.display().to_string();
-    DIRECTORIES.get().lock().insert(address.to_owned(), shown);
+/// Sets the function that returns a better name for an address, if it has one. Only the first call counts.
+pub(crate) fn name_nodes_by(names: Names) {
+    NAMES.get_or_init(|| names);
 }
 
 pub(super) fn shown(address: &str) -> String {
-    let directory =
-        (address.starts_with('@')).then(|| DIRECTORIES.get().lock().get(address).cloned());
-    directory.flatten().unwrap_or_else(|| address.to_owned())
+    let name = NAMES.get().and_then(|names| names(address));
+    name.unwrap_or_else(|| address.to_owned())
 }

@@ -130,6 +130,9 @@ pub(crate) trait PicodataTexts {
         call: &Call<'_>,
     ) -> Result<Box<[bool]>>;
 
+    /// Returns the error of a write that is known to concern one bucket, with the outcome that this proves.
+    fn of_one_bucket(&self, error: Error) -> Error;
+
     /// Waits until the instance has applied all that raft had committed when this call began.
     fn barrier(&mut self, call: &Call<'_>) -> Result<()>;
 }

@@ -354,20 +354,6 @@ pub(crate) fn of_one_bucket(error: Error) -> Error {
     }
 }
 
-/// Reports whether a block has failed for values with which its statements also fail alone.
-pub(crate) fn is_about_values(error: &Error) -> bool {
-    let text = error.message();
-    let reason = text.strip_prefix("Failed to execute SQL statement: ");
-    matches!(reason, Some("integer is overflowed" | "division by zero"))
-        || text.starts_with("Type mismatch: can not convert integer(-")
-            && text.ends_with(") to unsigned")
-}
-
-/// Reports whether a result has a value that the server cannot return, such as an integer above 2^63 - 1.
-pub(crate) fn is_about_result(error: &Error) -> bool {
-    error.message().starts_with("encoding error: ") || error.message().contains("failed decoding ")
-}
-
 /// Reports whether the server has failed to read or plan a text. PostgreSQL has the class 42 for that.
 pub(super) fn is_not_planned(error: &Error) -> bool {
     let told = Unwrapped::of(error.detail().unwrap_or(error.message()));

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use postgres_types::Type;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Buckets, PicodataTexts};
 use crate::postgres::picodata::catch_up::BARRIER;
 use crate::postgres::picodata::one_bucket::explained;
+use crate::postgres::picodata::outcome::of_one_bucket;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
@@ -84,6 +85,10 @@ impl PicodataTexts for PostgresSession {
             plan.integer_columns.get_or_init(|| integers.clone());
         }
         Ok(integers)
+    }
+
+    fn of_one_bucket(&self, error: Error) -> Error {
+        of_one_bucket(error)
     }
 
     fn barrier(&mut self, call: &Call<'_>) -> Result<()> {

@@ -10,7 +10,6 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::Buckets;
 use crate::pool::driver::read_with;
-use crate::postgres::picodata::outcome::is_about_result;
 use crate::receipts::blocks::settle::is_synchronous;
 use crate::receipts::blocks::table::{Table, is_missing};
 use crate::receipts::blocks::write::{ATTEMPTS, Writer, unsteady};
@@ -133,6 +132,11 @@ impl Writer<'_> {
         table.is_synchronous.store(true, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// Reports whether a result has a value that the server cannot return, such as an integer above 2^63 - 1.
+fn is_about_result(error: &Error) -> bool {
+    error.message().starts_with("encoding error: ") || error.message().contains("failed decoding ")
 }
 
 /// Returns the error of a block as that of its query, which writes nothing and may be sent again.

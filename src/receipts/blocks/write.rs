@@ -6,7 +6,6 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Buckets, PicodataTexts};
 use crate::pool::driver::{Session, read_with};
-use crate::postgres::picodata::outcome::{is_about_values, of_one_bucket};
 use crate::receipts::blocks::settle::settle;
 use crate::receipts::blocks::table::{BLOCK, Table, is_missing};
 use crate::receipts::blocks::token::BlockToken;
@@ -42,6 +41,15 @@ pub(super) struct Writer<'w> {
 fn is_refusal(error: &Error) -> bool {
     error.outcome() != Outcome::Unknown
         && matches!(error.kind(), ErrorKind::Database | ErrorKind::Unsupported)
+}
+
+/// Reports whether a block has failed for values with which its statements also fail alone.
+fn is_about_values(error: &Error) -> bool {
+    let text = error.message();
+    let reason = text.strip_prefix("Failed to execute SQL statement: ");
+    matches!(reason, Some("integer is overflowed" | "division by zero"))
+        || text.starts_with("Type mismatch: can not convert integer(-")
+            && text.ends_with(") to unsigned")
 }
 
 /// Returns the error after the last of the attempts.
@@ -90,11 +98,10 @@ impl Writer<'_> {
                     "exactly_once: the block of a write was refused: {error}"
                 ));
                 (self.store).explain_lack("the server refuses it in a block with its receipt");
-                let alone = self
-                    .session
-                    .exec(sql, params, call)
-                    .map_err(of_one_bucket)?;
-                Ok(Written::Changed(alone.rows_affected))
+                match self.session.exec(sql, params, call) {
+                    Ok(alone) => Ok(Written::Changed(alone.rows_affected)),
+                    Err(error) => Err(self.texts()?.of_one_bucket(error)),
+                }
             }
             written => written,
         }
