@@ -30,8 +30,8 @@
  * OUTPUTS. Parameters that begin with `out_` come last and are written on every path: first to NULL, 0 or
  * false, whatever they held before, and then, if the function succeeds, to its result.
  *
- * TEXTS. A text is a pointer and a length in bytes. It is UTF-8 and may contain NULs. Wherever a function takes
- * a text, the length may be QUORATE_NUL_TERMINATED: the text then ends at its first NUL. A text that the
+ * STRINGS. A string is a pointer and a length in bytes. It is UTF-8 and may contain NULs. Wherever a function takes
+ * a string, the length may be QUORATE_NUL_TERMINATED: the string then ends at its first NUL. A string that the
  * library returns ends with a NUL only where the documentation says so.
  *
  * ERRORS. A function that can fail returns a quorate_status. If `out_error` is not NULL, it also sets an error
@@ -823,7 +823,7 @@ typedef int32_t quorate_transaction_mode;
 #endif // __cplusplus
 
 /**
- * The SQL dialect of a text.
+ * The SQL dialect of an SQL string.
  */
 enum quorate_dialect
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -1003,7 +1003,7 @@ typedef struct quorate_store quorate_store;
 typedef struct quorate_transaction quorate_transaction;
 
 /**
- * Receives a message of the library: its `quorate_log_level`, and a text of `message_len` bytes, which is valid
+ * Receives a message of the library: its `quorate_log_level`, and a string of `message_len` bytes, which is valid
  * during the call and has no NUL after it.
  *
  * Called on the thread that logs the message: the thread of a call, the pool's own thread, or a short-lived thread
@@ -1044,7 +1044,7 @@ typedef struct quorate_bytes {
      */
     const char *pointer;
     /**
-     * The number of bytes. For a text that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
+     * The number of bytes. For a string that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
      */
     size_t length;
 } quorate_bytes;
@@ -1119,7 +1119,7 @@ typedef void (*quorate_event_fn)(void *user_data,
 /**
  * An instance that a call may go to, with its current load.
  *
- * The texts are valid during the call and have no NUL after them. A text that is not known has the length 0.
+ * The texts are valid during the call and have no NUL after them. A string that is not known has the length 0.
  */
 typedef struct quorate_candidate {
     /**
@@ -1407,7 +1407,7 @@ typedef int32_t (*quorate_transaction_fn)(void *user_data,
                                           struct quorate_error **out_error);
 
 /**
- * The properties of a text. All except `statements` and `may_end_transaction` are about its first
+ * The properties of an SQL string. All except `statements` and `may_end_transaction` are about its first
  * statement.
  */
 typedef struct quorate_sql {
@@ -1439,7 +1439,7 @@ typedef struct quorate_sql {
 } quorate_sql;
 
 /**
- * A part of a text, in bytes.
+ * A part of an SQL string, in bytes.
  */
 typedef struct quorate_span {
     /**
@@ -2174,7 +2174,7 @@ quorate_status quorate_config_new(const char *url,
  *
  * Options of dqlite:
  *
- * - `busy_timeout` (default 5s): how long a statement outside of a transaction and of a batch is retried while another connection holds the lock; 0 is no retry
+ * - `busy_timeout` (default 5s): how long a statement outside of a batch waits while another connection holds the write lock; 0 is no wait. A transaction that has read a table does not wait.
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
@@ -2224,7 +2224,7 @@ quorate_status quorate_config_new(const char *url,
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
- * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a text [the type of its value](postgres.md#values), as psycopg does
+ * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does
  * - `crash_guard` (default on): whether statements and values that end or damage a Picodata instance are refused; see [Picodata](picodata.md#what-ends-or-damages-an-instance)
  * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, many rows or a write to a global table yet; `off` returns that error at once
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know
@@ -2250,7 +2250,7 @@ quorate_status quorate_config_new(const char *url,
  * - `sslpassword`, `sslcompression`: accepted without effect: an encrypted key is refused, and nothing is compressed
  * - `target_session_attrs` (default any): the servers on which sessions are opened: `any`, `read-write`, `read-only`, `primary`, `standby`, `prefer-standby`; for Picodata only `any`, see `role`
  * - `load_balance_hosts` (default disable): the order in which the hosts are tried: `disable` (as given), `random`; without effect on Picodata, see `balance`
- * - `client_encoding`, `gssencmode`, `gssdelegation`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted with values that ask for nothing, and refused with any other
+ * - `client_encoding`, `gssencmode`, `gssdelegation`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted only with values that need no unsupported feature, such as `gssencmode=disable`
  */
 quorate_status quorate_config_set(const struct quorate_config *config,
                                   const char *option,
@@ -3219,7 +3219,7 @@ void quorate_statement_free(struct quorate_statement *statement);
  */
 
 /**
- * Gets the properties of a text. `dialect` is a `quorate_dialect`.
+ * Gets the properties of an SQL string. `dialect` is a `quorate_dialect`.
  *
  * Since 0.2.0.
  */
@@ -3230,7 +3230,7 @@ quorate_status quorate_sql_read(const char *sql,
                                 struct quorate_error **out_error);
 
 /**
- * Tells whether a text leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
+ * Tells whether an SQL string leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
  * `quorate_dialect`.
  *
  * Since 0.3.0.
@@ -3242,7 +3242,7 @@ quorate_status quorate_sql_changes_session(const char *sql,
                                            struct quorate_error **out_error);
 
 /**
- * Finds the parameters of a text: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
+ * Finds the parameters of an SQL string: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
  * `:name` in PostgreSQL's, as with the option `placeholders=named`. `dialect` is a
  * `quorate_dialect`.
  *
@@ -3262,7 +3262,7 @@ quorate_status quorate_sql_parameters(const char *sql,
                                       struct quorate_error **out_error);
 
 /**
- * Finds the parameters `%s` and `%(name)s` of a text, as with the option `placeholders=pyformat`.
+ * Finds the parameters `%s` and `%(name)s` of an SQL string, as with the option `placeholders=pyformat`.
  * The arguments are those of `quorate_sql_parameters`.
  *
  * Since 0.2.0.
@@ -3587,7 +3587,7 @@ quorate_status quorate_rows_get_double(const struct quorate_rows *rows,
                                        struct quorate_error **out_error);
 
 /**
- * Gets a text. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a text.
+ * Gets a string. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a string.
  */
 quorate_status quorate_rows_get_text(const struct quorate_rows *rows,
                                      size_t column,
@@ -3596,7 +3596,7 @@ quorate_status quorate_rows_get_text(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets the bytes of a blob, or those of a text as the server sent them.
+ * Gets the bytes of a blob, or those of a string as the server sent them.
  */
 quorate_status quorate_rows_get_blob(const struct quorate_rows *rows,
                                      size_t column,
@@ -3605,7 +3605,7 @@ quorate_status quorate_rows_get_blob(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets a point in time, or a text that contains one.
+ * Gets a point in time, or a string that contains one.
  */
 quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows,
                                           size_t column,
@@ -3613,7 +3613,7 @@ quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows,
                                           struct quorate_error **out_error);
 
 /**
- * Gets a calendar day, as days from 1970-01-01. A point in time, or a text that contains one, is accepted if it is
+ * Gets a calendar day, as days from 1970-01-01. A point in time, or a string that contains one, is accepted if it is
  * midnight.
  */
 quorate_status quorate_rows_get_date(const struct quorate_rows *rows,
@@ -3622,7 +3622,7 @@ quorate_status quorate_rows_get_date(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets a UUID, or a text or 16 bytes that contain one. `out_bytes` must have room for 16 bytes.
+ * Gets a UUID, or a string or 16 bytes that contain one. `out_bytes` must have room for 16 bytes.
  */
 quorate_status quorate_rows_get_uuid(const struct quorate_rows *rows,
                                      size_t column,
@@ -3630,7 +3630,7 @@ quorate_status quorate_rows_get_uuid(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets a decimal number in its text form, or a text.
+ * Gets a decimal number in its text form, or a string.
  */
 quorate_status quorate_rows_get_decimal(const struct quorate_rows *rows,
                                         size_t column,
@@ -3639,7 +3639,7 @@ quorate_status quorate_rows_get_decimal(const struct quorate_rows *rows,
                                         struct quorate_error **out_error);
 
 /**
- * Gets a JSON document in its text form, or a text.
+ * Gets a JSON document in its text form, or a string.
  */
 quorate_status quorate_rows_get_json(const struct quorate_rows *rows,
                                      size_t column,
@@ -3770,7 +3770,7 @@ quorate_status quorate_rows_fetch_columns(const struct quorate_rows *rows,
                                           struct quorate_error **out_error);
 
 /**
- * Reads up to `max_rows` rows into `buffer` as values, each with its own type. A text that is not UTF-8 is
+ * Reads up to `max_rows` rows into `buffer` as values, each with its own type. A string that is not UTF-8 is
  * returned as a blob. `out_rows` gets the number of rows read, and `out_done` whether they were the last.
  */
 quorate_status quorate_rows_fetch_values(const struct quorate_rows *rows,
@@ -5543,7 +5543,7 @@ void quorate_app_free(struct quorate_app *app);
 uint32_t quorate_version(void);
 
 /**
- * Returns the version of the library at run time as a text such as `0.1.0`, which ends with a NUL and is
+ * Returns the version of the library at run time as a string such as `0.1.0`, which ends with a NUL and is
  * always valid.
  */
 const char *quorate_version_text(void);

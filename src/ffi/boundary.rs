@@ -197,7 +197,7 @@ pub(super) fn answer<T>(default: T, body: impl FnOnce() -> Option<T>) -> T {
     }
 }
 
-/// Returns a text of an object, and writes its length to `out_len`: NULL and 0 if the object is NULL, or if `get`
+/// Returns a string of an object, and writes its length to `out_len`: NULL and 0 if the object is NULL, or if `get`
 /// returns no text.
 ///
 /// # Safety

@@ -14,7 +14,7 @@ pub struct quorate_buffer {
 }
 
 impl quorate_buffer {
-    /// Gives a text to C.
+    /// Gives a string to C.
     pub(super) fn give(text: &str) -> *mut Self {
         let text = Terminated::new(text);
         give(quorate_buffer { text })

@@ -131,7 +131,7 @@ pub struct quorate_value_buffer {
     pub bytes_needed: usize,
 }
 
-/// Reads up to `max_rows` rows into `buffer` as values, each with its own type. A text that is not UTF-8 is
+/// Reads up to `max_rows` rows into `buffer` as values, each with its own type. A string that is not UTF-8 is
 /// returned as a blob. `out_rows` gets the number of rows read, and `out_done` whether they were the last.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_fetch_values(

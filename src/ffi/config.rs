@@ -61,7 +61,7 @@ pub enum quorate_log_level {
     Debug = 4,
 }
 
-/// Receives a message of the library: its `quorate_log_level`, and a text of `message_len` bytes, which is valid
+/// Receives a message of the library: its `quorate_log_level`, and a string of `message_len` bytes, which is valid
 /// during the call and has no NUL after it.
 ///
 /// Called on the thread that logs the message: the thread of a call, the pool's own thread, or a short-lived thread
@@ -448,7 +448,7 @@ pub(super) fn microseconds(latency: Option<Duration>) -> i64 {
 
 /// An instance that a call may go to, with its current load.
 ///
-/// The texts are valid during the call and have no NUL after them. A text that is not known has the length 0.
+/// The texts are valid during the call and have no NUL after them. A string that is not known has the length 0.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub struct quorate_candidate {

@@ -30,8 +30,8 @@
  * OUTPUTS. Parameters that begin with `out_` come last and are written on every path: first to NULL, 0 or
  * false, whatever they held before, and then, if the function succeeds, to its result.
  *
- * TEXTS. A text is a pointer and a length in bytes. It is UTF-8 and may contain NULs. Wherever a function takes
- * a text, the length may be QUORATE_NUL_TERMINATED: the text then ends at its first NUL. A text that the
+ * STRINGS. A string is a pointer and a length in bytes. It is UTF-8 and may contain NULs. Wherever a function takes
+ * a string, the length may be QUORATE_NUL_TERMINATED: the string then ends at its first NUL. A string that the
  * library returns ends with a NUL only where the documentation says so.
  *
  * ERRORS. A function that can fail returns a quorate_status. If `out_error` is not NULL, it also sets an error

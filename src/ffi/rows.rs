@@ -431,7 +431,7 @@ pub unsafe extern "C" fn quorate_rows_get_double(
     })
 }
 
-/// Gets a text. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a text.
+/// Gets a string. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a string.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_text(
     rows: *const quorate_rows,
@@ -449,7 +449,7 @@ pub unsafe extern "C" fn quorate_rows_get_text(
     })
 }
 
-/// Gets the bytes of a blob, or those of a text as the server sent them.
+/// Gets the bytes of a blob, or those of a string as the server sent them.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_blob(
     rows: *const quorate_rows,
@@ -467,7 +467,7 @@ pub unsafe extern "C" fn quorate_rows_get_blob(
     })
 }
 
-/// Gets a point in time, or a text that contains one.
+/// Gets a point in time, or a string that contains one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_timestamp(
     rows: *const quorate_rows,
@@ -480,7 +480,7 @@ pub unsafe extern "C" fn quorate_rows_get_timestamp(
     })
 }
 
-/// Gets a calendar day, as days from 1970-01-01. A point in time, or a text that contains one, is accepted if it is
+/// Gets a calendar day, as days from 1970-01-01. A point in time, or a string that contains one, is accepted if it is
 /// midnight.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_date(
@@ -494,7 +494,7 @@ pub unsafe extern "C" fn quorate_rows_get_date(
     })
 }
 
-/// Gets a UUID, or a text or 16 bytes that contain one. `out_bytes` must have room for 16 bytes.
+/// Gets a UUID, or a string or 16 bytes that contain one. `out_bytes` must have room for 16 bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_uuid(
     rows: *const quorate_rows,
@@ -508,7 +508,7 @@ pub unsafe extern "C" fn quorate_rows_get_uuid(
     })
 }
 
-/// Gets a decimal number in its text form, or a text.
+/// Gets a decimal number in its text form, or a string.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_decimal(
     rows: *const quorate_rows,
@@ -526,7 +526,7 @@ pub unsafe extern "C" fn quorate_rows_get_decimal(
     })
 }
 
-/// Gets a JSON document in its text form, or a text.
+/// Gets a JSON document in its text form, or a string.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_json(
     rows: *const quorate_rows,

@@ -12,7 +12,7 @@ use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::view::{slice_mut, text};
 use crate::sql::{self, Dialect, Statements};
 
-/// The SQL dialect of a text.
+/// The SQL dialect of an SQL string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum quorate_dialect {
@@ -38,7 +38,7 @@ fn dialect(number: i32) -> FfiResult<Dialect> {
 /// tools read it.
 const COMMAND_SIZE: usize = 32;
 
-/// The properties of a text. All except `statements` and `may_end_transaction` are about its first
+/// The properties of an SQL string. All except `statements` and `may_end_transaction` are about its first
 /// statement.
 #[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
@@ -58,7 +58,7 @@ pub struct quorate_sql {
     pub reserved: [u32; 4],
 }
 
-/// A part of a text, in bytes.
+/// A part of an SQL string, in bytes.
 #[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
 pub struct quorate_span {
@@ -68,7 +68,7 @@ pub struct quorate_span {
     pub length: usize,
 }
 
-/// Gets the properties of a text. `dialect` is a `quorate_dialect`.
+/// Gets the properties of an SQL string. `dialect` is a `quorate_dialect`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sql_read(
     sql: *const c_char,
@@ -83,7 +83,7 @@ pub unsafe extern "C" fn quorate_sql_read(
     })
 }
 
-/// Tells whether a text leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
+/// Tells whether an SQL string leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
 /// `quorate_dialect`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sql_changes_session(
@@ -122,7 +122,7 @@ fn read(text: &str, dialect: Dialect) -> quorate_sql {
     }
 }
 
-/// Finds the parameters of a text: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
+/// Finds the parameters of an SQL string: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
 /// `:name` in PostgreSQL's, as with the option `placeholders=named`. `dialect` is a
 /// `quorate_dialect`.
 ///
@@ -148,7 +148,7 @@ pub unsafe extern "C" fn quorate_sql_parameters(
     })
 }
 
-/// Finds the parameters `%s` and `%(name)s` of a text, as with the option `placeholders=pyformat`.
+/// Finds the parameters `%s` and `%(name)s` of an SQL string, as with the option `placeholders=pyformat`.
 /// The arguments are those of `quorate_sql_parameters`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sql_pyformat_parameters(

@@ -141,7 +141,7 @@ impl From<DateTime<FixedOffset>> for quorate_timestamp {
 pub struct quorate_bytes {
     /// The first byte. May be NULL if `length` is 0.
     pub pointer: *const c_char,
-    /// The number of bytes. For a text that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
+    /// The number of bytes. For a string that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
     pub length: usize,
 }
 
@@ -354,7 +354,7 @@ impl quorate_value {
     }
 }
 
-/// Returns the value of a column, and the bytes of a text that is not UTF-8.
+/// Returns the value of a column, and the bytes of a string that is not UTF-8.
 pub(super) fn value_or_bytes<'a>(row: &Row<'a>, column: usize) -> Result<ValueRef<'a>> {
     row.value(column)
         .or_else(|error| row.get(column).map(ValueRef::Blob).map_err(|_| error))

@@ -25,7 +25,7 @@ pub extern "C" fn quorate_version() -> u32 {
     answer(0, || Some(VERSION))
 }
 
-/// Returns the version of the library at run time as a text such as `0.1.0`, which ends with a NUL and is
+/// Returns the version of the library at run time as a string such as `0.1.0`, which ends with a NUL and is
 /// always valid.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_version_text() -> *const c_char {

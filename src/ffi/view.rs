@@ -4,9 +4,9 @@ use std::ffi::{CStr, c_char};
 
 use crate::ffi::status::{Failure, FfiResult};
 
-/// The length of a text that ends at its first NUL.
+/// The length of a string that ends at its first NUL.
 ///
-/// May be passed wherever a function takes a text with its length. The library then counts the length
+/// May be passed wherever a function takes a string with its length. The library then counts the length
 /// itself, as `strlen` does.
 pub const QUORATE_NUL_TERMINATED: usize = usize::MAX;
 

@@ -258,7 +258,7 @@ impl<'b> Pickle<'b> {
         Ok(())
     }
 
-    /// Writes a call of a class or a function with a text as its argument.
+    /// Writes a call of a class or a function with a string as its argument.
     fn call_class(&mut self, class: Class, text: &str) {
         self.class(class);
         self.out.sized(TEXT, text.as_bytes());
@@ -401,7 +401,7 @@ impl Output<'_> {
         self.put([BINFLOAT, a, b, c, d, e, f, g, h]);
     }
 
-    /// Writes a text or bytes, after the opcode for their length.
+    /// Writes a string or bytes, after the opcode for their length.
     #[inline(always)]
     fn sized(&mut self, [short, long, huge]: [u8; 3], bytes: &[u8]) {
         if let Ok(len) = u8::try_from(bytes.len()) {
