@@ -12,6 +12,8 @@ modes=${*:-compile plain asan valgrind threads}
 # way out: it does not know locks that are made of atomics and futexes, and calls every use of one a race.)
 case " $modes " in *" threads "*) library=$(sh ffi-tests/threads-library.sh) ;; esac
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-ffi-XXXXXX")
+# life.c becomes another user.
+chmod 755 "$work"
 nodes=
 servers=
 finish() {
