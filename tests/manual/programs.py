@@ -1,7 +1,8 @@
-"""Runs the programs of the manual as a reader would put them together, on a dqlite node and on PostgreSQL.
+"""Runs the programs of the manual as a reader would put them together, on a dqlite node, PostgreSQL and Picodata.
 
 The blocks of a page in its language are one program. In Python they follow each other. In the other languages the first is
-a whole program, and the later ones go where it says so, except for Go's imports and C's functions.
+a whole program, and the later ones go where it says so, except for Go's imports and C's functions. Picodata is the
+stand-in, or the program that QUORATE_PICODATA names.
 """
 
 from __future__ import annotations
@@ -15,16 +16,18 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
-from pages import ROOT
+from pages import ROOT, chapters
 
 DEBUG = ROOT / "target/debug"
 MARK = "// The next examples go here.\n"
 URL = '"dqlite://./fruit/shop"'
-# A program with this connection string runs only on PostgreSQL.
+# A program with one of these connection strings runs only on that server.
 POSTGRES_URL = '"postgres://app@localhost/shop"'
+PICODATA_URL = '"picodata://app:secret@10.0.0.1:4327"'
 GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
 
 
@@ -34,8 +37,6 @@ class Page(NamedTuple):
     # A regular expression for all that the program prints.
     output: str
     also_postgres: bool = False
-    # How many of the blocks make the program, if not all.
-    blocks: int | None = None
 
 
 PAGES = [
@@ -55,8 +56,21 @@ PAGES = [
     Page("docs/copy.md", "python", "apple,3\npear,5\n"),
     Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
-    Page("docs/python-porting.md", "python", "apple\n", blocks=1),
+    Page("docs/python-porting.md", "python", "apple\n"),
+    Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\n(1,)\n")),
+    Page("docs/directory.md", "python", re.escape("(1,)\n(0,)\n")),
+    Page("docs/functions.md", "python", re.escape("(1, '007')\n")),
+    Page("docs/postgres.md", "python", re.escape("(19.99,)\n(2,)\n('5s',)\n('0',)\n")),
+    Page("docs/picodata.md", "python", re.escape("50\n(10,)\n")),
 ]
+
+# Blocks that need other packages or a cluster. Each of their lines must be in these programs, which other tests run.
+QUOTED = {
+    "docs/tracing.md": ["bindings/go/otelquorate/example_test.go"],
+    "docs/go-reference.md": ["examples/go/app/main.go", "bindings/go/dqlite/client/client_test.go"],
+}
+# Blocks that test_sqlalchemy.py and Django's test_settings.py read from the page and run.
+RUN_ELSEWHERE = {"docs/libraries.md", "docs/django.md"}
 
 # What stands for the connection string, so that one build serves both databases.
 FROM_ENVIRONMENT = {
@@ -67,9 +81,23 @@ FROM_ENVIRONMENT = {
 }
 
 
+def blocks(path: str, language: str) -> list[str]:
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (ROOT / path).read_text("utf-8"))
+
+
+def untested() -> Iterator[str]:
+    """Return the first line of each block of the manual that no test runs."""
+    paths = {str(page.relative_to(ROOT)) for page in chapters() if page.parent in (ROOT, ROOT / "docs")}
+    programs = {(page.path, page.language) for page in PAGES}
+    for path, language in sorted(set(product(paths - RUN_ELSEWHERE, FROM_ENVIRONMENT)) - programs):
+        tested = {line.strip() for file in QUOTED.get(path, []) for line in (ROOT / file).read_text("utf-8").splitlines()}
+        for block in blocks(path, language):
+            if not {line.strip() for line in block.splitlines()} <= tested:
+                yield f"{path}: no test runs {block.splitlines()[0]}"
+
+
 def assemble(page: Page) -> str:
-    text = (ROOT / page.path).read_text("utf-8")
-    first, *later = re.findall(rf"(?ms)^```{page.language}\n(.*?)^```$", text)[: page.blocks]
+    first, *later = blocks(page.path, page.language)
     if page.language == "python":
         program = "\n".join([first, *later])
     else:
@@ -80,7 +108,9 @@ def assemble(page: Page) -> str:
         program = first.replace(MARK, re.sub(r"(?m)^import .*\n", "", body))
         program = program.replace("int main(", "".join(functions) + "int main(")
         program = program.replace("package main\n", 'package main\nimport "os"\n' + "".join(imports))
-    return program.replace(URL, FROM_ENVIRONMENT[page.language]).replace(POSTGRES_URL, FROM_ENVIRONMENT[page.language])
+    for url in (URL, POSTGRES_URL, PICODATA_URL):
+        program = program.replace(url, FROM_ENVIRONMENT[page.language])
+    return program
 
 
 def build(page: Page, folder: Path, go: list[str]) -> list[str]:
@@ -102,13 +132,12 @@ def build(page: Page, folder: Path, go: list[str]) -> list[str]:
 
 
 @contextmanager
-def postgres() -> Iterator[str]:
+def started(scheme: str, command: list[str]) -> Iterator[str]:
     """Start a server, and yield its connection string."""
-    command = [sys.executable, str(ROOT / "bindings/testing/cluster.py"), "picodata", "1"]
     # The server ends with its standard input.
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server:
         assert server.stdout is not None
-        yield "postgres://" + server.stdout.readline().strip().partition("://")[2]
+        yield f"{scheme}://" + server.stdout.readline().strip().partition("://")[2]
 
 
 def run(page: Page, command: list[str], folder: Path, url: str) -> bool:
@@ -137,16 +166,24 @@ def main() -> int:
     asked = parser.parse_args()
     if unknown := set(asked.pages) - {page.path for page in PAGES}:
         parser.error(f"no program is listed for {', '.join(unknown)}")
+    if faults := list(untested()):
+        sys.exit("\n".join(faults))
     results = []
-    with postgres() as server:
+    cluster = [sys.executable, str(ROOT / "bindings/testing/cluster.py")]
+    standin = [str(DEBUG / "examples/standin"), "2", "1", "26.2"]
+    with started("postgres", [*cluster, "picodata", "1"]) as server:
         for page in PAGES:
             if asked.pages and page.path not in asked.pages:
                 continue
             with tempfile.TemporaryDirectory() as name:
                 folder = Path(name)
                 command = build(page, folder, asked.go)
-                only_postgres = POSTGRES_URL in (ROOT / page.path).read_text("utf-8")
-                if not only_postgres:
+                text = (ROOT / page.path).read_text("utf-8")
+                only_postgres = POSTGRES_URL in text
+                if PICODATA_URL in text:
+                    with started("picodata", [*cluster, "real", "2"] if "QUORATE_PICODATA" in os.environ else standin) as url:
+                        results.append(run(page, command, folder, url))
+                elif not only_postgres:
                     results.append(run(page, command, folder, URL.strip('"')))
                 if only_postgres or page.also_postgres:
                     subprocess.check_output([DEBUG / "quorate", "sql", server, "DROP TABLE IF EXISTS fruit"])

@@ -5,7 +5,9 @@ from __future__ import annotations
 import datetime
 import decimal
 import os
+import re
 import uuid
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -260,3 +262,11 @@ def test_unsupported_features_are_refused() -> None:
     )
     text = str(sa.schema.CreateTable(spread).compile(dialect=dialect))
     assert "id INTEGER NOT NULL" in text and text.rstrip().endswith("DISTRIBUTED BY (id)")
+
+
+def test_the_example_of_the_manual_runs(tmp_path, monkeypatch, capsys):
+    page = (Path(__file__).parents[3] / "docs/libraries.md").read_text()
+    (block,) = re.findall(r"(?ms)^```python\n(.*?)^```$", page)
+    monkeypatch.chdir(tmp_path)
+    exec(block, {})
+    assert capsys.readouterr().out == "2\n"

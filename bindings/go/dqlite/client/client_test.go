@@ -340,21 +340,6 @@ func TestTheCommandsOfTheReadmeRun(t *testing.T) {
 	if role, ok := roleOf(t, ctx, findLeader(t, ctx, node.Address), 4); !ok || role != client.Voter {
 		t.Fatal(role, ok)
 	}
-
-	source, err := os.ReadFile("client_test.go")
-	must(t, err)
-	text, err := os.ReadFile("../../../../docs/go-reference.md")
-	must(t, err)
-	at := strings.Index(string(text), "store, err := client.DefaultNodeStore(")
-	if at < 0 {
-		t.Fatal("the manual does not show it")
-	}
-	shown, _, _ := strings.Cut(string(text[at:]), "```")
-	for _, line := range strings.Split(strings.TrimSpace(shown), "\n") {
-		if !strings.Contains(string(source), "\t"+strings.TrimSpace(line)+"\n") {
-			t.Errorf("%q is not tested", line)
-		}
-	}
 }
 
 // readme contains the code that the manual shows.

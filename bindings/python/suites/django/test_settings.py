@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import itertools
 import os
+import re
+from pathlib import Path
 
 import programs
 import pytest
@@ -130,3 +132,15 @@ def test_a_site_defines_functions_on_each_connection():
         assert seen(backend(NAME="db")) == seen(backend(NAME="file", ENGINE="django.db.backends.sqlite3"))
     finally:
         connection_created.disconnect(define)
+
+
+def test_the_settings_of_the_manual_open_a_database(tmp_path, monkeypatch):
+    monkeypatch.delenv("DATABASE", raising=False)
+    page = (Path(__file__).parents[4] / "docs/django.md").read_text()
+    (block,) = re.findall(r"(?ms)^```python\n(.*?)^```$", page)
+    settings = {"BASE_DIR": tmp_path}
+    exec(block, settings)
+    database = backend(**settings["DATABASES"]["default"])
+    database.cursor().execute("CREATE TABLE of_site (n)")
+    database.close()
+    assert (tmp_path / "db/info.yaml").exists()
