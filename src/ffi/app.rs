@@ -1,9 +1,9 @@
 //! Apps
 //!
-//! An app is a node that manages itself: it joins its cluster and gets a role, and the cluster replaces it when it
-//! is gone. Describe an app with a `quorate_app_config`, then start it. Its directory has the files of go-dqlite's
-//! `app`, and programs of both kinds can be in one cluster. Everything that applies to nodes applies to the node of
-//! an app too. Any thread may use an app, and several threads at once.
+//! An app is a node that manages itself: it joins its cluster and gets a role, and the cluster replaces it when it is
+//! gone. Configure an app with a `quorate_app_config`, then start it. Its data directory has the same files as that of
+//! go-dqlite's `app`, and apps of both libraries can be in one cluster. Everything that applies to nodes applies to the
+//! node of an app too. Any thread may use an app, and several threads at once.
 
 use std::ffi::{c_char, c_void};
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ use crate::value::terminated::Terminated;
 /// The meaning of `QUORATE_TIMEOUT_DEFAULT` for an app.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The description of an app that can be started. Any thread may use it.
+/// The configuration from which an app is started. Any thread may use it.
 pub struct quorate_app_config {
     builder: Mutex<AppBuilder>,
 }
@@ -62,12 +62,12 @@ impl quorate_app_config {
 /// Receives the id of the leader and the nodes of the cluster, each time the roles were checked. The list is valid
 /// during the call and must not be freed.
 ///
-/// Called on the app's own thread, which waits for the callback. It must not close or free the app.
+/// Called on the app's background thread, which waits for the callback. It must not close or free the app.
 pub type quorate_roles_fn = Option<
     unsafe extern "C" fn(user_data: *mut c_void, leader_id: u64, nodes: *const quorate_nodes),
 >;
 
-/// Describes an app that keeps its data in `directory`, which is created if it is missing.
+/// Creates the configuration of an app that keeps its data in `directory`, which is created if it is missing.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_config_new(
     directory: *const c_char,
@@ -82,20 +82,21 @@ pub unsafe extern "C" fn quorate_app_config_new(
     })
 }
 
-/// Sets an option by its name. Durations are written as `500ms` or, as a number alone, in seconds.
+/// Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds.
 ///
-/// - `address`: `host:port`, at which other nodes and clients reach the node. If it is not set, the address noted in
-///   the directory is used, or, for a new directory, that of the network interface with port 9000. A node that is
-///   alone may get another address later
-/// - `cluster`: the addresses of voters or stand-bys of the cluster to join, separated by commas; without it the
-///   node begins a cluster. Only for the first start
-/// - `voters` (default 3): how many voters the cluster should have, an odd number from 3 on; the same for all its
+/// - `address`: `host:port`, at which other nodes and clients reach the node. If it is not set, the address recorded in
+///   the data directory is used, or, for a new directory, the address of the network interface with port 9000. The only
+///   node of a cluster may change its address later
+/// - `cluster`: the addresses of voters or stand-bys of the cluster to join, separated by commas; without it the node
+///   bootstraps a new cluster. Only for the first start
+/// - `voters` (default 3): how many voters the cluster should have, an odd number, at least 3; the same for all its
 ///   apps
 /// - `standbys` (default 3): how many stand-bys the cluster should have; the same for all its apps
-/// - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a copy of the
-///   data; otherwise it stays a spare until a third one joins, as in go-dqlite
-/// - `socket_file` (default true): whether the socket for other processes of the machine is a file of the directory;
-///   otherwise the directory has only regular files, as in go-dqlite, and these processes need the same network namespace
+/// - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a replica of
+///   the data; otherwise it stays a spare until a third one joins, as in go-dqlite
+/// - `socket_file` (default true): whether the socket for other processes of the machine is a file in the data
+///   directory; otherwise the directory has only regular files, as in go-dqlite, and these processes need the same
+///   network namespace
 /// - `roles_interval` (default 30s): how often the leader checks whether roles have to change
 /// - `weight` (default 0): among several candidates for a role, the one with the lowest weight gets it
 /// - `failure_domain` (default 0): the number of the node's failure domain; voters are spread over the failure
@@ -124,10 +125,10 @@ pub unsafe extern "C" fn quorate_app_config_set(
     })
 }
 
-/// Sets the callback that connects to other nodes, for the app's node and for its clients. The connections that it
-/// returns carry plain text. The node then listens only on an abstract Unix socket (`quorate_app_local_address`),
-/// and the caller forwards the connections of other nodes to it. For programs that do TLS themselves. `user_data`
-/// and `destroy` may be NULL.
+/// Sets the callback that connects to other nodes, for the app's node and for its clients. The library does not add TLS
+/// to the connections that it returns. The node then listens only on an abstract Unix socket
+/// (`quorate_app_local_address`), and the caller forwards the connections of other nodes to it. For programs that do
+/// TLS themselves. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_config_set_dial(
     config: *const quorate_app_config,
@@ -166,7 +167,7 @@ pub unsafe extern "C" fn quorate_app_config_set_roles(
     })
 }
 
-/// Sets the callback that receives the app's messages. Without one there are no messages. `user_data` and `destroy`
+/// Sets the callback that receives the app's log messages. Without one they are discarded. `user_data` and `destroy`
 /// may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_config_set_log(
@@ -184,15 +185,15 @@ pub unsafe extern "C" fn quorate_app_config_set_log(
     })
 }
 
-/// Frees a description. Apps that were started from it continue to run. NULL is allowed.
+/// Frees a configuration. Apps that were started from it continue to run. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_config_free(config: *mut quorate_app_config) {
     free(config)
 }
 
-/// Starts an app. Blocks without a timeout until its node accepts connections, which includes reading its log.
-/// `quorate_app_ready` waits for the rest. Returns `QUORATE_STATUS_CONFIG` if an option is invalid or contradicts
-/// the data directory.
+/// Starts an app. Blocks without a timeout until its node accepts connections, which includes reading its log. Use
+/// `quorate_app_ready` to wait until it has joined its cluster and has its role. Returns `QUORATE_STATUS_CONFIG` if an
+/// option is invalid or contradicts the data directory.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_start(
     config: *const quorate_app_config,
@@ -205,8 +206,8 @@ pub unsafe extern "C" fn quorate_app_start(
     })
 }
 
-/// As `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
-/// app is still starting when the call ends, it is closed once it has started, and uses its directory until then.
+/// Like `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
+/// app is still starting when the call returns, it is closed once it has started, and uses its directory until then.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_start_within(
     config: *const quorate_app_config,
@@ -229,8 +230,8 @@ pub unsafe extern "C" fn quorate_app_id(app: *const quorate_app) -> u64 {
     answer(0, || app.as_ref().map(|app| app.app.id()))
 }
 
-/// Returns the address at which clients and other nodes reach an app's node. It ends with a NUL and is valid until
-/// the app is freed. `out_len` may be NULL. Returns NULL for NULL.
+/// Returns the address at which clients and other nodes reach an app's node. It is NUL-terminated and valid until the
+/// app is freed. `out_len` may be NULL. Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_address(
     app: *const quorate_app,
@@ -239,7 +240,8 @@ pub unsafe extern "C" fn quorate_app_address(
     answer_text(app, out_len, |app| Some(&app.address))
 }
 
-/// Returns the address that an app's node listens on, with host names resolved. Otherwise as `quorate_app_address`.
+/// Returns the address that an app's node listens on, with host names resolved. Otherwise the same as
+/// `quorate_app_address`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_bind_address(
     app: *const quorate_app,
@@ -248,8 +250,8 @@ pub unsafe extern "C" fn quorate_app_bind_address(
     answer_text(app, out_len, |app| Some(&app.bind_address))
 }
 
-/// Returns the address at which only this process reaches an app's node, in plain text: `@name` for an abstract Unix
-/// socket, or `host:port`. Otherwise as `quorate_app_address`.
+/// Returns the address at which only this process reaches an app's node, without TLS: `@name` for an abstract Unix
+/// socket, or `host:port`. Otherwise the same as `quorate_app_address`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_local_address(
     app: *const quorate_app,
@@ -312,8 +314,7 @@ pub unsafe extern "C" fn quorate_app_client(
 }
 
 /// Hands over the node's duties before the app is closed: its role to a node with a lesser one, and leadership to
-/// another voter. The default timeout is 30 seconds. `cancel` may be NULL. After an error the app may be closed even
-/// so.
+/// another voter. The default timeout is 30 seconds. `cancel` may be NULL. After an error you can still close the app.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_handover(
     app: *const quorate_app,

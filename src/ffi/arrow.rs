@@ -120,8 +120,8 @@ impl ArrowSchema {
     }
 }
 
-/// Moves the remaining rows into `out_stream`, a structure of the caller, whose `release` the caller must call.
-/// Afterwards `rows` can only be freed, which may happen at once. Like the rows, the stream is used by one thread
+/// Moves the remaining rows into `out_stream`, a struct that the caller provides, and whose `release` the caller must
+/// call. Afterwards `rows` can only be freed, which may happen at once. Like the rows, the stream is used by one thread
 /// at a time.
 ///
 /// A batch has up to `batch_rows` rows; 0 means 4096. `types` has a `quorate_type` for each column, which the

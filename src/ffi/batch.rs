@@ -27,7 +27,7 @@ impl quorate_batch {
     }
 }
 
-/// Makes an empty batch.
+/// Creates an empty batch.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_batch_new(
     out_batch: *mut *mut quorate_batch,
@@ -40,8 +40,8 @@ pub unsafe extern "C" fn quorate_batch_new(
     })
 }
 
-/// Appends a statement. Its text and parameters are copied. `params` may be NULL if `params_len` is 0. An error
-/// in the text shows when the batch is sent.
+/// Appends a statement. Its SQL string and parameters are copied. `params` may be NULL if `params_len` is 0. An error
+/// in the SQL is reported when the batch is sent.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_batch_queue(
     batch: *const quorate_batch,
@@ -60,9 +60,10 @@ pub unsafe extern "C" fn quorate_batch_queue(
     })
 }
 
-/// Makes the server run no statement after one that fails, until the batch is cleared. PostgreSQL also undoes those
-/// before it, unless the batch has committed them: it runs in one transaction, and only the last result tells that it is
-/// committed. On Picodata they stay. The statements that are not run fail with the SQLSTATE 25P02.
+/// Makes the server skip all statements after the first one that fails. This applies until the batch is cleared.
+/// PostgreSQL also rolls back the earlier statements, unless the batch itself has committed them: the batch runs in one
+/// transaction, and only the last result confirms the commit. On Picodata the earlier statements stay applied. The
+/// skipped statements fail with the SQLSTATE 25P02.
 ///
 /// Sending such a batch returns `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
 #[unsafe(no_mangle)]
@@ -100,8 +101,8 @@ pub unsafe extern "C" fn quorate_batch_free(batch: *mut quorate_batch) {
     free(batch)
 }
 
-/// The results of a batch, in the order of its statements. They use their connection, so one thread at a time
-/// uses them, and they end when the connection is used for something else.
+/// The results of a batch, in the order of its statements. They use their connection, so only one thread at a time may
+/// use them, and they are invalidated when the connection is used for something else.
 ///
 /// An error belongs to one statement, and the next result is that of the next statement. If the connection
 /// breaks, all remaining results fail, each with its own outcome. An error in rows that were not read is returned by
@@ -127,8 +128,8 @@ impl Drop for quorate_results {
     }
 }
 
-/// Returns the number of results that were not requested yet. Returns 0 for NULL, and after the results have
-/// ended.
+/// Returns the number of results that were not requested yet. Returns 0 for NULL, and after the results were
+/// invalidated.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_results_left(results: *const quorate_results) -> usize {
     answer(0, || {
@@ -137,7 +138,7 @@ pub unsafe extern "C" fn quorate_results_left(results: *const quorate_results) -
     })
 }
 
-/// Gets the result of the next statement, and drops its rows, if any. `out_result` may be NULL. Returns
+/// Gets the result of the next statement, and discards its rows, if any. `out_result` may be NULL. Returns
 /// `QUORATE_STATUS_MISUSE` if no result is left.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_results_exec(
@@ -189,8 +190,8 @@ pub unsafe extern "C" fn quorate_results_close(
     })
 }
 
-/// Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
-/// read, after they have ended, and for NULL.
+/// Reports whether a statement of the batch was, or may have been, permanently applied. Also returns true until all
+/// results are read, after they were invalidated, and for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_results_applied(results: *const quorate_results) -> bool {
     answer(true, || {

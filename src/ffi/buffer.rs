@@ -1,7 +1,7 @@
 //! Buffers
 //!
-//! A function that returns a text or bytes that no other object holds returns a buffer, which the caller
-//! frees. Any thread may read a buffer.
+//! A string or bytes that no other object owns are returned in a buffer, which the caller frees. Any thread may read a
+//! buffer.
 
 use std::ffi::c_char;
 

@@ -1,14 +1,14 @@
 //! Rows in bulk
 //!
-//! These functions read many rows in one call, into memory of the caller: by column, each with one type
+//! These functions read many rows in one call, into the caller's buffers: by column, each with one type
 //! (`quorate_rows_fetch_columns`), or as values, each with its own type (`quorate_rows_fetch_values`).
 //!
-//! A call reads up to `max_rows` rows. It returns fewer at the end of the rows (`out_done`), when a buffer for
-//! bytes is full, and before a row that cannot be converted. The row that did not fit or could not be converted is
-//! kept, and the next call begins with it. So no row is lost, and the rows before an error are returned before the
-//! error. If not even one row fits, the call returns `QUORATE_STATUS_BUFFER_TOO_SMALL`, and `bytes_needed` says
-//! how much room the row needs. To skip a row that was kept, or to read its columns one by one, call
-//! `quorate_rows_next`, which makes it the current row. One timeout covers the whole call.
+//! A call reads up to `max_rows` rows. It returns fewer at the end of the rows (`out_done`), when a buffer for bytes is
+//! full, and before a row that cannot be converted. The row that did not fit or could not be converted is kept, and the
+//! next call begins with it. So no row is lost, and the rows before an error are returned before the error. If not even
+//! one row fits, the call returns `QUORATE_STATUS_BUFFER_TOO_SMALL`, and `bytes_needed` says how many bytes the row
+//! needs. To skip a row that was kept, or to read its columns one by one, call `quorate_rows_next`, which makes it the
+//! current row. One timeout covers the whole call.
 
 mod sink;
 
@@ -44,8 +44,8 @@ pub struct quorate_column {
     /// For text, blob, decimal and json: `max_rows + 1` elements. Row `i` is the bytes from `offsets[i]` to
     /// `offsets[i + 1]`.
     pub offsets: *mut usize,
-    /// For text, blob, decimal and json: room for `bytes_capacity` bytes. The rows follow each other without a
-    /// gap.
+    /// For text, blob, decimal and json: room for `bytes_capacity` bytes. The values of the rows are stored
+    /// contiguously.
     pub bytes: *mut u8,
     /// The size of `bytes`.
     pub bytes_capacity: usize,
@@ -119,9 +119,9 @@ pub unsafe extern "C" fn quorate_rows_fetch_columns(
 #[derive(Debug)]
 #[repr(C)]
 pub struct quorate_value_buffer {
-    /// Room for `max_rows` times as many values as there are columns. The values of a row follow each other.
+    /// Room for `max_rows` times as many values as there are columns. The values are stored row by row.
     pub values: *mut quorate_value,
-    /// Room for `bytes_capacity` bytes. The texts and bytes among the values point into it.
+    /// Room for `bytes_capacity` bytes. String and blob values point into it.
     pub bytes: *mut u8,
     /// The size of `bytes`.
     pub bytes_capacity: usize,
@@ -291,13 +291,13 @@ fn no_room(width: usize, room: usize) -> Failure {
     ))
 }
 
-/// Runs one statement and writes its first row to `buffer`, which has room for `values_len` values: a query of one
-/// row in one call. Further rows are dropped. `out_columns` gets the number of values written. `params` may be
-/// NULL if `params_len` is 0; `cancel` may be NULL.
+/// Runs one statement and writes its first row to `buffer`, which has room for `values_len` values. This is a
+/// single-row query in one call. Further rows are discarded. `out_columns` gets the number of values written. `params`
+/// may be NULL if `params_len` is 0; `cancel` may be NULL.
 ///
-/// Returns `QUORATE_STATUS_NO_ROWS` if there is no row. After `QUORATE_STATUS_BUFFER_TOO_SMALL` the statement was
-/// run, and `bytes_needed` says how much room its row needs. If the row has more columns than `values_len`,
-/// returns `QUORATE_STATUS_MISUSE`, and the statement was run too.
+/// Returns `QUORATE_STATUS_NO_ROWS` if there is no row. After `QUORATE_STATUS_BUFFER_TOO_SMALL` the statement was run,
+/// and `bytes_needed` says how many bytes its row needs. If the row has more columns than `values_len`, returns
+/// `QUORATE_STATUS_MISUSE`, and the statement was run too.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_query_row(
     pool: *const quorate_pool,
@@ -327,8 +327,8 @@ pub unsafe extern "C" fn quorate_pool_query_row(
     })
 }
 
-/// As `quorate_pool_query_row`, on a connection. Ends rows and results that are being read on it. `params` may be
-/// NULL if `params_len` is 0; `cancel` may be NULL.
+/// Like `quorate_pool_query_row`, on a connection. Invalidates rows and results that are being read on it. `params` may
+/// be NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_query_row(
     connection: *const quorate_connection,
@@ -358,7 +358,7 @@ pub unsafe extern "C" fn quorate_connection_query_row(
     })
 }
 
-/// As `quorate_pool_query_row`, in a transaction. Ends rows and results that are being read on its connection.
+/// Like `quorate_pool_query_row`, in a transaction. Invalidates rows and results that are being read on its connection.
 /// `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transaction_query_row(

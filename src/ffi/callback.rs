@@ -1,8 +1,8 @@
 //! Callbacks
 //!
-//! Threads of the library may call a callback until its `destroy` function has been called, which may be a
-//! moment after its pool was closed. A host that cannot be called from some point on, such as an interpreter
-//! that shuts down, revokes its callbacks before that point.
+//! Threads of the library may call a callback until its `destroy` function has been called, which may be a moment after
+//! its pool was closed. If your code cannot be called after some point, as in an interpreter that shuts down, revoke
+//! its callbacks before that point.
 
 use std::collections::BTreeMap;
 use std::ffi::c_void;
@@ -94,9 +94,9 @@ impl Drop for UserData {
     }
 }
 
-/// Revokes all callbacks that this process has set with the function `destroy` so far, and waits for those
-/// that are running. The library never calls them again, nor `destroy` for them. Messages and events are
-/// dropped from then on, dialling and node stores fail, and the first instance is chosen.
+/// Revokes all callbacks that this process has registered so far with this `destroy` function, and waits for those that
+/// are running. The library never calls them again, nor `destroy` for them. From then on, log messages and events are
+/// dropped, dialling and node stores fail, and load balancing chooses the first instance.
 ///
 /// Returns `QUORATE_STATUS_TIMEOUT` if a callback still runs after `timeout_ms`; all are revoked nevertheless.
 /// `QUORATE_TIMEOUT_DEFAULT` means no limit. Do not call it from one of these callbacks.

@@ -1,9 +1,9 @@
 //! Cancel handles
 //!
-//! A cancel handle ends calls from another thread. Pass it to calls as their `cancel`. Once fired it stays
-//! fired, and every call that has it, running or later, fails promptly with `QUORATE_STATUS_CANCELLED`,
-//! whatever the server does. Rows and results obey the handle of their query or batch. Any thread may use a
-//! cancel handle at any time, but a signal handler must not.
+//! A cancel handle lets another thread cancel calls. Pass it to calls as their `cancel`. Once fired it stays fired, and
+//! every running or future call that uses it fails promptly with `QUORATE_STATUS_CANCELLED`, whatever the server does.
+//! Rows and results use the handle of their query or batch. Any thread may use a cancel handle at any time, but a
+//! signal handler must not.
 
 use std::ffi::c_void;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct quorate_cancel {
 /// The timeout that the pool is configured with: the option `timeout`, 30 seconds unless set.
 pub const QUORATE_TIMEOUT_DEFAULT: i64 = -1;
 
-/// No timeout: the call runs until it ends or is cancelled.
+/// No timeout: the call runs until it completes or is cancelled.
 pub const QUORATE_TIMEOUT_NONE: i64 = i64::MAX;
 
 /// The deadline and the cancel handle of one call.
@@ -60,7 +60,7 @@ pub(super) unsafe fn bounds<'a>(
     Ok(Bounds { deadline, cancel })
 }
 
-/// Makes a handle that can be passed to calls.
+/// Creates a handle that can be passed to calls.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_new(
     out_cancel: *mut *mut quorate_cancel,
@@ -75,13 +75,13 @@ pub unsafe extern "C" fn quorate_cancel_new(
 
 /// Returns true to cancel the call that waits on this thread.
 ///
-/// Called on the thread of a call that has the handle, between two waits: after a signal handler of the program
-/// has interrupted the wait, and every half second. It must not use the connection of the call.
+/// Called on the thread of a call that uses the cancel handle, between two waits: after one of the application's signal
+/// handlers has interrupted the wait, and every half second. It must not use the connection of the call.
 pub type quorate_interrupt_fn = Option<unsafe extern "C" fn(user_data: *mut c_void) -> bool>;
 
-/// Makes a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a
-/// flag. Once `ask` has returned true, the handle is fired and stays fired. A call that need not wait does not
-/// call `ask`, and costs no more than one without a handle. `user_data` and `destroy` may be NULL.
+/// Creates a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a flag.
+/// Once `ask` has returned true, the handle is fired and stays fired. A call that need not wait does not call `ask`,
+/// and costs no more than one without a handle. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_new_interrupt(
     ask: quorate_interrupt_fn,
@@ -100,9 +100,10 @@ pub unsafe extern "C" fn quorate_cancel_new_interrupt(
     })
 }
 
-/// Has the function of a handle of `quorate_cancel_new_interrupt` called once more: by the first call with the handle that waits
-/// when `delay_ms` have passed. Of several requests, the earliest counts. A binding thus runs its own code on a thread that
-/// waits. Never blocks. Returns `QUORATE_STATUS_MISUSE` for a handle without such a function.
+/// Schedules one extra call of the `ask` callback of a handle from `quorate_cancel_new_interrupt`. The first call that
+/// is waiting with this handle once `delay_ms` have passed runs the callback. If there are several requests, the
+/// earliest time applies. This lets a binding run its own code on a waiting thread. Never blocks. Returns
+/// `QUORATE_STATUS_MISUSE` for a handle without such a callback.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_ask(
     cancel: *const quorate_cancel,
@@ -121,7 +122,7 @@ pub unsafe extern "C" fn quorate_cancel_ask(
     })
 }
 
-/// Makes another handle to the same object: firing one fires both.
+/// Creates another handle to the same object: firing one fires both.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_clone(
     cancel: *const quorate_cancel,
@@ -134,7 +135,7 @@ pub unsafe extern "C" fn quorate_cancel_clone(
     })
 }
 
-/// Cancels all calls that have the handle. Never blocks, and may be called any number of times.
+/// Cancels all calls that use the handle. Never blocks, and may be called any number of times.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_fire(
     cancel: *const quorate_cancel,
@@ -154,8 +155,7 @@ pub unsafe extern "C" fn quorate_cancel_is_fired(cancel: *const quorate_cancel) 
     })
 }
 
-/// Frees a handle. Calls that have it continue, and can then be cancelled only through a clone of it. NULL is
-/// allowed.
+/// Frees a handle. Calls that use it continue, and can then be cancelled only through a clone of it. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_free(cancel: *mut quorate_cancel) {
     free(cancel)

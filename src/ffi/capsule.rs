@@ -1,8 +1,8 @@
 //! Arrow in Python
 //!
-//! Arrow streams and schemas in memory of the library, and the destructor for a Python capsule that holds one.
-//! The destructor runs whenever Python releases the capsule, even while an exception is being raised, when no
-//! Python code may run.
+//! Arrow streams and schemas that the library allocates, and the destructor for a Python capsule that holds one. The
+//! destructor runs whenever Python releases the capsule, even while an exception is being raised, when no Python code
+//! may run.
 
 use std::ffi::{CStr, c_char, c_void};
 
@@ -48,8 +48,8 @@ pub unsafe extern "C" fn quorate_arrow_schema_new(
 
 /// The destructor for a Python capsule: pass it as the third argument of `PyCapsule_New`. Frees the stream of
 /// `quorate_arrow_stream_new` in the capsule or, if the capsule's name is `arrow_schema`, the schema of
-/// `quorate_arrow_schema_new`. Must be called with the interpreter's lock, which is released while a stream is
-/// freed. NULL is allowed.
+/// `quorate_arrow_schema_new`. Must be called while holding the global interpreter lock (GIL), which is released while
+/// a stream is freed. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_arrow_capsule_free(capsule: *mut c_void) {
     answer((), || {

@@ -1,9 +1,9 @@
 //! Clusters
 //!
-//! Administration of a dqlite cluster: its leader, its nodes, their roles, and copies of its databases. Each call
-//! finds the leader, as a pool does, and uses a connection of its own. A change that the cluster refused because the
-//! node was not the leader is retried on the leader. A change whose outcome is unknown is not retried. Any thread may
-//! use a client.
+//! Administration of a dqlite cluster: its leader, its nodes, their roles, and dumps of its databases. Each call finds
+//! the leader, as a pool does, and uses a connection of its own. A change that the cluster refused because the node was
+//! not the leader is retried on the leader. A change whose outcome is unknown is not retried. Any thread may use a
+//! client.
 
 use std::ffi::c_char;
 
@@ -47,8 +47,8 @@ impl quorate_cluster {
     }
 }
 
-/// Makes a client from a configuration, which is copied. Makes no connection yet. Returns
-/// `QUORATE_STATUS_UNSUPPORTED` if the configuration is for Picodata.
+/// Creates a client from a configuration, which is copied. Does not connect yet. Returns `QUORATE_STATUS_UNSUPPORTED`
+/// if the configuration is for Picodata.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cluster_new(
     config: *const quorate_config,
@@ -61,10 +61,11 @@ pub unsafe extern "C" fn quorate_cluster_new(
     })
 }
 
-/// Makes a client that sends the requests for the leader to the node at `address`, once, and keeps its connection to it.
-/// This is for a node that others know by an address that this process cannot use. The leader, the nodes and a dump are
-/// then what that node knows, and a change returns `QUORATE_STATUS_NOT_LEADER` unless it leads. Only
-/// `quorate_cluster_restore` still looks for the leader. Makes no connection yet. Both clients must be freed.
+/// Creates a client that talks to the node at `address` instead of the leader. It sends each request once, without
+/// retries, and keeps its connection open. Use it if this process cannot reach the node at the address that the cluster
+/// knows it by. The leader, the list of nodes and a dump then reflect that node's view, and a change returns
+/// `QUORATE_STATUS_NOT_LEADER` unless that node is the leader. Only `quorate_cluster_restore` still looks for the
+/// leader. Does not connect yet. Both clients must be freed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cluster_only(
     cluster: *const quorate_cluster,
@@ -306,7 +307,7 @@ pub unsafe extern "C" fn quorate_cluster_dump_from(
 /// all of it or nothing. The timeout covers the whole operation. `cancel` and `out_rows`, which gets the number of
 /// rows, may be NULL.
 ///
-/// Returns `QUORATE_STATUS_STORE` if the file is not an SQLite database or is damaged, and `QUORATE_STATUS_MISUSE` if
+/// Returns `QUORATE_STATUS_STORE` if the file is not an SQLite database or is corrupt, and `QUORATE_STATUS_MISUSE` if
 /// the database `name` is not empty.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cluster_restore(
@@ -346,7 +347,7 @@ pub unsafe extern "C" fn quorate_dump_len(dump: *const quorate_dump) -> usize {
     answer(0, || dump.as_ref().map(|dump| dump.files.len()))
 }
 
-/// Gets the file `index`, counted from 0: its name, which ends with a NUL, and its content. Both are valid until the
+/// Gets the file `index`, counted from 0: its name, which is NUL-terminated, and its content. Both are valid until the
 /// dump is freed. Returns `QUORATE_STATUS_MISUSE` if there is no such file.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_dump_get(

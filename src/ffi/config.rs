@@ -1,13 +1,13 @@
 //! Configurations
 //!
-//! A configuration opens a pool, or a client of a cluster. It has a connection string, options that are set by name,
-//! and callbacks.
+//! A configuration is used to open a pool or a cluster client. It consists of a connection string, options that are set
+//! by name, and callbacks.
 //!
-//! A callback is called on the thread that the documentation of its type names, possibly by several threads at once,
-//! and must return normally: neither an exception nor a `longjmp` may leave it. It may use the library, but not the
-//! pool that calls it, unless the documentation of its type says so. Its `destroy` function is called exactly once,
-//! with its `user_data`, when the configuration and everything opened with it are gone, or when the function that
-//! takes the callback fails.
+//! The documentation of each callback type says on which thread it is called. A callback may be called by several
+//! threads at once, and must return normally: neither an exception nor a `longjmp` may leave it. It may use the
+//! library, but not the pool that calls it, unless the documentation of its type says so. Its `destroy` function is
+//! called exactly once, with its `user_data`, when the configuration and everything opened with it are gone, or when
+//! the function that takes the callback fails.
 
 use std::ffi::{c_char, c_void};
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -46,7 +46,7 @@ impl quorate_config {
     }
 }
 
-/// The severity of a message.
+/// The severity of a log message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 #[expect(dead_code, reason = "names the numbers for C")]
@@ -57,15 +57,15 @@ pub enum quorate_log_level {
     Warn = 2,
     /// A change in the cluster.
     Info = 3,
-    /// Details that help to find a fault.
+    /// Details for debugging.
     Debug = 4,
 }
 
-/// Receives a message of the library: its `quorate_log_level`, and a string of `message_len` bytes, which is valid
-/// during the call and has no NUL after it.
+/// Receives a log message from the library: its `quorate_log_level`, and a string of `message_len` bytes, which is
+/// valid during the call and is not NUL-terminated.
 ///
-/// Called on the thread that logs the message: the thread of a call, the pool's own thread, or a short-lived thread
-/// that looks for the leader.
+/// Called on the thread that logs the message: an application thread inside a call, the pool's background thread, or a
+/// short-lived thread that looks for the leader.
 pub type quorate_log_fn = Option<
     unsafe extern "C" fn(
         user_data: *mut c_void,
@@ -75,10 +75,10 @@ pub type quorate_log_fn = Option<
     ),
 >;
 
-/// Connects to `address` (`address_len` bytes, valid during the call, without a NUL after them) and returns the file
-/// descriptor of a connected stream socket, which the library then owns and closes. The socket may be blocking or
-/// not. Set `SOCK_CLOEXEC` on it unless programs that the process starts should inherit it. Returns a negative errno
-/// on failure, such as `-ECONNREFUSED`.
+/// Connects to `address` (`address_len` bytes, valid during the call, not NUL-terminated) and returns the file
+/// descriptor of a connected stream socket, which the library then owns and closes. The socket may be blocking or not.
+/// Set `SOCK_CLOEXEC` on it unless programs that the process starts should inherit it. Returns a negative errno on
+/// failure, such as `-ECONNREFUSED`.
 ///
 /// It should return within `timeout_ms` milliseconds (`QUORATE_TIMEOUT_NONE` is no limit): nothing else limits how
 /// long it takes. Called on the thread that needs the connection, or on a short-lived thread that looks for the
@@ -124,15 +124,15 @@ pub(super) fn log_function(
     })
 }
 
-/// Makes a configuration from a connection string:
+/// Creates a configuration from a connection string:
 ///
 /// - `dqlite://10.0.0.1:9001,10.0.0.2:9001,[::1]:9001/app?pool_max_conns=20&timeout=5s`
 /// - `picodata://app:secret@10.0.0.1:4327,10.0.0.2:4327/app?sslmode=verify-full&sslrootcert=ca.crt`
 /// - `postgres://app@db1,db2:5433/app`
 /// - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
-/// - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
-///   machine; `dqlite://./data/main` is relative to the working directory
-/// - `dqlite://:memory:`: a throwaway database for tests, which is removed with its last pool
+/// - `dqlite:///var/lib/app/main`: the embedded database `main` in the data directory `/var/lib/app`, whose node runs
+///   on this machine; `dqlite://./data/main` is relative to the working directory
+/// - `dqlite://:memory:`: a temporary database for tests, which is removed with its last pool
 ///
 /// For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
 /// for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.
@@ -141,7 +141,7 @@ pub(super) fn log_function(
 /// (`%2Frun%2Fpostgresql`). Settings that the string leaves out are taken from the service file and the environment
 /// (PGHOST, PGUSER, PGPASSWORD and so on), as in libpq.
 ///
-/// One node or instance is enough: the others are learned from the cluster. Special characters in values are
+/// One node or instance is enough: the others are discovered from the cluster. Special characters in values are
 /// percent-encoded in a URL, and quoted after `keyword=`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_new(
@@ -156,8 +156,8 @@ pub unsafe extern "C" fn quorate_config_new(
     })
 }
 
-/// Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are
-/// written as `1h30m`, `500ms` or, as a number alone, in seconds.
+/// Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are written
+/// as `1h30m`, `500ms` or as a plain number of seconds.
 ///
 /// The options are those of docs/options.md.
 #[unsafe(no_mangle)]
@@ -192,8 +192,8 @@ pub unsafe extern "C" fn quorate_config_set_store(
     })
 }
 
-/// Sets the callback that receives the library's messages. Without one there are no messages. `user_data` and
-/// `destroy` may be NULL.
+/// Sets the callback that receives the library's log messages. Without one they are discarded, but the option
+/// `log_slow` writes to standard error. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_log(
     config: *const quorate_config,
@@ -211,8 +211,8 @@ pub unsafe extern "C" fn quorate_config_set_log(
     })
 }
 
-/// Sets the callback that makes connections. If TLS is configured, it runs over the socket that the callback returns.
-/// `user_data` and `destroy` may be NULL.
+/// Sets the callback that opens network connections. If TLS is configured, it runs over the socket that the callback
+/// returns. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_dial(
     config: *const quorate_config,
@@ -266,8 +266,8 @@ pub unsafe extern "C" fn quorate_config_name(
     })
 }
 
-/// Gets the configuration as a connection string, for logs: with an absolute directory, with the
-/// name of a throwaway database, and without secrets.
+/// Gets the configuration as a connection string, for logs: with the absolute path of the data directory, with the name
+/// of a temporary (`:memory:`) database, and without secrets.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_url(
     config: *const quorate_config,
@@ -280,7 +280,7 @@ pub unsafe extern "C" fn quorate_config_url(
     })
 }
 
-/// Makes an independent copy. The copy shares the callbacks.
+/// Creates an independent copy. The copy shares the callbacks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_copy(
     config: *const quorate_config,
@@ -303,35 +303,34 @@ pub unsafe extern "C" fn quorate_config_free(config: *mut quorate_config) {
 //
 // Changes that a pool notices in its cluster.
 
-/// The kind of a change.
+/// The kind of a `quorate_event`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum quorate_event_kind {
     /// Another node became the leader: `address`.
     Leader = 1,
-    /// The list of nodes in a dqlite cluster has changed: `count` is their number now.
+    /// The list of nodes in a dqlite cluster has changed: `count` is the new number of nodes.
     Nodes = 2,
-    /// An instance of Picodata has appeared.
+    /// A Picodata instance has appeared.
     InstanceCame = 3,
-    /// An instance of Picodata has disappeared. The event has its last known description.
+    /// A Picodata instance has disappeared. The event has its last known description.
     InstanceWent = 4,
-    /// An instance of Picodata has a new address. `before` is the old one.
+    /// A Picodata instance has a new address. `before` is the old one.
     InstanceMoved = 5,
-    /// An instance of Picodata has a new state. `before` is the old one.
+    /// A Picodata instance has a new state. `before` is the old one.
     InstanceState = 6,
-    /// An instance of Picodata became the master of its replicaset (`is_master`), or no longer is.
+    /// A Picodata instance became the master of its replicaset (`is_master`), or no longer is.
     InstanceRole = 7,
 }
 
 /// A change that a pool has noticed. A member that does not apply to its kind, or is not known, is 0 or empty.
 ///
-/// The texts are valid during the call and have no NUL after them. Later versions add kinds, and members at the
-/// end.
+/// The strings are valid during the call and are not NUL-terminated. Later versions add kinds, and members at the end.
 #[derive(Clone, Copy, Default)]
 #[repr(C)]
 pub struct quorate_event {
-    /// The number of bytes that the running library has filled, for a program that may run with an older library
-    /// than it was built with.
+    /// The number of bytes of this struct that the library has filled in. Check it in a program that may run with an
+    /// older library than it was built with.
     pub size: usize,
     /// A `quorate_event_kind`.
     pub kind: i32,
@@ -351,7 +350,7 @@ pub struct quorate_event {
     pub replicaset: quorate_bytes,
     /// The tier of the instance.
     pub tier: quorate_bytes,
-    /// The state of the instance, in the words of the cluster: `Online`, `Offline`, `Expelled`.
+    /// The state of the instance, as the cluster reports it: `Online`, `Offline`, `Expelled`.
     pub state: quorate_bytes,
     /// The old address or state.
     pub before: quorate_bytes,
@@ -407,8 +406,8 @@ impl quorate_event {
 
 /// Receives an event, which is valid during the call.
 ///
-/// Called on the thread that noticed the change: the thread of a call, or the pool's own. It may read the pool's
-/// statistics (`quorate_pool_stat`), but must make no call that uses a connection.
+/// Called on the thread that noticed the change: an application thread inside a call, or the pool's background thread.
+/// It may read the pool's statistics (`quorate_pool_stat`), but must make no call that uses a connection.
 pub type quorate_event_fn =
     Option<unsafe extern "C" fn(user_data: *mut c_void, event: *const quorate_event)>;
 
@@ -434,7 +433,7 @@ pub unsafe extern "C" fn quorate_config_set_event(
     })
 }
 
-// # Balance
+// # Load balancing
 //
 // A callback can choose the Picodata instance for each call, if the choices of the option `balance` are not
 // enough. In a dqlite cluster calls go to the leader, so the callback is never called.
@@ -446,9 +445,9 @@ pub(super) fn microseconds(latency: Option<Duration>) -> i64 {
     })
 }
 
-/// An instance that a call may go to, with its current load.
+/// An instance that a call can be routed to, with its current load.
 ///
-/// The texts are valid during the call and have no NUL after them. A string that is not known has the length 0.
+/// The strings are valid during the call and are not NUL-terminated. A string that is not known has the length 0.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub struct quorate_candidate {
@@ -456,8 +455,8 @@ pub struct quorate_candidate {
     pub address: quorate_bytes,
     /// The name of the instance, such as `default_1_1`.
     pub name: quorate_bytes,
-    /// The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address
-    /// changes. If the instances are not learned from the cluster, this is the address.
+    /// The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address changes. If
+    /// the instances are not discovered from the cluster, this is the address.
     pub uuid: quorate_bytes,
     /// The uuid of the replicaset.
     pub replicaset: quorate_bytes,
@@ -468,9 +467,9 @@ pub struct quorate_candidate {
     pub latency_us: i64,
     /// The number of connections of this pool to the instance that are in use.
     pub in_use: u32,
-    /// The greatest number of connections of this pool to the instance.
+    /// The maximum number of connections of this pool to the instance.
     pub max_conns: u32,
-    /// Whether the instance is the master of its replicaset: the one whose writes the others follow.
+    /// Whether the instance is the master of its replicaset: the one whose writes the others replicate.
     pub is_master: bool,
     /// Whether the instance is the raft leader of the cluster.
     pub is_leader: bool,
@@ -497,8 +496,8 @@ impl From<&Candidate<'_>> for quorate_candidate {
     }
 }
 
-/// Chooses one of `candidates_len` candidates, which are at least two, and returns its index. An index beyond the
-/// end counts as 0.
+/// Chooses one of `candidates_len` candidates and returns its index. There are always at least two. An index that is
+/// out of range is treated as 0.
 ///
 /// All candidates are online and match the options `role`, `tier` and `failure_domain`. Instances that failed
 /// recently are left out while there are others. The candidates are in the order of their uuids, which is the same
@@ -515,9 +514,8 @@ pub type quorate_balance_fn = Option<
     ) -> usize,
 >;
 
-/// Sets the callback that chooses among the instances of Picodata. It replaces the option `balance`, and setting
-/// that option later replaces the callback. For dqlite it is stored but never called. `user_data` and `destroy` may
-/// be NULL.
+/// Sets the callback that chooses among the Picodata instances. It replaces the option `balance`, and setting that
+/// option later replaces the callback. For dqlite it is stored but never called. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_balance(
     config: *const quorate_config,

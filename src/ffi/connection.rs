@@ -1,10 +1,9 @@
 //! Connections
 //!
-//! A connection of a pool, which one thread at a time uses: a call made while another thread is inside returns
-//! `QUORATE_STATUS_MISUSE`. A connection is not tied to one socket: outside a transaction, a statement that
-//! cannot have been applied is retried on a new socket. Rows, results and a transaction of a connection use it
-//! too, and keep it alive. It returns to its pool when it is closed, or when the last of these handles is
-//! freed.
+//! A connection that is checked out of a pool. Only one thread at a time may use it: a call made while another thread
+//! is using it returns `QUORATE_STATUS_MISUSE`. A connection is not tied to one socket: outside a transaction, a
+//! statement that cannot have been applied is retried on a new socket. Rows, results and a transaction of a connection
+//! use it too, and keep it alive. It returns to its pool when it is closed, or when the last of these handles is freed.
 
 use std::ffi::{c_char, c_void};
 use std::os::fd::{AsFd, AsRawFd};
@@ -31,7 +30,7 @@ use crate::ffi::view::text;
 use crate::net::socket::Socket;
 use crate::pool::driver::{ExecResult, RoutingHint};
 
-/// A connection of a pool. One thread at a time uses it.
+/// A connection from a pool. Only one thread at a time may use it.
 pub struct quorate_connection {
     shared: Arc<SharedConnection>,
 }
@@ -74,7 +73,7 @@ impl From<ExecResult> for quorate_result {
 
 /// Runs statements that return no rows on the connection; see `quorate_pool_exec`.
 ///
-/// Ends rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
+/// Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
 /// `cancel` and `out_result` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_exec(
@@ -172,11 +171,11 @@ pub unsafe extern "C" fn quorate_connection_send_batch(
     })
 }
 
-/// Prepares a statement, so that an error in it shows now and its first run is faster. `cancel` may be NULL.
+/// Prepares a statement, so that an error in it is reported now and its first run is faster. `cancel` may be NULL.
 ///
-/// A prepared statement is not tied to the connection and can be run on any other. Each connection keeps the
-/// statements that it has prepared, by their text (the option `statement_cache`). So running the same text
-/// again does not prepare it again, with or without this call.
+/// A prepared statement is not tied to the connection and can be run on any other. Each connection caches the
+/// statements that it has prepared, by their SQL string (the option `statement_cache`). So running the same SQL again
+/// does not prepare it again, with or without this call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_prepare(
     connection: *const quorate_connection,
@@ -250,7 +249,7 @@ pub unsafe extern "C" fn quorate_connection_cancel_handle(
     })
 }
 
-/// Gets the address of the node that the connection goes to. It is empty after a failure, while there is no
+/// Gets the address of the node that the connection is connected to. It is empty after a failure, while there is no
 /// such node.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_node(
@@ -278,10 +277,10 @@ pub unsafe extern "C" fn quorate_connection_in_transaction(
     })
 }
 
-/// Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and
-/// transaction end. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be
-/// freed. Closing a second time does nothing, and neither does closing in a child of the process that made the
-/// connection. Blocks for up to a second.
+/// Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and transaction are
+/// invalidated. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be freed. Closing a
+/// second time does nothing, and neither does closing in a child process that has inherited the connection. Blocks for
+/// up to a second.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_close(
     connection: *const quorate_connection,
@@ -296,9 +295,9 @@ pub unsafe extern "C" fn quorate_connection_close(
     })
 }
 
-/// Closes the connection and its session on the server, where `quorate_connection_close` returns it to its
-/// pool. A transaction on it is rolled back, and its temporary tables, settings and advisory locks end.
-/// Otherwise as `quorate_connection_close`.
+/// Closes the connection and its session on the server, instead of returning it to its pool. A transaction on it is
+/// rolled back, and its temporary tables, settings and advisory locks are discarded. Otherwise the same as
+/// `quorate_connection_close`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_discard(
     connection: *const quorate_connection,
@@ -313,8 +312,8 @@ pub unsafe extern "C" fn quorate_connection_discard(
     })
 }
 
-/// Tells a connection that a pool of your own passes it to its next user. With `session_reset=always`, this resets its
-/// session; otherwise, and in a transaction, it does nothing. Never blocks.
+/// For a connection pool of your own: call this when you hand the connection to its next user. With
+/// `session_reset=always`, this resets its session; otherwise, and in a transaction, it does nothing. Never blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_change_user(
     connection: *const quorate_connection,
@@ -343,15 +342,15 @@ pub unsafe extern "C" fn quorate_connection_free(connection: *mut quorate_connec
     free(connection)
 }
 
-// # Waiting outside of the library
+// # Waiting for a reply in an event loop
 //
-// For a host that schedules its own threads, such as Go, and would lose a thread of the system to each call
-// that waits for a server. The host sends a statement (`quorate_connection_submit`), waits until the socket
-// is readable, and then makes the call that runs the statement, which finds the reply there. It must make
-// that call in any case, even if it gave up waiting: the call reports what became of the statement.
+// These functions are for a runtime that schedules its own threads, such as Go's, where each call that waits for a
+// server would block an operating system thread. The caller sends a statement (`quorate_connection_submit`), waits
+// until the socket is readable, and then makes the call that runs the statement, which finds the reply there. It must
+// make that call in any case, even if it gave up waiting: the call reports what became of the statement.
 
-/// The socket of a connection. It belongs to the library: register a duplicate to wait for it in an event
-/// loop.
+/// The socket of a connection. It belongs to the library. To wait for it in an event loop, register a duplicate of the
+/// descriptor (`dup`).
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct quorate_socket {
@@ -384,12 +383,12 @@ impl quorate_socket {
 
 /// Sends a statement, and does not wait for the reply.
 ///
-/// The next call on the connection must be `quorate_connection_query` or `quorate_connection_exec` with the
-/// same statement and parameters: it reads the reply, or does whatever is left to do. `out_socket` becomes
-/// readable when the reply begins to arrive. Its descriptor is -1 if there is nothing to wait for: the reply
-/// has begun to arrive; or the statement is not prepared on the connection yet, or cannot be sent, which the
-/// next call reports. In the first case, `user_data` is that of the socket, and otherwise NULL.
-/// `timeout_ms` also limits that call, counted from now.
+/// The next call on the connection must be `quorate_connection_query` or `quorate_connection_exec` with the same
+/// statement and parameters: it reads the reply, or runs the statement if it was not sent yet. `out_socket` becomes
+/// readable when the reply begins to arrive. Its descriptor is -1 if there is nothing to wait for: the reply has begun
+/// to arrive; or the statement is not prepared on the connection yet, or cannot be sent, which the next call reports.
+/// In the first case, `user_data` is that of the socket, and otherwise NULL. `timeout_ms` also limits that next call,
+/// counted from now.
 ///
 /// `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
@@ -434,8 +433,8 @@ pub unsafe extern "C" fn quorate_connection_socket(
     })
 }
 
-/// Stores `user_data` with the socket of the connection, where it stays when another connection of the pool
-/// gets the socket. `destroy` is called after the socket is closed, from any thread. Both may be NULL.
+/// Attaches `user_data` to the socket of the connection. It stays attached when the pool reuses the socket for another
+/// connection handle. `destroy` is called after the socket is closed, from any thread. Both may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_set_socket_data(
     connection: *const quorate_connection,
@@ -458,8 +457,8 @@ pub unsafe extern "C" fn quorate_connection_set_socket_data(
     })
 }
 
-/// Checks out a connection of the pool for one statement, as `quorate_pool_query` does: of several instances,
-/// the one closest to the statement's rows. The time that this takes counts towards the timeout of the
+/// Checks out a connection of the pool for one statement, as `quorate_pool_query` does: if there are several instances,
+/// it chooses the one closest to the statement's rows. The time that this takes counts towards the timeout of the
 /// statement. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_acquire_for(

@@ -3,9 +3,9 @@
 //! PostgreSQL's `COPY … FROM STDIN` and `COPY … TO STDOUT` run on a connection: begin one, write or read its data, and
 //! finish it. Meanwhile the connection refuses other statements, except a rollback. dqlite and Picodata have no COPY.
 //!
-//! Nothing is applied before `quorate_connection_copy_finish`, so only there can the outcome of a COPY FROM be unknown.
-//! Data is sent in parts of 64 KiB, so the server's error for a row comes from a later call. An error ends the COPY, and
-//! the later calls return it again.
+//! Nothing is applied before `quorate_connection_copy_finish`, so only that call can fail with an unknown outcome for a
+//! COPY FROM. Data is sent in chunks of 64 KiB, so the server's error for a row is returned by a later call. An error
+//! aborts the COPY, and later calls return it again.
 
 use std::ffi::c_char;
 
@@ -26,11 +26,11 @@ use crate::value::params::ParamsRef;
 #[repr(i32)]
 #[expect(dead_code, reason = "names the numbers for C")]
 pub enum quorate_copy_direction {
-    /// Both of the others.
+    /// Either direction.
     Any = 0,
-    /// `COPY … FROM STDIN`: the program writes.
+    /// `COPY … FROM STDIN`: the application writes the data.
     In = 1,
-    /// `COPY … TO STDOUT`: the program reads.
+    /// `COPY … TO STDOUT`: the application reads the data.
     Out = 2,
 }
 
@@ -41,9 +41,8 @@ fn fail(connection: &mut Connection, written: FfiResult<()>) -> FfiResult<()> {
 
 /// Begins a `COPY … FROM STDIN` or a `COPY … TO STDOUT`; `direction` is a `quorate_copy_direction`.
 ///
-/// `out_writes` tells whether it is the former, `out_binary` whether
-/// its format is binary, and `out_columns` the number of its columns. `cancel`, `out_writes`, `out_binary` and
-/// `out_columns` may be NULL.
+/// `out_writes` says whether it is a COPY FROM, `out_binary` whether its format is binary, and `out_columns` the number
+/// of its columns. `cancel`, `out_writes`, `out_binary` and `out_columns` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy(
     connection: *const quorate_connection,
@@ -105,8 +104,8 @@ pub unsafe extern "C" fn quorate_connection_copy_rows(
     })
 }
 
-/// Returns the OID of the type of a column that a COPY FROM writes, counted from 0, or that of the type beneath its domain.
-/// Returns 0 if there is no such column, and for NULL.
+/// Returns the OID of the type of a column that a COPY FROM writes; for a domain, that of its base type. Columns are
+/// counted from 0. Returns 0 if there is no such column, and for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_column_type(
     connection: *const quorate_connection,
@@ -118,7 +117,7 @@ pub unsafe extern "C" fn quorate_connection_copy_column_type(
     })
 }
 
-/// Writes data in the format of the COPY. It need not end with a row. `cancel` may be NULL.
+/// Writes data in the format of the COPY. It need not end at a row boundary. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_write(
     connection: *const quorate_connection,
@@ -138,8 +137,8 @@ pub unsafe extern "C" fn quorate_connection_copy_write(
     })
 }
 
-/// Writes `rows` rows, whose values follow each other in `values`. They are converted like parameters of the columns'
-/// types. The format must be `binary`, or `text` without options. `cancel` may be NULL.
+/// Writes `rows` rows, whose values are stored row by row in `values`. They are converted like parameters of the
+/// columns' types. The format must be `binary`, or `text` without options. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_write_rows(
     connection: *const quorate_connection,
@@ -171,8 +170,8 @@ pub unsafe extern "C" fn quorate_connection_copy_write_rows(
     })
 }
 
-/// Gets the next data of a COPY TO: one or more whole rows, valid until the next call on the connection. `out_data_len` is
-/// 0 once the statement has succeeded. `cancel` may be NULL.
+/// Gets the next chunk of a COPY TO: one or more whole rows, valid until the next call on the connection.
+/// `out_data_len` is 0 once the statement has succeeded. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_read(
     connection: *const quorate_connection,
@@ -194,7 +193,7 @@ pub unsafe extern "C" fn quorate_connection_copy_read(
 }
 
 /// Ends the data of a COPY FROM, which commits it outside of a transaction, or discards the rest of a COPY TO. Gets the
-/// number of all rows. `cancel` and `out_rows` may be NULL.
+/// total number of rows. `cancel` and `out_rows` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_finish(
     connection: *const quorate_connection,
@@ -209,8 +208,9 @@ pub unsafe extern "C" fn quorate_connection_copy_finish(
     })
 }
 
-/// Aborts the COPY, if one runs, as closing the connection does. Nothing of a COPY FROM is applied, and an open transaction
-/// fails. A COPY TO is cancelled, so what its query writes may be applied or not. Blocks for up to a second.
+/// Aborts the COPY, if one is in progress, as closing the connection does. Nothing of a COPY FROM is applied, and an
+/// open transaction fails. A COPY TO is cancelled, so what its query writes may or may not be applied. Blocks for up to
+/// a second.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_abort(
     connection: *const quorate_connection,

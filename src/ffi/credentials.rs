@@ -1,7 +1,7 @@
 //! Credentials
 //!
-//! A callback can supply the user and the password of each new connection to PostgreSQL or Picodata: a cloud's token, or a secret
-//! that changes while the pool lives.
+//! A callback can supply the user and the password of each new connection to PostgreSQL or Picodata: for example a
+//! cloud provider's authentication token, or a secret that is rotated while the pool is open.
 
 use std::ffi::{CStr, c_char, c_void};
 
@@ -20,34 +20,34 @@ const TEXT_SIZE: usize = 1024;
 /// The size of the buffer for the password. PostgreSQL accepts no longer message (`PG_MAX_AUTH_TOKEN_LENGTH`).
 const PASSWORD_SIZE: usize = 65_536;
 
-/// The login of a new connection, with buffers for the callback to write texts in, each with a NUL after it.
+/// The credentials for a new connection. The callback writes NUL-terminated strings into the buffers.
 ///
-/// All is valid during the call. A user or a password that fills its buffer counts as cut off, and is an error. Later versions add
-/// members at the end.
+/// The struct and its buffers are valid during the call. A user name or password that fills its whole buffer is
+/// considered truncated, which is an error. Later versions add members at the end.
 #[repr(C)]
 pub struct quorate_credentials {
-    /// The number of bytes that the running library has filled.
+    /// The number of bytes of this struct that the library has filled in.
     pub size: usize,
-    /// The server: `host:port`, or the path of a Unix socket. It has no NUL after it.
+    /// The server: `host:port`, or the path of a Unix socket. It is not NUL-terminated.
     pub address: quorate_bytes,
-    /// The milliseconds after which nobody waits for the callback, or `QUORATE_TIMEOUT_NONE`.
+    /// How long the library waits for the callback, in milliseconds, or `QUORATE_TIMEOUT_NONE`.
     pub timeout_ms: i64,
-    /// The user. It contains that of the configuration.
+    /// The user name. It initially contains the configured user.
     pub user: *mut c_char,
     /// The size of `user` in bytes.
     pub user_size: usize,
-    /// The password. If it stays empty, that of the configuration or of its passfile is used.
+    /// The password. If the callback leaves it empty, the password from the configuration or its passfile is used.
     pub password: *mut c_char,
     /// The size of `password` in bytes.
     pub password_size: usize,
-    /// Why the callback has failed, for the message of the error. It must contain no secret.
+    /// If the callback fails, it may write the reason here, for the error message. It must not contain secrets.
     pub reason: *mut c_char,
     /// The size of `reason` in bytes.
     pub reason_size: usize,
 }
 
-/// Writes the password of a new connection into `credentials`, and another user if it likes. Returns 0, or anything else to fail the
-/// call that needs the connection with `QUORATE_STATUS_AUTHENTICATION`.
+/// Writes the password for a new connection into `credentials`, and optionally a different user name. Returns 0 on
+/// success, or any other number to fail the call that needs the connection with `QUORATE_STATUS_AUTHENTICATION`.
 ///
 /// Called on a short-lived thread of the library. The call that needs the connection waits no longer than its own timeout and the
 /// option `dial_timeout`, whatever the callback does.
@@ -55,8 +55,8 @@ pub type quorate_credentials_fn = Option<
     unsafe extern "C" fn(user_data: *mut c_void, credentials: *const quorate_credentials) -> i32,
 >;
 
-/// Sets the callback that supplies the user and the password of each new connection. dqlite has no users, so its pool does not open
-/// with one. `user_data` and `destroy` may be NULL.
+/// Sets the callback that supplies the user and the password of each new connection. dqlite has no users, so opening a
+/// dqlite pool fails if this callback is set. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_credentials(
     config: *const quorate_config,

@@ -1,9 +1,9 @@
 //! Errors
 //!
-//! Every function that can fail has a last parameter `out_error`, which may be NULL. If it is not NULL and the
-//! function fails, it is set to an error, which the caller owns and frees with `quorate_error_free`. If the function
-//! succeeds, it is set to NULL. The texts of an error are valid until the error is freed, end with a NUL, and contain
-//! no password and no key. Any thread may read an error.
+//! Every function that can fail has a last parameter `out_error`, which may be NULL. If it is not NULL and the function
+//! fails, it is set to an error, which the caller owns and frees with `quorate_error_free`. If the function succeeds,
+//! it is set to NULL. The strings of an error are valid until the error is freed, are NUL-terminated, and contain no
+//! passwords or keys. Any thread may read an error.
 
 use std::ffi::c_char;
 use std::ptr::null;
@@ -21,13 +21,12 @@ use crate::value::terminated::Terminated;
 pub enum quorate_field {
     /// `ERROR`, `FATAL` or `PANIC`, never translated. Picodata sends this field and no other.
     Severity = 1,
-    /// The position of the error in the statement: the number of a character, counted from 1, in the text that the
-    /// program passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
+    /// The position of the error in the statement: a character index, counted from 1, into the SQL string that the
+    /// application passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
     Position = 2,
     /// The position of the error in `QUORATE_FIELD_INTERNAL_QUERY`, counted in the same way.
     InternalPosition = 3,
-    /// The text of a statement that the server ran by itself, such as one inside a function. It may contain values of
-    /// rows.
+    /// The SQL of a statement that the server ran internally, such as one inside a function. It may contain row data.
     InternalQuery = 4,
     /// The context of the error: the functions and statements around it, innermost first, one per line.
     Where = 5,
@@ -39,7 +38,7 @@ pub enum quorate_field {
     Column = 8,
     /// The data type that the error is about, such as a domain.
     DataType = 9,
-    /// The constraint that refused the statement. Unique indexes count as constraints.
+    /// The constraint that was violated. Unique indexes count as constraints.
     Constraint = 10,
     /// The file in the server's source that raised the error.
     File = 11,
@@ -159,12 +158,12 @@ pub unsafe extern "C" fn quorate_error_outcome(error: *const quorate_error) -> q
     })
 }
 
-/// Reports whether the call can be repeated without the risk of applying the statement twice, and with a chance of
+/// Reports whether the call can be retried without the risk of applying the statement twice, and with a chance of
 /// success: nothing was applied, and the cause is transient.
 ///
-/// For an error in a transaction, the result is about the whole transaction: true means that nothing of it was
-/// applied, nor will be once it is freed, and that it can be run again from its beginning. It is false if a part may
-/// have been applied (see "Transactions").
+/// For an error in a transaction, the result is about the whole transaction: true means that nothing of it was applied,
+/// nor will be once it is freed, and that it can be retried from the beginning. It is false if a part may have been
+/// applied (see "Transactions").
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_is_retryable(error: *const quorate_error) -> bool {
     answer(false, || {
@@ -172,8 +171,8 @@ pub unsafe extern "C" fn quorate_error_is_retryable(error: *const quorate_error)
     })
 }
 
-/// Gets the server's own number for the error; for dqlite this is SQLite's extended result code. Returns whether
-/// there is one, and sets `out_code` to 0 if not. `out_code` may be NULL.
+/// Gets the server's error code; for dqlite this is SQLite's extended result code. Returns whether there is one, and
+/// sets `out_code` to 0 if not. `out_code` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_code(
     error: *const quorate_error,
@@ -187,8 +186,8 @@ pub unsafe extern "C" fn quorate_error_code(
 }
 
 /// Returns the complete text of the error, for a log: the node, the kind, the message, the outcome if it is unknown,
-/// and the cause of each node. It is one line, unless the server's message has several. `out_len` may be NULL.
-/// Returns NULL for NULL.
+/// and the error of each node that was tried. It is one line, unless the server's message has several. `out_len` may be
+/// NULL. Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_text(
     error: *const quorate_error,
@@ -217,10 +216,9 @@ pub unsafe extern "C" fn quorate_error_code_message(
     answer_text(error, out_len, |error| error.code_message.as_ref())
 }
 
-/// Returns what the server says beyond the message, or NULL if it says no more. For PostgreSQL this is the detail,
-/// such as `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message`
-/// returns the innermost sentence. It may contain values of rows, and is not part of `quorate_error_text`. `out_len`
-/// may be NULL.
+/// Returns additional detail from the server, or NULL if there is none. For PostgreSQL this is the detail, such as
+/// `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message` returns
+/// the innermost sentence. It may contain row data, and is not part of `quorate_error_text`. `out_len` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_detail(
     error: *const quorate_error,
@@ -238,8 +236,8 @@ pub unsafe extern "C" fn quorate_error_hint(
     answer_text(error, out_len, |error| error.hint.as_ref())
 }
 
-/// Returns the token of a write whose outcome is unknown, with the option `exactly_once`, or NULL if there is none. It
-/// can be stored, and given to `quorate_pool_settle` in any process. `out_len` may be NULL.
+/// Returns the token of a write whose outcome is unknown, or NULL if there is none. Tokens need the option
+/// `exactly_once`. A token can be stored, and passed to `quorate_pool_settle` in any process. `out_len` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_token(
     error: *const quorate_error,
@@ -282,8 +280,8 @@ pub unsafe extern "C" fn quorate_error_node(
     answer_text(error, out_len, |error| error.node.as_ref())
 }
 
-/// Returns the number of nodes with a cause of their own, if several nodes were tried. Returns 0 otherwise, and for
-/// NULL.
+/// If several nodes were tried, returns the number of causes: the errors of the individual nodes. Returns 0 otherwise,
+/// and for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_causes(error: *const quorate_error) -> usize {
     answer(0, || error.as_ref().map(|error| error.causes.len()))

@@ -1,7 +1,7 @@
 //! The statement hook
 //!
-//! A function of the program that gets a report of each statement of a pool when it has ended, however it was run: for
-//! logs, metrics and traces. A pool without one does no work for it.
+//! The statement hook is a callback for logs, metrics and traces. It receives a report when a statement of a pool
+//! completes, however the statement was run. A pool without a hook has no overhead for it.
 
 use std::cell::OnceCell;
 use std::ffi::{c_char, c_void};
@@ -24,41 +24,41 @@ use crate::hook::span::{Span, SpanAttribute};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
-/// A statement that has ended. It and all that it points to are valid during the call of the hook. The texts have no NUL
-/// after them. Later versions add members at the end.
+/// The report of a completed statement. The report and everything it points to are valid during the call of the hook.
+/// The strings are not NUL-terminated. Later versions add members at the end.
 #[repr(C)]
 pub struct quorate_report {
-    /// The number of bytes that the running library has filled.
+    /// The number of bytes of this struct that the library has filled in.
     pub size: usize,
-    /// What the function `begin` has returned for the statement; NULL if there is none.
+    /// The pointer that the `begin` callback returned for the statement; NULL if there is none.
     pub context: *mut c_void,
-    /// The text, as the program has passed it.
+    /// The SQL string, as the application passed it.
     pub sql: quorate_bytes,
-    /// The parameters, with the option `report_values`. There are none for many rows.
+    /// The parameters, if the option `report_values` is on. There are none for a bulk write.
     pub params: *const quorate_value,
     pub params_len: usize,
-    /// The number of sets of parameters: 1, or the rows in one round trip of `quorate_connection_exec_many`.
+    /// The number of parameter sets: 1, or the number of rows in one round trip of `quorate_connection_exec_many`.
     pub sets: u64,
     /// When the call began, in nanoseconds since 1970.
     pub started_ns: u64,
-    /// The time until the statement had ended, which for a query is when its rows were read or closed.
+    /// The duration of the statement. For a query, it lasts until the rows have been read or closed.
     pub duration_ns: u64,
     /// The part of that time that it took to get a connection: to wait for one, to find the leader, to connect.
     pub wait_ns: u64,
-    /// The address of the node or instance of the last attempt. Empty if that got no connection.
+    /// The address of the node or instance of the last attempt. Empty if that attempt got no connection.
     pub node: quorate_bytes,
     /// The number of rows that were read.
     pub rows_returned: u64,
-    /// The number of rows that were inserted, changed or deleted; -1 after an error, and if the rows or the result that
-    /// would tell were not read.
+    /// The number of rows that were inserted, changed or deleted; -1 after an error, and if the number is unknown
+    /// because the rows or the result were not read.
     pub rows_changed: i64,
     /// The error, with the outcome of the statement; NULL after success. It belongs to the library.
     pub error: *const quorate_error,
-    /// How often the statement was retried.
+    /// How many times the statement was retried.
     pub retries: u32,
-    /// Whether the write ran in a group, which shares a commit.
+    /// Whether the write was part of a group commit.
     pub is_grouped: bool,
-    /// Whether the answer to the write was lost, and its receipt has shown that it was applied.
+    /// Whether the response to the write was lost, and its receipt showed that it was applied.
     pub is_settled: bool,
     /// `dqlite`, `picodata` or `postgresql`.
     pub system: quorate_bytes,
@@ -75,24 +75,24 @@ pub struct quorate_trace_event {
     pub name: quorate_bytes,
     /// When it happened, in nanoseconds since 1970.
     pub time_ns: u64,
-    /// The details, as those of a span.
+    /// The attributes of the event, in the same form as those of a span.
     pub attributes: *const quorate_value,
     pub attributes_len: usize,
 }
 
-/// What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the report. Later
-/// versions add members at the end.
+/// A statement described as an OpenTelemetry span of the kind `client`. Its start time and duration are in the report.
+/// Later versions add members at the end.
 #[repr(C)]
 pub struct quorate_trace_span {
-    /// The number of bytes that the running library has filled.
+    /// The number of bytes of this struct that the library has filled in.
     pub size: usize,
     /// The command and the first table, such as `INSERT fruit`.
     pub name: quorate_bytes,
-    /// The standard attributes, and those that begin with `quorate.`: texts, integers, doubles and truth values, each with
-    /// its key as its name.
+    /// The standard attributes, and those that begin with `quorate.`: strings, integers, doubles and booleans. The
+    /// `name` of each value is the attribute's key.
     pub attributes: *const quorate_value,
     pub attributes_len: usize,
-    /// The description of the status `error`; empty after success.
+    /// The description for the span status `error`; empty after success.
     pub error: quorate_bytes,
     /// An event for each of the first attempts that were retried.
     pub events: *const quorate_trace_event,
@@ -104,7 +104,7 @@ pub struct quorate_trace_span {
 pub type quorate_begin_fn = Option<unsafe extern "C" fn(user_data: *mut c_void) -> *mut c_void>;
 
 /// Receives the report of a statement, once for each call of `begin`. Called on the thread of the call in which the
-/// statement ends, before that call returns. It must not use the pool.
+/// statement completes, before that call returns. It must not use the pool.
 pub type quorate_hook_fn =
     Option<unsafe extern "C" fn(user_data: *mut c_void, report: *const quorate_report)>;
 
@@ -140,9 +140,9 @@ pub unsafe extern "C" fn quorate_config_set_statement_hook(
     })
 }
 
-/// Describes the statement of a report as a span, which is valid as long as the report. It has no literal, parameter or
-/// message of the server, unless the option `report_values` is on. Call it on the thread of the hook. Returns NULL for
-/// NULL.
+/// Describes the statement of a report as a span, which is valid as long as the report. It contains no literals,
+/// parameters or server messages, unless the option `report_values` is on. Call it on the thread of the hook. Returns
+/// NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_report_span(
     report: *const quorate_report,
@@ -155,8 +155,8 @@ pub unsafe extern "C" fn quorate_report_span(
     })
 }
 
-/// For a host whose callers wait for a connection outside of the library: adds `waited_ns` to the duration and the wait of
-/// the next call on a pool that has this handle. Never blocks.
+/// For a binding whose callers wait for a connection outside of the library: adds `waited_ns` to the reported duration
+/// and wait time of the next call on a pool that uses this cancel handle. Never blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_set_waited(
     cancel: *const quorate_cancel,
@@ -169,8 +169,9 @@ pub unsafe extern "C" fn quorate_cancel_set_waited(
     })
 }
 
-/// For such a host: reports a statement that it has given up after `waited_ns`, without a call. `status` is the
-/// `quorate_status` of its error, such as `QUORATE_STATUS_POOL_TIMEOUT`.
+/// For a binding whose callers wait for a connection outside of the library: reports a statement that was abandoned
+/// after waiting for `waited_ns`, and was never passed to the library. `status` is the `quorate_status` of its error,
+/// such as `QUORATE_STATUS_POOL_TIMEOUT`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_report_unsent(
     pool: *const quorate_pool,

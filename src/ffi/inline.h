@@ -1,4 +1,4 @@
-/* Make the value of a parameter. A text or a blob is not copied: it must outlive the value. */
+/* These create the value of a parameter. A string or a blob is not copied: it must outlive the value. */
 
 static inline quorate_value quorate_make_null(void)
 {

@@ -1,9 +1,10 @@
 //! Nodes
 //!
-//! A dqlite server inside this process: the node of libdqlite. The library is loaded at run time
-//! (`libdqlite.so.0`, or the file named by the environment variable `QUORATE_LIBDQLITE` or the option `library`),
-//! so a program that is only a client does not need it. Describe a node with a `quorate_node_config`, then start
-//! it. Its threads run with all signals blocked, except those for faults. Any thread may use a node.
+//! A node is a dqlite server that runs inside this process, using libdqlite. That library is loaded at run time, so a
+//! program that is only a client does not need it. It is the file named by the option `library` or the environment
+//! variable `QUORATE_LIBDQLITE`, or else quorate's engine, or else the system's `libdqlite.so.0`. Configure a node with
+//! a `quorate_node_config`, then start it. Its threads run with all signals blocked, except those for faults. Any
+//! thread may use a node.
 
 use std::ffi::{c_char, c_void};
 
@@ -23,7 +24,7 @@ use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::value::terminated::Terminated;
 
-/// The description of a node that can be started. Any thread may use it.
+/// The configuration from which a node is started. Any thread may use it.
 pub struct quorate_node_config {
     builder: Mutex<NodeBuilder>,
 }
@@ -50,13 +51,13 @@ impl quorate_node {
     }
 }
 
-/// Describes the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an abstract Unix socket
-/// inside this process). With the option `bind_address`, that may be any text that their dial functions know. It keeps
-/// its data in `directory`, which is created if it is missing.
+/// Creates the configuration of the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an
+/// abstract Unix socket inside this process). With the option `bind_address`, the address may be any string that their
+/// dial callbacks accept. The node keeps its data in `directory`, which is created if it is missing.
 ///
 /// Start a node with the same id, address and directory every time. Otherwise starting it returns
-/// `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 begins a cluster; for a node that joins one,
-/// `quorate_node_generate_id` makes an id.
+/// `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 bootstraps a new cluster; for a node that joins one,
+/// generate an id with `quorate_node_generate_id`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_new(
     id: u64,
@@ -75,13 +76,13 @@ pub unsafe extern "C" fn quorate_node_config_new(
     })
 }
 
-/// Sets an option by its name. Durations are written as `500ms` or, as a number alone, in seconds; truth values as
-/// `true` and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older
-/// libdqlite, starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
+/// Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds, and booleans as `true`
+/// and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older libdqlite,
+/// starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
 ///
 /// - `bind_address`: where the node listens, if that is not its address
-/// - `moved`: allow another address than the one noted in the data directory
-/// - `stop_timeout` (default 10s): how long stopping the node may take before it is given up
+/// - `moved`: allow an address that differs from the one recorded in the data directory
+/// - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
 /// - `failure_domain`: the number of the failure domain that the node reports
 /// - `network_latency`: the average one-way latency to the other nodes, 1ms to 1h
 /// - `fast_election`: start an election as soon as the leader accepts no connections; the default in a new directory
@@ -92,8 +93,8 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `block_size`: the size in bytes of a block of the log (1.15.0)
 /// - `role_management`: let the leader assign and withdraw roles (1.15.0)
 /// - `disk_mode`: keep the databases in files, not in memory, if libdqlite can (1.13.0 to 1.18.2)
-/// - `target_voters`, `target_standbys`: the numbers that role management aims at (1.15.0)
-/// - `auto_recovery`: whether damaged files may be removed at the start (1.16.0)
+/// - `target_voters`, `target_standbys`: the numbers of voters and stand-bys that role management maintains (1.15.0)
+/// - `auto_recovery`: whether corrupt files may be removed at startup (1.16.0)
 /// - `snapshot_compression`: whether snapshots are compressed (1.16.2)
 /// - `pool_threads`: the number of threads for SQLite's work on disk (1.16.5)
 /// - `busy_timeout`: how long a write waits for another transaction (1.18.2)
@@ -102,7 +103,7 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
 ///   other nodes
 /// - `sslservername`: the name to expect in those certificates instead of the host
-/// - `library`: the file of libdqlite
+/// - `library`: the path of the libdqlite shared library
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_set(
     config: *const quorate_node_config,
@@ -122,9 +123,9 @@ pub unsafe extern "C" fn quorate_node_config_set(
     })
 }
 
-/// Sets the callback that connects the node to other nodes. The connections that it returns carry plain text. It
-/// is called on threads of libdqlite, and should keep its timeout of 5 seconds, because stopping the node waits
-/// for it. `user_data` and `destroy` may be NULL.
+/// Sets the callback that connects the node to other nodes. The library does not add TLS to the connections that it
+/// returns. The callback is called on libdqlite's threads, and should return within its timeout of 5 seconds, because
+/// stopping the node waits for it. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_set_dial(
     config: *const quorate_node_config,
@@ -143,14 +144,14 @@ pub unsafe extern "C" fn quorate_node_config_set_dial(
     })
 }
 
-/// Frees a description. Nodes that were started from it continue to run. NULL is allowed.
+/// Frees a configuration. Nodes that were started from it continue to run. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_free(config: *mut quorate_node_config) {
     free(config)
 }
 
 /// Starts a node. Blocks without a timeout until the node accepts connections, which includes reading its log.
-/// Several starts in one process wait for each other.
+/// Concurrent starts in one process run one after the other.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_start(
     config: *const quorate_node_config,
@@ -164,9 +165,8 @@ pub unsafe extern "C" fn quorate_node_start(
     })
 }
 
-/// As `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If
-/// the node is still starting when the call ends, it is stopped once it has started, and uses its directory until
-/// then.
+/// Like `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
+/// node is still starting when the call returns, it is stopped once it has started, and uses its directory until then.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_start_within(
     config: *const quorate_node_config,
@@ -189,8 +189,8 @@ pub unsafe extern "C" fn quorate_node_id(node: *const quorate_node) -> u64 {
     answer(0, || node.as_ref().map(|node| node.id))
 }
 
-/// Returns the address at which clients and other nodes reach a node. It ends with a NUL and is valid until the
-/// node is freed. `out_len` may be NULL. Returns NULL for NULL.
+/// Returns the address at which clients and other nodes reach a node. It is NUL-terminated and valid until the node is
+/// freed. `out_len` may be NULL. Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_address(
     node: *const quorate_node,
@@ -199,8 +199,8 @@ pub unsafe extern "C" fn quorate_node_address(
     answer_text(node, out_len, |node| Some(&node.address))
 }
 
-/// Returns the address that a node listens on, with host names resolved. It ends with a NUL and is valid until the
-/// node is freed. `out_len` may be NULL. Returns NULL for NULL.
+/// Returns the address that a node listens on, with host names resolved. It is NUL-terminated and valid until the node
+/// is freed. `out_len` may be NULL. Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_bind_address(
     node: *const quorate_node,
@@ -209,8 +209,8 @@ pub unsafe extern "C" fn quorate_node_bind_address(
     answer_text(node, out_len, |node| Some(&node.bind_address))
 }
 
-/// Returns the address at which only this process reaches a node, in plain text: the address that the node listens
-/// on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`.
+/// Returns the address at which only this process reaches a node, without TLS: the address that the node listens on or,
+/// if the node uses TLS, an abstract Unix socket. Otherwise the same as `quorate_node_address`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_local_address(
     node: *const quorate_node,
@@ -219,9 +219,9 @@ pub unsafe extern "C" fn quorate_node_local_address(
     answer_text(node, out_len, |node| Some(&node.local_address))
 }
 
-/// Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node.
-/// Blocks without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and
-/// `QUORATE_STATUS_NODE` if not everything could be handed over. The node may be stopped even so.
+/// Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node. Blocks
+/// without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and `QUORATE_STATUS_NODE` if not
+/// everything could be handed over. You can still stop the node.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_handover(
     node: *const quorate_node,
@@ -237,9 +237,9 @@ pub unsafe extern "C" fn quorate_node_handover(
 }
 
 /// Stops a node. It closes its connections, and its data is on disk when this call returns. Blocks until running
-/// requests have ended, for up to the option `stop_timeout`. After `QUORATE_STATUS_TIMEOUT` the node is given up
-/// and runs until the process ends; everything that it has acknowledged is on disk. Stopping a second time does
-/// nothing. The handle must still be freed.
+/// requests have completed, for up to the option `stop_timeout`. After `QUORATE_STATUS_TIMEOUT` the node is abandoned
+/// and keeps running until the process exits; everything that it has acknowledged is on disk. Stopping a second time
+/// does nothing. The handle must still be freed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_stop(
     node: *const quorate_node,
@@ -264,7 +264,7 @@ pub unsafe extern "C" fn quorate_node_free(node: *mut quorate_node) {
     free(node)
 }
 
-/// Makes a node id from an address and the clock. Two calls return two different ids.
+/// Generates a node id from an address and the clock. Two calls return two different ids.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_generate_id(
     address: *const c_char,
@@ -277,12 +277,12 @@ pub unsafe extern "C" fn quorate_node_generate_id(
     })
 }
 
-/// Replaces the members of the cluster in a data directory by force, for a cluster that has lost the majority of
-/// its voters. Data that other nodes have and this one does not have is lost.
+/// Forcibly replaces the cluster membership in a data directory, to recover a cluster that has lost the majority of its
+/// voters. Data that other nodes have and this one does not have is lost.
 ///
 /// 1. Stop all nodes of the cluster.
-/// 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
-///    terms, the greatest index.
+/// 2. Find the directory whose last entry (`quorate_node_last_entry`) has the highest term and, among equal terms, the
+///    highest index.
 /// 3. Call this function once, on that directory, with the nodes that will remain.
 /// 4. Copy the directory to each of the other nodes in place of their own. An app keeps its own `info.yaml`.
 /// 5. Start the nodes.

@@ -1,6 +1,6 @@
 //! Lists of nodes
 //!
-//! The nodes of a cluster, as described by its leader or a store. One thread at a time changes a list.
+//! The nodes of a cluster, as described by its leader or a store. Only one thread at a time may change a list.
 
 use std::ffi::{c_char, c_void};
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl quorate_nodes {
     }
 }
 
-/// Makes an empty list.
+/// Creates an empty list.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_nodes_new(
     out_nodes: *mut *mut quorate_nodes,
@@ -116,8 +116,8 @@ pub unsafe extern "C" fn quorate_nodes_len(nodes: *const quorate_nodes) -> usize
     answer(0, || nodes.as_ref().map(|nodes| nodes.nodes.lock().len()))
 }
 
-/// Gets the node `index`, counted from 0. The address ends with a NUL and is valid until the list is freed.
-/// Returns `QUORATE_STATUS_MISUSE` if there is no such node.
+/// Gets the node `index`, counted from 0. The address is NUL-terminated and valid until the list is freed. Returns
+/// `QUORATE_STATUS_MISUSE` if there is no such node.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_nodes_get(
     nodes: *const quorate_nodes,
@@ -170,8 +170,8 @@ impl quorate_store {
     }
 }
 
-/// Adds the stored nodes to `nodes`, which is empty, with `quorate_nodes_add`; adds none if nothing was
-/// stored. Returns 0 on success, or any other number on failure, which the error then names.
+/// Adds the stored nodes to `nodes`, which is empty, with `quorate_nodes_add`; adds none if nothing was stored. Returns
+/// 0 on success, or any other number on failure; the error message then includes that number.
 ///
 /// Called on the thread that looks for the leader, possibly by several threads at once. It must not use the
 /// pool.
@@ -179,11 +179,11 @@ pub type quorate_store_get_fn =
     Option<unsafe extern "C" fn(user_data: *mut c_void, nodes: *mut quorate_nodes) -> i32>;
 
 /// Stores `nodes`, which are valid during the call, in place of the stored ones. Returns the same as
-/// `quorate_store_get_fn`. Called on the pool's own thread.
+/// `quorate_store_get_fn`. Called on the pool's background thread.
 pub type quorate_store_set_fn =
     Option<unsafe extern "C" fn(user_data: *mut c_void, nodes: *const quorate_nodes) -> i32>;
 
-/// Makes a store in memory. `nodes` is its initial content, which is copied, and may be NULL.
+/// Creates a store in memory. `nodes` is its initial content, which is copied, and may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_store_new(
     nodes: *const quorate_nodes,
@@ -215,7 +215,7 @@ pub unsafe extern "C" fn quorate_store_open(
     })
 }
 
-/// Makes a store from callbacks. `user_data` and `destroy` may be NULL.
+/// Creates a store from callbacks. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_store_new_callbacks(
     get: quorate_store_get_fn,
@@ -263,7 +263,7 @@ pub unsafe extern "C" fn quorate_store_set(
     })
 }
 
-/// Makes another handle to the same store.
+/// Creates another handle to the same store.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_store_clone(
     store: *const quorate_store,

@@ -1,7 +1,7 @@
 //! Notices
 //!
-//! PostgreSQL and Picodata send messages that are no errors, such as that of `RAISE NOTICE`. Without a callback for them,
-//! they go to the log callback: warnings at `QUORATE_LOG_LEVEL_WARN`, all others at `QUORATE_LOG_LEVEL_DEBUG`.
+//! PostgreSQL and Picodata send messages that are not errors, for example from `RAISE NOTICE`. Without a callback for
+//! them, they go to the log callback: warnings at `QUORATE_LOG_LEVEL_WARN`, all others at `QUORATE_LOG_LEVEL_DEBUG`.
 
 use std::ffi::c_void;
 
@@ -53,8 +53,8 @@ pub unsafe extern "C" fn quorate_config_set_notice(
     })
 }
 
-/// Sets the callback that receives the notices of one connection, in place of that of its pool, until the connection is
-/// closed. `notice` may be NULL, which removes it. `user_data` and `destroy` may be NULL.
+/// Sets the callback that receives the notices of one connection, in place of the pool's callback, until the connection
+/// is closed. `notice` may be NULL, which removes it. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_set_notice(
     connection: *const quorate_connection,

@@ -14,14 +14,14 @@ use crate::ffi::status::quorate_status;
 use crate::ffi::view::text;
 use crate::value::terminated::Terminated;
 
-/// A message of NOTIFY. Any thread may read it.
+/// A notification sent with NOTIFY. Any thread may read it.
 pub struct quorate_notification {
     process_id: i32,
     channel: Terminated,
     payload: Terminated,
 }
 
-/// Listens to a channel, whose name is taken as it is, as by `pg_notify`. The statement LISTEN does the same. `cancel` may
+/// Listens on a channel. The name is used verbatim, as in `pg_notify`. The statement LISTEN does the same. `cancel` may
 /// be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_listen(
@@ -43,8 +43,8 @@ pub unsafe extern "C" fn quorate_connection_listen(
     })
 }
 
-/// Has the connection refuse the statement LISTEN, as a pool does, for a pool of your own that may give each statement
-/// another connection. `quorate_connection_listen` still works. Never blocks.
+/// Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
+/// run each statement on a different connection. `quorate_connection_listen` still works. Never blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_refuse_listen(
     connection: *const quorate_connection,
@@ -57,16 +57,17 @@ pub unsafe extern "C" fn quorate_connection_refuse_listen(
     })
 }
 
-/// Gets the next notification, and waits for it for `timeout_ms`. Succeeds, with `out_notification` set to NULL, if there
-/// is none by then. `cancel` may be NULL.
+/// Gets the next notification, and waits up to `timeout_ms` for one. Succeeds, with `out_notification` set to NULL, if
+/// there is none by then. `cancel` may be NULL.
 ///
-/// Notifications that arrive during other calls are kept for this one, up to 64 MiB. In an event loop, call it with a
-/// timeout of 0 until it gives NULL: after each other call, and whenever the socket of `quorate_connection_socket` is
-/// readable.
+/// Notifications that arrive during other calls are buffered for this function, up to 64 MiB. In an event loop, call it
+/// with a timeout of 0 until it yields NULL. Do that after every other call, and whenever the socket of
+/// `quorate_connection_socket` is readable.
 ///
-/// Returns `QUORATE_STATUS_DISCONNECTED` if the connection was lost, after all notifications that were received before,
-/// and until it listens again. Later ones were missed: run LISTEN again, which reconnects, and then read what has changed.
-/// Returns `QUORATE_STATUS_MISUSE` for a wait in a transaction, where the server sends none.
+/// If the connection was lost, first returns the notifications that were already received, and then
+/// `QUORATE_STATUS_DISCONNECTED` until the connection listens again. Notifications sent in the meantime are missed: run
+/// LISTEN again, which reconnects, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
+/// transaction, where the server sends none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_wait_for_notification(
     connection: *const quorate_connection,

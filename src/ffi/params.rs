@@ -17,8 +17,8 @@ use crate::ffi::value::{
 use crate::ffi::view::{put, slice, text};
 use crate::lock::Mutex;
 
-/// A builder of parameters. One thread at a time fills it; any thread may use its array while the builder does
-/// not change.
+/// A builder for an array of parameters. Only one thread at a time may fill it; any thread may use its array while the
+/// builder does not change.
 pub struct quorate_params {
     list: Mutex<List>,
 }
@@ -109,7 +109,7 @@ unsafe fn optional<'a>(name: *const c_char, len: usize) -> FfiResult<Option<&'a 
     Ok(Some(name))
 }
 
-/// Makes an empty builder.
+/// Creates an empty builder.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_new(
     out_params: *mut *mut quorate_params,
@@ -136,7 +136,7 @@ pub unsafe extern "C" fn quorate_params_add_null(
     })
 }
 
-/// Adds a truth value. `name` may be NULL.
+/// Adds a boolean. `name` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_add_bool(
     params: *const quorate_params,
@@ -186,7 +186,7 @@ pub unsafe extern "C" fn quorate_params_add_double(
     })
 }
 
-/// Adds a UTF-8 text. `name` may be NULL.
+/// Adds a UTF-8 string. `name` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_add_text(
     params: *const quorate_params,
@@ -203,7 +203,7 @@ pub unsafe extern "C" fn quorate_params_add_text(
     })
 }
 
-/// Adds bytes. `value` may be NULL if `value_len` is 0. `name` may be NULL.
+/// Adds a blob. `value` may be NULL if `value_len` is 0. `name` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_add_blob(
     params: *const quorate_params,
@@ -219,7 +219,7 @@ pub unsafe extern "C" fn quorate_params_add_blob(
     })
 }
 
-/// Adds a point in time. `name` may be NULL.
+/// Adds a timestamp. `name` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_add_timestamp(
     params: *const quorate_params,
@@ -235,7 +235,7 @@ pub unsafe extern "C" fn quorate_params_add_timestamp(
     })
 }
 
-/// Adds a calendar day, as days from 1970-01-01. `name` may be NULL.
+/// Adds a date, as the number of days since 1970-01-01. `name` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_params_add_date(
     params: *const quorate_params,

@@ -1,8 +1,8 @@
-//! Sharing connections without waiting in the library
+//! Multiplexing with an event loop
 //!
-//! The calls of a pool share connections by themselves; see the option `multiplexing`. These functions are for a host that
-//! schedules its own threads, such as Go, and keeps the callers that would wait for a connection outside of the library. It
-//! queues their statements, waits for one descriptor, and takes the results.
+//! Calls on a pool share connections automatically; see the option `multiplexing`. These functions are for a runtime
+//! that schedules its own threads, such as Go's, whose callers should not block inside the library while they wait for
+//! a connection. The binding queues their statements, polls one file descriptor, and collects the results.
 
 use std::collections::BTreeMap;
 use std::ffi::c_char;
@@ -33,7 +33,8 @@ use crate::pool::ticket::Caller;
 use crate::process;
 use crate::value::params::Params;
 
-/// The statements that a host has queued and not finished, of any pools. Any thread may use it, and several at once.
+/// A set of statements that were queued with `quorate_pool_queue` and not finished yet. They may belong to different
+/// pools. Any thread may use it, and several threads at once.
 pub struct quorate_pending {
     announcer: Arc<Announcer>,
     statements: Mutex<BTreeMap<u64, Queued>>,
@@ -63,7 +64,8 @@ impl quorate_pending {
     }
 }
 
-/// Reports whether statements of the pool may share a connection at all, as far as is known yet. Returns false for NULL.
+/// Reports whether the pool can multiplex statements on a shared connection, as far as is known so far. Returns false
+/// for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_multiplexes(pool: *const quorate_pool) -> bool {
     answer(false, || {
@@ -71,7 +73,7 @@ pub unsafe extern "C" fn quorate_pool_multiplexes(pool: *const quorate_pool) -> 
     })
 }
 
-/// Makes a handle without statements. It takes a file descriptor.
+/// Creates an empty set of pending statements. It uses a file descriptor.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pending_new(
     out_pending: *mut *mut quorate_pending,
@@ -86,8 +88,8 @@ pub unsafe extern "C" fn quorate_pending_new(
     })
 }
 
-/// Returns a descriptor that becomes readable when `quorate_pending_ended` has tags. It does not block and belongs to
-/// `pending`: register a duplicate in an event loop. Returns -1 for NULL.
+/// Returns a file descriptor that becomes readable when `quorate_pending_ended` has tags to return. It is non-blocking
+/// and belongs to `pending`. In an event loop, register a duplicate of it (`dup`). Returns -1 for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pending_descriptor(pending: *const quorate_pending) -> i32 {
     answer(-1, || {
@@ -95,11 +97,13 @@ pub unsafe extern "C" fn quorate_pending_descriptor(pending: *const quorate_pend
     })
 }
 
-/// Queues a statement that would wait for a connection of the pool, to share one. Never blocks. If `out_queued` gets
-/// false, nothing was done, and the statement is to be run as usual. Otherwise `quorate_pending_finish` must follow.
+/// Queues a statement to run on a shared connection, if it would otherwise have to wait for a connection of the pool.
+/// Never blocks. If `out_queued` gets false, nothing was done, and you should run the statement in the usual way.
+/// Otherwise you must call `quorate_pending_finish` later.
 ///
-/// `tag` is the host's number for the statement, which no other one in `pending` may have. `wants_rows` says whether the
-/// call stands for `quorate_pool_query` or for `quorate_pool_exec`. `params` may be NULL if `params_len` is 0.
+/// `tag` is a number that you choose to identify the statement; it must be unique in `pending`. Set `wants_rows` to
+/// true to run it like `quorate_pool_query`, or to false to run it like `quorate_pool_exec`. `params` may be NULL if
+/// `params_len` is 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_queue(
     pool: *const quorate_pool,
@@ -151,9 +155,9 @@ pub unsafe extern "C" fn quorate_pool_queue(
     })
 }
 
-/// Moves up to `tags_len` tags of statements that have ended into `tags`, and their number into `out_count`. Never blocks.
-/// Call it until it gives fewer than that, before you wait again. A tag may come before `quorate_pool_queue` has
-/// returned, and after its statement was finished.
+/// Moves up to `tags_len` tags of completed statements into `tags`, and their number into `out_count`. Never blocks.
+/// Before you wait again, call it until it returns fewer than `tags_len` tags. A tag may be reported before
+/// `quorate_pool_queue` has returned, or after `quorate_pending_finish` was called for it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pending_ended(
     pending: *const quorate_pending,
@@ -169,10 +173,12 @@ pub unsafe extern "C" fn quorate_pending_ended(
     })
 }
 
-/// Returns the result of a queued statement as rows, or its error. Waits for it if it has not ended, within the timeout of
-/// `quorate_pool_queue`. The rows are in memory and hold no connection. `cancel` may be NULL.
+/// Returns the result of a queued statement as rows, or its error. Waits for the statement if it has not completed,
+/// within the timeout given to `quorate_pool_queue`. The rows are in memory and hold no connection. `cancel` may be
+/// NULL.
 ///
-/// If `out_rows` gets NULL without an error, the statement was not applied, and is to be run as usual in the time that is left.
+/// If `out_rows` gets NULL without an error, the statement was not applied, and you should run it in the usual way with
+/// the remaining timeout.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pending_finish(
     pending: *const quorate_pending,
@@ -207,7 +213,8 @@ pub unsafe extern "C" fn quorate_pending_finish(
     })
 }
 
-/// Frees a handle. Its statements that were not sent never are; the outcome of the others is unknown. NULL is allowed.
+/// Frees a handle. Statements that have not been sent yet will never be sent; the outcome of the others is unknown.
+/// NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pending_free(pending: *mut quorate_pending) {
     free(pending)

@@ -1,15 +1,15 @@
 //! Rows for Python
 //!
 //! These functions exchange rows and parameters in the format of Python's pickle, protocol 4. `pickle.loads` and
-//! `pickle.dumps` convert between pickles and objects in compiled code of the interpreter. So a binding that is
-//! written only in Python pays for no call and no step of its own for each value. The format is documented and
-//! does not change with the version of Python (Lib/pickletools.py).
+//! `pickle.dumps` convert between pickles and objects in compiled code of the interpreter. So a pure Python binding
+//! needs no foreign call and runs no Python code for each value. The format is documented and does not change with the
+//! version of Python (Lib/pickletools.py).
 //!
-//! The result of a statement is the pickle of a tuple of six:
+//! The result of a statement is the pickle of a tuple with six items:
 //!
-//! - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its
-//!   name, its `quorate_type` and the server's number for its type, as in `quorate_rows_column_type` and
-//!   `quorate_rows_column_detail`. A reader that has seen the same bytes before need not read them again;
+//! - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
+//!   `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. A
+//!   reader that has seen the same bytes before need not read them again;
 //! - a list of rows, each a tuple of values;
 //! - whether these were the last rows;
 //! - the size in bytes of the buffer that the next row needs, if this buffer had no room for even one row; else
@@ -17,11 +17,12 @@
 //! - the number of rows that a statement without rows has inserted, changed or deleted, and the row id of the
 //!   last one, as in `quorate_result`.
 //!
-//! Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`,
-//! `decimal.Decimal`, and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so
-//! that no digits are lost. The time zone of a timestamp is its offset, or None in a column without time zone. A text
-//! that is not UTF-8 becomes bytes. A value that these types cannot hold, such as a year after 9999, makes
-//! `pickle.loads` fail. A time that dqlite stores in an unusual form is made by the package `quorate`, with that form.
+//! Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`, `decimal.Decimal`,
+//! and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so that no digits are
+//! lost. The time zone of a timestamp is its offset, or None in a column without time zone. A string that is not UTF-8
+//! becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A
+//! timestamp that dqlite stores in an unusual format, for example as a number, is constructed by the Python package
+//! `quorate`, which preserves the stored form.
 
 use std::ffi::c_char;
 use std::ptr::null_mut;
@@ -43,15 +44,14 @@ use crate::ffi::view::{slice, slice_mut, text};
 mod answer;
 mod sets;
 
-/// A statement, and the buffer that receives its rows as a pickle. Use it for many calls, and change only the
-/// members that differ: for a query that returns at once, passing the arguments costs a binding more than the
-/// rest of the call.
+/// A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
+/// that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
 #[derive(Debug)]
 #[repr(C)]
 pub struct quorate_pickled_query {
     /// `sizeof(quorate_pickled_query)`.
     pub size: usize,
-    /// The text of the statement, and its length in bytes.
+    /// The SQL string, and its length in bytes.
     pub sql: *const c_char,
     pub sql_len: usize,
     /// The parameters, and their number. May be NULL if the number is 0.
@@ -61,7 +61,7 @@ pub struct quorate_pickled_query {
     pub timeout_ms: i64,
     /// The cancel handle, or NULL.
     pub cancel: *const quorate_cancel,
-    /// The greatest number of rows to return with the reply.
+    /// The maximum number of rows to return with the reply.
     pub max_rows: usize,
     /// The buffer, and its size in bytes, which is at least 256.
     pub buffer: *mut u8,
@@ -71,8 +71,8 @@ pub struct quorate_pickled_query {
 /// Runs one statement on the connection, and writes its first rows to `query->buffer` as a pickle: those that
 /// arrived with the reply, up to `query->max_rows`, as many as fit. Does not wait for more rows.
 ///
-/// `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are
-/// none. Ends rows and results that are being read on the connection.
+/// `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are none.
+/// Invalidates rows and results that are being read on the connection.
 ///
 /// Returns `QUORATE_STATUS_MISUSE` also if the buffer is too small for any result. In that case nothing was run.
 #[unsafe(no_mangle)]
@@ -127,8 +127,8 @@ fn first_rows(
     Ok(quorate_rows::resume(inside, handle_id, columns, result))
 }
 
-/// Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in
-/// another way. The rows that it returned end.
+/// Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
+/// The rows handle that it returned is invalidated.
 ///
 /// Returns `QUORATE_STATUS_MISUSE` if the connection has been used for something else since, or if more rows
 /// were read.
@@ -179,13 +179,12 @@ pub unsafe extern "C" fn quorate_rows_fetch_pickle(
     })
 }
 
-/// Runs one statement once with each of many sets of parameters, in one round trip, and drops any rows that it
-/// returns. `sets` is the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool,
-/// int, float, str or bytes.
+/// Runs one statement once for each parameter set, in one round trip, and discards any rows that it returns. `sets` is
+/// the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool, int, float, str or bytes.
 ///
-/// `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The
-/// first error ends the call. So call it in a transaction: outside of one, dqlite and Picodata have applied
-/// everything before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
+/// `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The call
+/// stops at the first error, so call it in a transaction: outside of one, dqlite and Picodata have applied everything
+/// before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
 ///
 /// Returns `QUORATE_STATUS_CONVERSION` if a value cannot be sent. In that case nothing was run.
 #[unsafe(no_mangle)]
@@ -217,8 +216,8 @@ pub unsafe extern "C" fn quorate_connection_exec_pickle(
     })
 }
 
-/// Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
-/// `quorate_connection_exec_many` does. `cancel` may be NULL.
+/// Like `quorate_connection_exec_pickle`, for the next parameter sets of a bulk write. Adds their results to `many`,
+/// and returns an error as `quorate_connection_exec_many` does. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
     connection: *const quorate_connection,
@@ -242,11 +241,11 @@ pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
     })
 }
 
-/// Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle is that of
-/// `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+/// Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle has the same format
+/// as for `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
 ///
-/// `out_written` is false if the pickle has something that the library does not read. Nothing was written then, and the
-/// COPY goes on.
+/// `out_written` is false if the pickle contains something that the library cannot decode. In that case nothing was
+/// written, and the COPY continues.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_copy_write_pickle(
     connection: *const quorate_connection,

@@ -68,8 +68,8 @@ impl quorate_pool {
 /// Opens a pool from a connection string such as `dqlite://10.0.0.1:9001,10.0.0.2:9001/app?timeout=5s`. Does not
 /// block on the network.
 ///
-/// Returns `QUORATE_STATUS_CONFIG` if the string is invalid. The error says what is wrong and, for an unknown
-/// option, names a similar one. See `quorate_config_set` for the options.
+/// Returns `QUORATE_STATUS_CONFIG` if the string is invalid. The error says what is wrong and, for an unknown option,
+/// suggests a similar one. See `quorate_config_set` for the options.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_open(
     url: *const c_char,
@@ -96,7 +96,7 @@ pub unsafe extern "C" fn quorate_pool_open_config(
     })
 }
 
-/// Makes another handle to the same pool.
+/// Creates another handle to the same pool.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_clone(
     pool: *const quorate_pool,
@@ -111,9 +111,9 @@ pub unsafe extern "C" fn quorate_pool_clone(
 
 /// Runs statements that return no rows, on a connection of the pool.
 ///
-/// Several statements in one text run one after the other, up to the first that fails. On dqlite each statement
-/// takes its share of the parameters; on Picodata and PostgreSQL several statements cannot have parameters. The
-/// result is that of the last statement. If a statement returns rows, they are dropped. `params` may be NULL if
+/// Several statements in one SQL string run one after the other, up to the first that fails. On dqlite the parameters
+/// are distributed over the statements; on Picodata and PostgreSQL several statements cannot have parameters. The
+/// result is that of the last statement. If a statement returns rows, they are discarded. `params` may be NULL if
 /// `params_len` is 0; `cancel` and `out_result` may be NULL.
 ///
 /// A statement is retried until the timeout if a server refused it because it is not the leader, or if the
@@ -170,13 +170,15 @@ pub unsafe extern "C" fn quorate_pool_query(
     })
 }
 
-/// Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
-/// with or without `WHERE`. The rest is as for `quorate_pool_query`; `cancel` may be NULL.
+/// Reads any number of rows of a Picodata table, whereas an ordinary query fails above 5,000 rows. `sql` is a
+/// `SELECT … FROM` on one table, with or without `WHERE`. The other arguments are as for `quorate_pool_query`; `cancel`
+/// may be NULL.
 ///
-/// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
-/// again, also on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each has the configured timeout, or else two minutes.
-/// A row that exists for the whole time is returned once, as it was when its page was read. One that is inserted or deleted
-/// meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and PostgreSQL.
+/// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is
+/// retried, possibly on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each page has the configured timeout, or else
+/// two minutes. A row that exists during the whole scan is returned once, as it was when its page was read. One that is
+/// inserted or deleted meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and
+/// PostgreSQL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_scan(
     pool: *const quorate_pool,
@@ -272,8 +274,9 @@ pub unsafe extern "C" fn quorate_pool_acquire(
     })
 }
 
-/// Asks whether the write was applied whose error had this token; see `quorate_error_token`. If it was not, it never
-/// will be, and can be made again. Any pool of the same database can ask, in any process. `cancel` may be NULL.
+/// Settles a token from `quorate_error_token`: asks the database whether that write was applied. If it was not, it
+/// never will be, and it can be retried. Any pool for the same database can settle the token, in any process. `cancel`
+/// may be NULL.
 ///
 /// Returns `QUORATE_STATUS_NO_ROWS` if the receipt has expired, after a week, or is in another database. The outcome
 /// is still unknown then, as after any other error.
@@ -295,7 +298,7 @@ pub unsafe extern "C" fn quorate_pool_settle(
     })
 }
 
-/// Checks over a connection of the pool that the server responds: with dqlite the leader, with Picodata every
+/// Uses a connection of the pool to check that the server responds: with dqlite the leader, with Picodata every
 /// instance. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_ping(
@@ -311,13 +314,13 @@ pub unsafe extern "C" fn quorate_pool_ping(
     })
 }
 
-/// Waits until the rows of a Picodata cluster have stopped moving: for 15 s its instances have agreed on the
-/// location of each bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL.
-/// `cancel` may be NULL.
+/// Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
+/// bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
 ///
-/// While buckets move, after an instance has joined or left, a newly written row may end up where a lookup by its
-/// key does not go, with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout passes first; the error says
-/// what the call waited for. The default timeout of this call is ten minutes, unless the option `timeout` is set.
+/// While buckets move, after an instance has joined or left, a newly written row may be stored on an instance where a
+/// lookup by its key does not find it. This can happen with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout
+/// expires first; the error says what the call waited for. The default timeout of this call is ten minutes, unless the
+/// option `timeout` is set.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_wait_balanced(
     pool: *const quorate_pool,
@@ -351,7 +354,7 @@ pub unsafe extern "C" fn quorate_pool_reset(
 #[repr(i32)]
 #[expect(dead_code, reason = "names the numbers for C")]
 pub enum quorate_stat {
-    /// The greatest number of connections to one node.
+    /// The maximum number of connections to one node.
     MaxConns = 0,
     /// Open connections, both in use and idle.
     Connections = 1,
@@ -361,7 +364,7 @@ pub enum quorate_stat {
     InUse = 3,
     /// Callers that are waiting for a connection now.
     Waiting = 4,
-    /// The number of checkouts.
+    /// The number of times that a connection was checked out of the pool.
     Acquires = 5,
     /// The number of times that a caller had to wait because all connections were in use.
     Waits = 6,
@@ -386,25 +389,26 @@ pub enum quorate_stat {
     TopologyFailing = 15,
     /// With Picodata: the number of instances in the cluster, offline ones included.
     Instances = 16,
-    /// With Picodata: the number of instances that calls may go to now.
+    /// With Picodata: the number of instances that calls can currently be routed to.
     UsableInstances = 17,
-    /// With dqlite: the number of commits of a group, in which the writes that waited share a transaction.
+    /// With dqlite: the number of group commits. In a group commit, concurrent writes share one transaction.
     Groups = 18,
-    /// The number of writes that groups have committed.
+    /// The total number of writes in group commits.
     GroupedWrites = 19,
-    /// The most writes that one group has committed.
+    /// The largest number of writes in one group commit.
     LargestGroup = 20,
     /// Connections that are being opened. They also count as in use.
     Opening = 21,
-    /// The number of checkouts that found no idle connection, and got one after they had waited for it or opened it.
+    /// The number of checkouts that found no idle connection, and had to wait for one or open one before they
+    /// succeeded.
     EmptyAcquires = 22,
     /// The total time that those checkouts took, in nanoseconds.
     EmptyAcquireNanoseconds = 23,
-    /// The number of checkouts that were cancelled or ran out of time.
+    /// The number of checkouts that were cancelled or timed out.
     CancelledAcquires = 24,
-    /// The number of connections that were closed for their age.
+    /// The number of connections that were closed because they had reached their maximum lifetime.
     LifetimeCloses = 25,
-    /// The number of connections that were closed for being idle.
+    /// The number of connections that were closed because they had been idle for too long.
     IdleCloses = 26,
     /// The number of statements that have shared a connection instead of waiting for one.
     Multiplexed = 27,
@@ -487,8 +491,8 @@ pub unsafe extern "C" fn quorate_pool_close(
     })
 }
 
-/// Frees a handle. The pool closes when its last handle is freed and its last connection has been returned. This
-/// may take up to a second if the pool's thread is busy. NULL is allowed.
+/// Frees a handle. The pool closes when its last handle is freed and its last connection has been returned. This may
+/// take up to a second if the pool's background thread is busy. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_free(pool: *mut quorate_pool) {
     free(pool)
@@ -510,9 +514,9 @@ pub struct quorate_endpoints {
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct quorate_endpoint {
-    /// The number of bytes that the running library has filled.
+    /// The number of bytes of this struct that the library has filled in.
     pub size: usize,
-    /// The address, without a NUL after it.
+    /// The address. It is not NUL-terminated.
     pub address: quorate_bytes,
     /// Open connections, both in use and idle.
     pub connections: u32,
@@ -525,7 +529,7 @@ pub struct quorate_endpoint {
     /// The response time in microseconds, as a moving average; -1 if it is not measured. It is measured only for
     /// a balancing strategy that uses it.
     pub latency_us: i64,
-    /// Whether calls avoid the endpoint for now, because several have failed there.
+    /// Whether calls avoid the endpoint for now, because several calls to it have failed.
     pub left_out: bool,
 }
 

@@ -1,7 +1,8 @@
-//! Results as the server sent them
+//! Raw results
 //!
 //! These functions are for a binding that decodes the values of Picodata and PostgreSQL itself, with a library that
-//! knows their protocol. They return `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
+//! supports their wire formats. They return `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option
+//! `exactly_once`.
 
 use std::ffi::c_char;
 
@@ -21,11 +22,11 @@ use crate::pool::capabilities::without_postgres_protocol;
 use crate::value::ValueRef;
 use crate::value::row::ColumnIndex;
 
-/// What the server has said about a column (PostgreSQL's manual, "Message Formats", RowDescription).
+/// The server's description of a column (see PostgreSQL's manual, "Message Formats", RowDescription).
 #[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
 pub struct quorate_raw_column {
-    /// The `oid` of its type. An array of a domain has its own.
+    /// The `oid` of its type. An array of a domain has its own `oid`.
     pub type_number: u32,
     /// The modifier of its type; -1 if there is none.
     pub type_modifier: i32,
@@ -35,15 +36,16 @@ pub struct quorate_raw_column {
     pub table_column: u16,
     /// The size of its type in bytes; negative if that varies.
     pub type_size: i16,
-    /// Whether its values are in the binary form of the type. If not, they are its text.
+    /// Whether its values are in binary format. If not, they are in text format.
     pub is_binary: bool,
 }
 
-/// The server's words for what a statement has done.
+/// The command tag with which the server reports what a statement has done.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct quorate_command_tag {
-    /// `INSERT 0 1`, `CREATE TABLE` and the like, followed by a NUL. PostgreSQL has no longer tags; one is cut.
+    /// `INSERT 0 1`, `CREATE TABLE` and the like, NUL-terminated. All of PostgreSQL's tags fit; a longer one would be
+    /// truncated.
     pub text: [c_char; 64],
 }
 
@@ -64,9 +66,10 @@ impl quorate_command_tag {
     }
 }
 
-/// Sets the numbers of the types whose binary form the caller can decode. PostgreSQL is then asked for these in binary, and
-/// for all others as text. Without this call, the formats are those that the library decodes best, and so they are on
-/// Picodata. Functions that decode a value return a blob for a listed type that the library does not know.
+/// Sets the OIDs of the types that the caller can decode in binary format. The library then requests these types from
+/// PostgreSQL in binary format, and all others in text format. Without this call, and always on Picodata, it requests
+/// the formats that it decodes best. Functions that decode a value return a blob for a listed type that the library
+/// does not support.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_binary_types(
     config: *const quorate_config,
@@ -85,7 +88,7 @@ pub unsafe extern "C" fn quorate_config_set_binary_types(
     })
 }
 
-/// Gets what the server has said about a column.
+/// Gets the server's description of a column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_raw_column(
     rows: *const quorate_rows,
@@ -109,8 +112,9 @@ pub unsafe extern "C" fn quorate_rows_raw_column(
     })
 }
 
-/// As `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the form
-/// that `quorate_rows_raw_column` names. Returns `QUORATE_STATUS_MISUSE` for rows that were received into memory.
+/// Like `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the
+/// format that `quorate_rows_raw_column` reports. Returns `QUORATE_STATUS_MISUSE` for rows that were buffered in
+/// memory.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_fetch_raw(
     rows: *const quorate_rows,
@@ -187,8 +191,8 @@ fn split(data: &[u8], width: usize, mut take: impl FnMut(usize, Option<&[u8]>)) 
     read().ok_or_else(|| Error::new(ErrorKind::Internal, "a row is not as the server sent it"))
 }
 
-/// Gets the command tag of the statement, once its rows have ended or were closed. It is empty before that, for an empty
-/// statement, and if the server was told to stop.
+/// Gets the command tag of the statement, once all its rows have been read or the rows were closed. It is empty before
+/// that, for an empty statement, and if the server was asked to stop the statement early.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_command_tag(
     rows: *const quorate_rows,

@@ -1,8 +1,8 @@
 //! Rows in memory
 //!
-//! Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
-//! serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
-//! known early, or so that the connection is free for another statement.
+//! Outside of a transaction, PostgreSQL commits a statement after its last row, and the commit can still fail because
+//! of a deferred constraint or a serialization failure. These functions buffer rows in memory before you read them, so
+//! that such a failure is known early, or so that the connection is free for another statement.
 
 use std::ffi::c_char;
 use std::ptr::null_mut;
@@ -20,8 +20,8 @@ use crate::ffi::view::text;
 use crate::pool::capabilities::Wanted;
 
 /// Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
-/// fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
-/// `QUORATE_OUTCOME_UNKNOWN`.
+/// fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise
+/// `QUORATE_OUTCOME_UNKNOWN`. Returns `QUORATE_OUTCOME_UNKNOWN` for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_outcome(rows: *const quorate_rows) -> quorate_outcome {
     answer(quorate_outcome::Unknown, || {
@@ -29,7 +29,7 @@ pub unsafe extern "C" fn quorate_rows_outcome(rows: *const quorate_rows) -> quor
     })
 }
 
-/// As `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+/// Like `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_rows_outcome(
     connection: *const quorate_connection,
@@ -39,11 +39,12 @@ pub unsafe extern "C" fn quorate_connection_rows_outcome(
     })
 }
 
-/// Receives rows into memory, until they end or take another `max_bytes` bytes. They are then read as usual, and the
-/// current row stays current. `out_ended` says whether the statement has ended, and so was acknowledged.
+/// Buffers rows in memory, until there are no more or another `max_bytes` bytes are buffered. They are then read as
+/// usual, and the current row stays current. `out_ended` says whether the statement has completed, and so was
+/// acknowledged.
 ///
-/// Returns the error that ends the rows, which the call that reads past the last of them returns again. The timeout of
-/// the query applies too. `cancel` may be NULL for that of the query.
+/// If the query fails, returns its error. The call that reads past the last buffered row returns that error again. The
+/// timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_read_ahead(
     rows: *const quorate_rows,
@@ -64,11 +65,12 @@ pub unsafe extern "C" fn quorate_rows_read_ahead(
     })
 }
 
-/// Receives all remaining rows into memory. They can then be read whatever is done with their connection, and no
-/// longer count as a use of it. The current row stays current.
+/// Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
+/// with it. The current row stays current.
 ///
-/// An error that ends the rows is returned by the call that reads past the last of them, or by `quorate_rows_close`.
-/// The timeout of the query applies too. `cancel` may be NULL for that of the query.
+/// If the query fails, its error is returned by the call that reads past the last buffered row, or by
+/// `quorate_rows_close`. The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel
+/// handle applies.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_keep(
     rows: *const quorate_rows,
@@ -81,9 +83,10 @@ pub unsafe extern "C" fn quorate_rows_keep(
     })
 }
 
-/// Acknowledges the last query of the connection, for a caller that has given its rows away, as to an Arrow stream.
-/// Lets it run to its end within its own timeout, and returns the error that its rows have not returned, also if they
-/// were freed. Rows that have not all been received end. Call it before the next statement.
+/// Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that
+/// has handed the rows over, for example to an Arrow stream, and needs the server's acknowledgement. Returns any error
+/// that the rows have not returned yet, even if they were freed. Rows that have not been received completely are
+/// invalidated. Call it before the next statement.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_finish_query(
     connection: *const quorate_connection,
@@ -94,9 +97,9 @@ pub unsafe extern "C" fn quorate_connection_finish_query(
     })
 }
 
-/// As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
-/// statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
-/// be NULL.
+/// Like `quorate_pool_query_row`, but `out_rows` gets a `quorate_rows` with the first row buffered in memory, or NULL
+/// if there is no row. On return, the statement has completed, and the connection is back in the pool. `params` may be
+/// NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_query_first(
     pool: *const quorate_pool,

@@ -1,14 +1,14 @@
-//! The outcome of each of many rows
+//! Per-row outcomes of a bulk write
 //!
 //! Picodata has no transactions, so some rows stay written after an error of `quorate_connection_exec_many`. The error
-//! tells which. Rows are counted from 1, over all batches that were added to the same `quorate_many`.
+//! reports which. Rows are counted from 1, over all batches that were added to the same `quorate_many`.
 
 use crate::error::RowOutcome;
 use crate::ffi::boundary::answer;
 use crate::ffi::error::quorate_error;
 use crate::ffi::view::put;
 
-/// What has become of a row.
+/// The outcome of one row of a bulk write; see `quorate_error_row_range`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum quorate_row_outcome {
@@ -21,7 +21,7 @@ pub enum quorate_row_outcome {
 }
 
 /// Returns the number of ranges into which the error divides the rows that were given. Returns 0 for NULL, and for an
-/// error whose own outcome is that of all rows, as on a database with transactions.
+/// error whose own outcome applies to all rows, as on a database with transactions.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_row_ranges(error: *const quorate_error) -> usize {
     answer(0, || {
@@ -30,8 +30,8 @@ pub unsafe extern "C" fn quorate_error_row_ranges(error: *const quorate_error) -
 }
 
 /// Returns the outcome of the rows in the range `index`, counted from 0, and gets the numbers of its first and its last
-/// row. The ranges follow each other without a gap, and rows after the last one are not written. For NULL, and if there
-/// is no such range, both numbers are 0. `out_first` may be NULL; `out_last` may be NULL.
+/// row. The ranges are contiguous, and rows after the last one are not written. For NULL, and if there is no such
+/// range, both numbers are 0. `out_first` may be NULL; `out_last` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_error_row_range(
     error: *const quorate_error,

@@ -1,16 +1,16 @@
 //! Rows
 //!
-//! The result set of a query, read as it arrives: at most one message of the server is in memory. Read rows one at a
+//! The result set of a query, read as it arrives: at most one message from the server is in memory. Read rows one at a
 //! time (`quorate_rows_next` and `quorate_rows_get_…`), in bulk (`quorate_rows_fetch_columns`,
 //! `quorate_rows_fetch_values`) or as an Arrow stream. These ways can be mixed.
 //!
-//! Columns are counted from 0. Texts and bytes of a row are pointers into the receive buffer, without a NUL after
-//! them. They are valid until the next call that uses the rows or their connection; reading another column of the
-//! same row does not count. Reading a column as a type that does not fit, or reading NULL as any type, returns
+//! Columns are counted from 0. The strings and blobs of a row are pointers into the receive buffer, and are not
+//! NUL-terminated. They are valid until the next call that uses the rows or their connection; reading another column of
+//! the same row does not count. Reading a column as a type that does not fit, or reading NULL as any type, returns
 //! `QUORATE_STATUS_CONVERSION`, and the row stays current.
 //!
-//! Rows use their connection, so one thread at a time uses them. When the connection is used for something else they
-//! end, and return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+//! Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
+//! they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
 //!
 //! Freeing rows early tells the server to stop. dqlite sends all rows
 //! anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
@@ -18,8 +18,8 @@
 //!
 //! The rows of a statement that writes (`INSERT … RETURNING`) may arrive before the write is replicated. The write is
 //! acknowledged when `quorate_rows_next` has reported that there are no more rows, or when `quorate_rows_close` has
-//! succeeded. This is so for any query, because a function, a view or a policy may write. An error that arises after the
-//! statement has run, such as that of a conversion, has the outcome `quorate_rows_outcome`.
+//! succeeded. This applies to any query, because a function, a view or a policy may write. An error that arises after
+//! the statement has run, such as a conversion error, has the outcome that `quorate_rows_outcome` returns.
 
 use std::ffi::c_char;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -196,8 +196,8 @@ pub unsafe extern "C" fn quorate_rows_result(
     })
 }
 
-/// Returns the name of a column, which ends with a NUL and is valid until `rows` is freed. `out_len` gets its length
-/// and may be NULL. Returns NULL if there is no such column.
+/// Returns the name of a column, which is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and
+/// may be NULL. Returns NULL if there is no such column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_column_name(
     rows: *const quorate_rows,
@@ -207,7 +207,7 @@ pub unsafe extern "C" fn quorate_rows_column_name(
     answer_text(rows, out_len, |rows| rows.columns.terminated_name(column))
 }
 
-/// Finds the first column called `name`. If no name matches exactly, upper and lower case are the same. Returns
+/// Finds the first column called `name`. If no name matches exactly, the search ignores case. Returns
 /// `QUORATE_STATUS_CONVERSION` if there is no such column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_column_index(
@@ -224,10 +224,10 @@ pub unsafe extern "C" fn quorate_rows_column_index(
     })
 }
 
-/// Gets the type of the values in a column, if the server announces it before the first row, as PostgreSQL and
-/// Picodata do. `QUORATE_TYPE_NULL` means that the type is not known. It is never known with dqlite, where each value
-/// has its own type; see `quorate_rows_get_type`. An infinite timestamp or date of PostgreSQL arrives as text even
-/// so.
+/// Gets the type of the values in a column, if the server announces it before the first row, as PostgreSQL and Picodata
+/// do. `QUORATE_TYPE_NULL` means that the type is not known. It is never known with dqlite, where each value has its
+/// own type; see `quorate_rows_get_type`. An infinite PostgreSQL timestamp or date is returned as text, regardless of
+/// the column's type.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_column_type(
     rows: *const quorate_rows,
@@ -243,8 +243,8 @@ pub unsafe extern "C" fn quorate_rows_column_type(
 }
 
 /// Returns the server's name for the type of a column: `int4`, `timestamptz`, `text[]`, or the name of a user-defined
-/// type. It ends with a NUL and is valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns
-/// NULL if there is no such column, or no name, as with dqlite.
+/// type. It is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns NULL
+/// if there is no such column, or no name, as with dqlite.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_column_type_name(
     rows: *const quorate_rows,
@@ -261,14 +261,14 @@ pub unsafe extern "C" fn quorate_rows_column_type_name(
 #[repr(i32)]
 #[expect(dead_code, reason = "names the numbers for C")]
 pub enum quorate_column_detail {
-    /// 1 if the timestamps of the column have no time zone, as PostgreSQL's `timestamp`. They are a date and a local
+    /// 1 if the timestamps of the column have no time zone, like PostgreSQL's `timestamp`. They are a date and a local
     /// time, not a point in time: `seconds` is that time as if it were UTC, and `utc_offset` is 0.
     WithoutTimeZone = 0,
-    /// The greatest number of digits in a decimal number: 10 for `numeric(10, 2)`.
+    /// The maximum number of digits in a decimal number: 10 for `numeric(10, 2)`.
     Precision = 1,
     /// The number of these digits after the decimal point: 2 for `numeric(10, 2)`. Known if the precision is not 0.
     Scale = 2,
-    /// The server's number for the type: PostgreSQL's `oid` in `pg_type`. A domain counts as the type beneath it.
+    /// The OID of the type: PostgreSQL's `oid` in `pg_type`. For a domain, this is the OID of its base type.
     TypeNumber = 3,
 }
 
@@ -336,8 +336,8 @@ pub unsafe extern "C" fn quorate_rows_get_type(
 }
 
 /// Gets the server's name for the type of a column in the current row. With dqlite it is `INTEGER`, `FLOAT`, `TEXT`,
-/// `BLOB`, `NULL`, `TIME` or `BOOL`; with Picodata also `TIMESTAMP`, `DATE`, `UUID`, `DECIMAL` or `JSON`. The text
-/// ends with a NUL and is always valid. `out_len` gets its length.
+/// `BLOB`, `NULL`, `TIME` or `BOOL`; with Picodata also `TIMESTAMP`, `DATE`, `UUID`, `DECIMAL` or `JSON`. The name is a
+/// static, NUL-terminated string. `out_len` gets its length.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_type_name(
     rows: *const quorate_rows,
@@ -355,7 +355,8 @@ pub unsafe extern "C" fn quorate_rows_get_type_name(
     })
 }
 
-/// Gets a column of any type. Texts and bytes are pointers, which are valid as long as those of the other functions.
+/// Gets a column of any type. Strings and blobs are pointers, with the same lifetime as those of the other
+/// `quorate_rows_get_…` functions.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_value(
     rows: *const quorate_rows,
@@ -392,7 +393,7 @@ unsafe fn get<T: for<'a> FromValue<'a>>(rows: *const quorate_rows, column: usize
     unsafe { borrow(rows, "rows") }?.with_row(|row| row.get(column))
 }
 
-/// Gets a truth value, or an integer that is 0 or 1.
+/// Gets a boolean, or an integer that is 0 or 1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_bool(
     rows: *const quorate_rows,
@@ -405,7 +406,7 @@ pub unsafe extern "C" fn quorate_rows_get_bool(
     })
 }
 
-/// Gets an integer, or a truth value as 0 or 1.
+/// Gets an integer, or a boolean as 0 or 1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_int64(
     rows: *const quorate_rows,
@@ -467,7 +468,7 @@ pub unsafe extern "C" fn quorate_rows_get_blob(
     })
 }
 
-/// Gets a point in time, or a string that contains one.
+/// Gets a timestamp, or a string that contains one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_timestamp(
     rows: *const quorate_rows,
@@ -480,8 +481,8 @@ pub unsafe extern "C" fn quorate_rows_get_timestamp(
     })
 }
 
-/// Gets a calendar day, as days from 1970-01-01. A point in time, or a string that contains one, is accepted if it is
-/// midnight.
+/// Gets a date, as the number of days since 1970-01-01. A timestamp, or a string that contains one, is accepted if it
+/// is midnight.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_date(
     rows: *const quorate_rows,
@@ -544,7 +545,7 @@ pub unsafe extern "C" fn quorate_rows_get_json(
     })
 }
 
-/// Ends reading, even if rows are left, and returns the server's final status, which matters for a statement that
+/// Stops reading, even if rows are left, and returns the server's final status, which matters for a statement that
 /// writes. The handle must still be freed. Closing a second time does nothing.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_close(
@@ -556,8 +557,8 @@ pub unsafe extern "C" fn quorate_rows_close(
     })
 }
 
-/// Frees rows, and ends reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement has
-/// written may be undone, and no error says so: call `quorate_rows_close` first.
+/// Frees rows, and stops reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement
+/// has written may be undone, and no error says so: call `quorate_rows_close` first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_free(rows: *mut quorate_rows) {
     free(rows)

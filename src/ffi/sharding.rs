@@ -1,9 +1,9 @@
 //! Sharding keys
 //!
-//! The sharding key is the columns of a Picodata table by which its rows are distributed over the instances. It gives
-//! the bucket of a row, and a connection to the instance that has the bucket. A statement that runs there needs no
-//! hop inside the cluster. Any other instance runs the statement too, and while buckets move, connections go to any
-//! instance: see quorate_pool_wait_balanced.
+//! The sharding key consists of the columns of a Picodata table by which its rows are distributed over the instances.
+//! With it you can get the bucket of a row, and a connection to the instance that has the bucket. A statement that runs
+//! there needs no extra network hop inside the cluster. Any other instance can run the statement too, and during
+//! rebalancing, connections go to any instance: see quorate_pool_wait_balanced.
 //!
 //! A key describes the table as it was when the key was requested. It keeps its pool open, and any thread may use it.
 
@@ -73,8 +73,8 @@ pub unsafe extern "C" fn quorate_pool_sharding_key(
     })
 }
 
-/// Returns the name of the table, which ends with a NUL and is valid until `key` is freed. `out_len` gets its length
-/// and may be NULL. Returns NULL for NULL.
+/// Returns the name of the table, which is NUL-terminated and valid until `key` is freed. `out_len` gets its length and
+/// may be NULL. Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sharding_key_table(
     key: *const quorate_sharding_key,
@@ -99,9 +99,9 @@ pub unsafe extern "C" fn quorate_sharding_key_columns(key: *const quorate_shardi
     answer(0, || key.as_ref().map(|key| key.columns.len()))
 }
 
-/// Returns the name of a column, which ends with a NUL and is valid until `key` is freed. Columns are counted from 0,
-/// in the order for values that are given by position. `out_len` gets the length of the name and may be NULL. Returns
-/// NULL if there is no such column.
+/// Returns the name of a column, which is NUL-terminated and valid until `key` is freed. Columns are counted from 0, in
+/// the order for values that are given by position. `out_len` gets the length of the name and may be NULL. Returns NULL
+/// if there is no such column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sharding_key_column_name(
     key: *const quorate_sharding_key,
@@ -111,12 +111,12 @@ pub unsafe extern "C" fn quorate_sharding_key_column_name(
     answer_text(key, out_len, |key| key.columns.get(column))
 }
 
-/// Gets the bucket of a row, from 1 to the number of buckets of the tier. `params` are the values of the row in the
-/// columns of the key, by position or by name. Never blocks. `params` may be NULL if `params_len` is 0.
+/// Gets the bucket of a row, from 1 to the number of buckets of the tier. `params` are the row's values for the key
+/// columns, by position or by name. Never blocks. `params` may be NULL if `params_len` is 0.
 ///
 /// A value must have the type of its column, except that an integer is accepted for a double or a decimal. Returns
 /// `QUORATE_STATUS_MISUSE` if a column has no value or two values, or if there is no such column, and
-/// `QUORATE_STATUS_CONVERSION` if a value has another type than its column. Both errors name the column.
+/// `QUORATE_STATUS_CONVERSION` if the type of a value does not match its column. Both errors name the column.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sharding_key_bucket(
     key: *const quorate_sharding_key,
@@ -132,7 +132,7 @@ pub unsafe extern "C" fn quorate_sharding_key_bucket(
 }
 
 /// Checks out a connection of the pool to the master of a row's bucket, or to any instance if the master is not known
-/// or cannot be reached. `params` are the values of the row in the columns of the key. Otherwise as
+/// or cannot be reached. `params` are the row's values for the key columns. Otherwise the same as
 /// `quorate_pool_acquire`. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sharding_key_acquire(
@@ -155,7 +155,7 @@ pub unsafe extern "C" fn quorate_sharding_key_acquire(
     })
 }
 
-/// Makes another handle to the same key.
+/// Creates another handle to the same key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sharding_key_clone(
     key: *const quorate_sharding_key,

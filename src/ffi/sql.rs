@@ -1,7 +1,7 @@
-//! Texts of statements
+//! Inspecting SQL strings
 //!
-//! These functions read a text as the library does before it sends one, for programs that need the
-//! same information. They ask no server, and never block.
+//! These functions scan an SQL string as the library does before sending it, for programs that need the same
+//! information. They do not contact a server, and never block.
 
 use std::ffi::c_char;
 use std::ops::Range;
@@ -43,8 +43,8 @@ const COMMAND_SIZE: usize = 32;
 #[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
 pub struct quorate_sql {
-    /// PostgreSQL's command tag, which ends with a NUL: `INSERT`, `CREATE TABLE`, or `COMMIT`,
-    /// which also stands for END. Empty if there is no statement.
+    /// PostgreSQL's command tag, NUL-terminated: `INSERT`, `CREATE TABLE`, or `COMMIT`, which also stands for END.
+    /// Empty if there is no statement.
     pub command: [c_char; 32],
     /// The number of statements; 2 means two or more.
     pub statements: u32,
@@ -52,7 +52,7 @@ pub struct quorate_sql {
     pub answers_rows: bool,
     /// Whether it inserts, changes or deletes rows.
     pub changes_rows: bool,
-    /// Whether a transaction that was open before the text may have ended after it.
+    /// Whether a transaction that was open before the SQL string runs may have ended afterwards.
     pub may_end_transaction: bool,
     /// Reserved for later versions.
     pub reserved: [u32; 4],
@@ -83,8 +83,8 @@ pub unsafe extern "C" fn quorate_sql_read(
     })
 }
 
-/// Tells whether an SQL string leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
-/// `quorate_dialect`.
+/// Reports whether an SQL string changes the state of its session, for example by changing a setting or creating a
+/// temporary table. `dialect` is a `quorate_dialect`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sql_changes_session(
     sql: *const c_char,
@@ -170,9 +170,9 @@ pub unsafe extern "C" fn quorate_sql_pyformat_parameters(
     })
 }
 
-/// Finds the statements of a script, each without its `;` and the white space and comments around
-/// it. A `;` in a string, in a comment or in the body of a trigger or a function ends none. The
-/// arguments are those of `quorate_sql_parameters`.
+/// Finds the statements of a script, each without its `;` and the whitespace and comments around it. A `;` in a string,
+/// in a comment or in the body of a trigger or a function does not end a statement. The arguments are those of
+/// `quorate_sql_parameters`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sql_statements(
     sql: *const c_char,

@@ -1,6 +1,6 @@
 //! Prepared statements
 //!
-//! A prepared statement is a text that a server has accepted, not a handle on the server. It can be run on any
+//! A prepared statement is an SQL string that a server has accepted, not a handle on the server. It can be run on any
 //! connection of any pool, and freeing it costs nothing on the server. Any thread may use one.
 
 use std::ffi::c_char;
@@ -28,7 +28,7 @@ impl quorate_statement {
     }
 }
 
-/// Returns the text, which ends with a NUL and is valid until the statement is freed. `out_len` may be NULL.
+/// Returns the SQL string, which is NUL-terminated and valid until the statement is freed. `out_len` may be NULL.
 /// Returns NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_statement_sql(
@@ -50,8 +50,8 @@ pub unsafe extern "C" fn quorate_statement_parameters(
     })
 }
 
-/// Returns the server's number for the type of a parameter, which is counted from 0: the `oid` in PostgreSQL's
-/// `pg_type`. Returns 0 if there is none, as with dqlite, and for NULL.
+/// Returns the OID of a parameter's type: the `oid` in PostgreSQL's `pg_type`. Parameters are counted from 0. Returns 0
+/// if there is none, as with dqlite, and for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_statement_parameter_type(
     statement: *const quorate_statement,
@@ -63,8 +63,8 @@ pub unsafe extern "C" fn quorate_statement_parameter_type(
     })
 }
 
-/// Runs the statement on a connection and drops its rows, if any; see `quorate_connection_exec`. `params` may
-/// be NULL if `params_len` is 0; `cancel` and `out_result` may be NULL.
+/// Runs the statement on a connection and discards its rows, if any; see `quorate_connection_exec`. `params` may be
+/// NULL if `params_len` is 0; `cancel` and `out_result` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_statement_exec(
     statement: *const quorate_statement,
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn quorate_statement_query(
     })
 }
 
-/// Makes another handle to the same statement.
+/// Creates another handle to the same statement.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_statement_clone(
     statement: *const quorate_statement,

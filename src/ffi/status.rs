@@ -1,8 +1,7 @@
 //! Status
 //!
-//! Every function that can fail returns a `quorate_status`. 0 is success, and every other number says what
-//! went wrong. A number is never reused and never changes its meaning. Treat an unknown number as an error
-//! without a name.
+//! Every function that can fail returns a `quorate_status`. 0 is success, and every other number says what went wrong.
+//! A number is never reused and never changes its meaning. Treat an unknown number as a generic error.
 
 use std::ffi::{CStr, c_char};
 
@@ -18,8 +17,8 @@ pub enum quorate_status {
     Ok = 0,
     /// A connection string or an option is invalid: an unknown name, or a value out of range.
     Config = 1,
-    /// The call was invalid: a wrong number of parameters, two threads on one connection, or a handle to
-    /// something that has ended.
+    /// The call was invalid: a wrong number of parameters, two threads on one connection, or a handle that is no longer
+    /// usable, such as a committed transaction.
     Misuse = 2,
     /// A value cannot be converted to the requested type, or a column does not exist.
     Conversion = 3,
@@ -41,7 +40,7 @@ pub enum quorate_status {
     Authentication = 11,
     /// No node of the cluster is the leader, or the leader could not be reached.
     NoLeader = 12,
-    /// The node that received the request is not the leader, or is no longer.
+    /// The node that received the request is not the leader, or has lost leadership.
     NotLeader = 13,
     /// A connection broke while it was in use.
     Disconnected = 14,
@@ -49,7 +48,7 @@ pub enum quorate_status {
     Protocol = 15,
     /// The database is locked by another connection.
     Busy = 16,
-    /// A constraint of the table refused the statement.
+    /// The statement violated a constraint of the table.
     Constraint = 17,
     /// The server refused the statement for any other reason.
     Database = 18,
@@ -59,14 +58,14 @@ pub enum quorate_status {
     Store = 20,
     /// An embedded node could not be created, started or stopped.
     Node = 21,
-    /// The process was forked after the handle was made. The child must make its own.
+    /// The process was forked after the handle was created. The child must create its own.
     Forked = 22,
     /// A bug in this library.
     Internal = 23,
     /// A pointer that must not be NULL was NULL.
     NullPointer = 100,
-    /// Not even one row fits into the caller's buffers. `bytes_needed` says how much room the row needs, and
-    /// the functions that fetch rows keep it for the next call.
+    /// Not even one row fits into the caller's buffers. `bytes_needed` says how many bytes the row needs, and the
+    /// functions that fetch rows keep the row for the next call.
     BufferTooSmall = 101,
 }
 
@@ -100,9 +99,8 @@ impl From<ErrorKind> for quorate_status {
     }
 }
 
-/// Returns a short description of a status, in lower case, such as `no leader available`. The text of an
-/// error uses the same words. The result ends with a NUL and is always valid. Returns `unknown status` for an
-/// unknown number.
+/// Returns a short description of a status, in lower case, such as `no leader available`. The text of an error uses the
+/// same words. The result is a static, NUL-terminated string. Returns `unknown status` for an unknown number.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_status_text(status: i32) -> *const c_char {
     answer(c"unknown status".as_ptr(), || {

@@ -1,7 +1,7 @@
-//! Steps for loops of your own
+//! Helpers for custom retry and bulk write loops
 //!
-//! For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
-//! the decisions of such a loop, and call nothing back.
+//! These functions are for a binding that retries a transaction, or writes many rows, in a loop written in its own
+//! language. They make the decisions for such a loop, and use no callbacks.
 
 use crate::connection::many::Many;
 use crate::connection::retry::{self, Next};
@@ -14,21 +14,23 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, quorate_status};
 use crate::pool::driver::ExecResult;
 
-/// What follows an attempt at a transaction that has failed.
+/// What to do after a failed attempt to run a transaction; see `quorate_retry_next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum quorate_retry {
-    /// Return its error.
+    /// Do not retry. Return the error of this attempt.
     Stop = 0,
-    /// Wait for `quorate_retry_pause`, and run the whole transaction again, unless your deadline comes first.
+    /// Sleep for the delay that `quorate_retry_pause` returns, and retry the whole transaction, unless your deadline
+    /// comes first.
     Again = 1,
-    /// The time is up. Return the error of the attempt before, which says why.
+    /// The retry timed out. Return the error of the previous attempt, which has the original cause.
     ReportPrevious = 2,
 }
 
-/// Decides as `quorate_pool_transaction` does. `status` and `outcome` are the `quorate_status` and the
-/// `quorate_outcome` of a whole attempt; see `quorate_connection_can_roll_back`. `retries` is the number of attempts
-/// before it. A number that is not known means `QUORATE_RETRY_STOP`.
+/// Decides whether to retry a failed transaction, by the same rules as `quorate_pool_transaction`. `status` and
+/// `outcome` are the `quorate_status` and the `quorate_outcome` of a whole attempt; see
+/// `quorate_connection_can_roll_back`. `retries` is the number of earlier attempts. Returns `QUORATE_RETRY_STOP` for an
+/// unrecognized status or outcome.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_retry_next(status: i32, outcome: i32, retries: u32) -> quorate_retry {
     answer(quorate_retry::Stop, || {
@@ -44,8 +46,8 @@ pub extern "C" fn quorate_retry_next(status: i32, outcome: i32, retries: u32) ->
     })
 }
 
-/// Returns the pause, in microseconds, after an attempt that had `retries` others before it. It grows with them, and
-/// has a random part, so that transactions that have conflicted do not meet again.
+/// Returns the backoff delay, in microseconds, after a failed attempt. `retries` is the number of attempts before that
+/// one. The delay grows with `retries`, and has random jitter, so that conflicting transactions do not collide again.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_retry_pause(retries: u32) -> u64 {
     answer(0, || retry::pause(retries).as_micros().try_into().ok())
@@ -63,8 +65,8 @@ pub extern "C" fn quorate_status_is_transient(status: i32) -> bool {
 /// is rolled back has applied nothing, whatever the outcome of its failed statement. If not, a statement or an error has
 /// ended the transaction early, and the outcome of the attempt is unknown.
 ///
-/// Ends rows and results that are being read on the connection. After an error in a batch it may ask the server.
-/// `cancel` may be NULL.
+/// Invalidates rows and results that are being read on the connection. After an error in a batch it may need a round
+/// trip to the server. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_can_roll_back(
     connection: *const quorate_connection,
@@ -80,40 +82,42 @@ pub unsafe extern "C" fn quorate_connection_can_roll_back(
     })
 }
 
-/// What has become of many rows, which are sent in several batches. Set all members to zero before the first one,
-/// and then `rolls_back` if that applies.
+/// The running totals of a bulk write that is sent in several batches. Set all members to zero before the first batch,
+/// and then set `rolls_back` if it applies.
 #[derive(Debug)]
 #[repr(C)]
 pub struct quorate_many {
     /// The number of statements in the batches that have succeeded.
     pub statements: u64,
-    /// After an error, the number of the statement that caused it among all, counted from 1; 0 if it was no single one.
+    /// After an error, the position of the statement that caused it, counted from 1 across all batches; 0 if no single
+    /// statement caused it.
     pub failed: u64,
     /// The number of rows that were inserted, changed or deleted, and the row id of the last one.
     pub result: quorate_result,
-    /// The number of rows that the statements have returned, other than changed ones.
+    /// The number of rows that the statements have returned, not counting those that are counted as changed in
+    /// `result`.
     pub returned: u64,
-    /// Whether something was applied that no rollback undoes, or may have been.
+    /// Whether something was, or may have been, applied that a rollback cannot undo.
     pub applied: bool,
     /// Whether something was written in the open transaction.
     pub pending: bool,
     /// Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
     /// other rows are in the transaction and it can still be committed.
     pub rolls_back: bool,
-    /// Input of `quorate_connection_exec_many_pickle`: whether each set is a statement by itself, as those of a batch
-    /// are. If not, an error of PostgreSQL undoes all sets of the call.
+    /// Input of `quorate_connection_exec_many_pickle`: whether each parameter set runs as an independent statement, as
+    /// in a batch. If not, an error on PostgreSQL undoes all sets of the call.
     pub separately: bool,
 }
 
-/// Sends the next batch of many rows, reads all its results, and adds them to `many`. Ends rows and results that are
-/// being read on the connection. `cancel` may be NULL.
+/// Sends the next batch of a bulk write, reads all its results, and adds them to `many`. Invalidates rows and results
+/// that are being read on the connection. `cancel` may be NULL.
 ///
 /// Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
 /// was applied. The statements after it in the batch may have run too, and are counted. On Picodata,
-/// `quorate_error_row_range` tells which have.
+/// `quorate_error_row_range` reports which ones have run.
 ///
-/// From Picodata 26.1 on, a batch that repeats one INSERT goes to the masters of its rows, many rows in one statement,
-/// over further connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
+/// From Picodata 26.1 on, a batch that repeats one INSERT is sent as multi-row statements to the masters that store the
+/// rows, over additional connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_exec_many(
     connection: *const quorate_connection,
@@ -133,8 +137,8 @@ pub unsafe extern "C" fn quorate_connection_exec_many(
     })
 }
 
-/// Reports whether rows stay written if an error of your own ends the loop now. If so, the outcome of that error is
-/// unknown. Returns false for NULL.
+/// Reports whether any rows would stay written if your loop stopped now with an error of its own. If so, the outcome of
+/// that error is unknown. Returns false for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_many_stays(many: *const quorate_many) -> bool {
     answer(false, || Some(many.as_ref()?.read().stays()))

@@ -1,4 +1,4 @@
-//! TLS for a host that has certificates of its own
+//! TLS with in-memory certificates and custom verification
 //!
 //! The options `sslrootcert`, `sslcert` and `sslkey` name files. These functions are for a binding whose language keeps
 //! certificates in memory, and has its own rules to verify them.
@@ -15,8 +15,8 @@ use crate::ffi::value::quorate_bytes;
 use crate::ffi::view::text;
 use crate::net::tls::PeerCheck;
 
-/// Returns 1 to accept a server, and 0 to refuse it. `chain` has its `count` certificates in DER, its own first. `name` is
-/// the option `sslservername`, or else the host.
+/// Returns 1 to accept a server, and 0 to refuse it. `chain` is an array of `count` DER-encoded certificates, beginning
+/// with the server's own. `name` is the option `sslservername`, or else the host.
 ///
 /// Called during each handshake, by several threads at once. It must make no call that uses a connection.
 pub type quorate_verify_fn = Option<
@@ -29,9 +29,10 @@ pub type quorate_verify_fn = Option<
     ) -> i32,
 >;
 
-/// Sets a callback that has to accept the certificates of each server, besides what `sslmode` and `sslrootcert` ask for. The
-/// library verifies that the server has the key. A pool does not open with it where plain text is possible: with `sslmode`
-/// `disable`, `allow` or `prefer`, or on a Unix socket of PostgreSQL. `user_data` and `destroy` may be NULL.
+/// Sets a callback that verifies the certificate chain of each server, in addition to the checks that `sslmode` and
+/// `sslrootcert` require. The library verifies that the server has the private key. With this callback set, opening a
+/// pool fails if an unencrypted connection is possible: with `sslmode` `disable`, `allow` or `prefer`, or with
+/// PostgreSQL on a Unix socket. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_tls_verifier(
     config: *const quorate_config,
@@ -59,8 +60,9 @@ pub unsafe extern "C" fn quorate_config_set_tls_verifier(
     })
 }
 
-/// Sets the client's chain of certificates and its key, both in PEM, in place of the files `sslcert` and `sslkey`. They are
-/// checked when a pool is opened. A server that asks for the certificates of other CAs alone gets none.
+/// Sets the client's certificate chain and private key, both in PEM, in place of the files `sslcert` and `sslkey`. They
+/// are checked when a pool is opened. If a server lists the CAs that it accepts, and none of them has issued the chain,
+/// no client certificate is sent.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_tls_identity(
     config: *const quorate_config,

@@ -5,9 +5,9 @@
 //! transaction is lost: nothing of it was applied, its statements fail with `QUORATE_STATUS_DISCONNECTED`, and
 //! a new one must be begun.
 //!
-//! If a statement in a transaction or its commit fails, and `quorate_error_is_retryable` returns true for the
-//! error (a lock, a new leader, a broken connection, a timeout), free the transaction and run all of it again
-//! from its beginning. It returns false, with `QUORATE_OUTCOME_UNKNOWN`, if a part may have been applied: the
+//! If a statement in a transaction or its commit fails, and `quorate_error_is_retryable` returns true for the error (a
+//! lock, a new leader, a broken connection, a timeout), free the transaction and retry it from the beginning.
+//! `quorate_error_is_retryable` returns false, with `QUORATE_OUTCOME_UNKNOWN`, if a part may have been applied: the
 //! commit was sent and got no reply, or a statement had already ended the transaction.
 
 use std::ffi::{c_char, c_void};
@@ -31,19 +31,19 @@ use crate::ffi::view::text;
 use crate::pool::driver::RoutingHint;
 use crate::sql::TransactionMode;
 
-/// When a transaction takes its locks (SQLite, "BEGIN TRANSACTION").
+/// When a transaction acquires its locks (see "BEGIN TRANSACTION" in SQLite's manual).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 #[expect(dead_code, reason = "names the numbers for C")]
 pub enum quorate_transaction_mode {
-    /// At its first read or write. A transaction that reads first may be unable to write later, and must then
-    /// be run again as a whole.
+    /// At its first read or write. A transaction that reads first may be unable to write later, and must then be
+    /// retried as a whole.
     Deferred = 0,
-    /// Takes the write lock at the beginning.
+    /// Acquires the write lock when the transaction begins.
     Immediate = 1,
-    /// As immediate. In SQLite's journal modes other than WAL, it also blocks readers.
+    /// Like immediate. In SQLite's journal modes other than WAL, it also blocks readers.
     Exclusive = 2,
-    /// As the option `transaction_mode` of the pool says, which is immediate by default.
+    /// The mode set by the pool's option `transaction_mode`, which is immediate by default.
     Configured = 3,
 }
 
@@ -59,7 +59,7 @@ pub(super) fn mode_of(mode: i32) -> FfiResult<TransactionMode> {
     }
 }
 
-/// A transaction. It uses its connection, so one thread at a time uses it.
+/// A transaction. It uses its connection, so only one thread at a time may use it.
 pub struct quorate_transaction {
     shared: Arc<SharedConnection>,
     handle_id: HandleId,
@@ -89,7 +89,7 @@ impl Drop for quorate_transaction {
 
 /// Runs statements that return no rows in the transaction; see `quorate_pool_exec`.
 ///
-/// Ends rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
+/// Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
 /// `cancel` and `out_result` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transaction_exec(
@@ -163,9 +163,8 @@ pub unsafe extern "C" fn quorate_transaction_send_batch(
 
 /// Commits the transaction. It ends even if the commit fails, and must still be freed. `cancel` may be NULL.
 ///
-/// With `QUORATE_OUTCOME_NOT_SENT` and `QUORATE_OUTCOME_REJECTED` nothing was applied. With
-/// `QUORATE_OUTCOME_UNKNOWN` (the connection broke, the timeout passed, leadership was lost) everything may
-/// have been applied, or nothing.
+/// With `QUORATE_OUTCOME_NOT_SENT` and `QUORATE_OUTCOME_REJECTED` nothing was applied. With `QUORATE_OUTCOME_UNKNOWN`
+/// (the connection broke, the timeout expired, leadership was lost) everything may have been applied, or nothing.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transaction_commit(
     transaction: *const quorate_transaction,
@@ -217,7 +216,7 @@ pub unsafe extern "C" fn quorate_transaction_savepoint(
     })
 }
 
-/// Removes the last savepoint, and keeps the changes made since then as a part of the enclosing savepoint or
+/// Releases the last savepoint, and keeps the changes made since then as a part of the enclosing savepoint or
 /// transaction. `cancel` may be NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transaction_release(
@@ -236,8 +235,8 @@ pub unsafe extern "C" fn quorate_transaction_release(
     })
 }
 
-/// Undoes the changes made since the last savepoint, and removes the savepoint. If this fails, the whole
-/// transaction is lost. `cancel` may be NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
+/// Rolls back to the last savepoint, and releases it. If this fails, the whole transaction is lost. `cancel` may be
+/// NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transaction_undo(
     transaction: *const quorate_transaction,
@@ -287,22 +286,23 @@ pub unsafe extern "C" fn quorate_transaction_free(transaction: *mut quorate_tran
     free(transaction)
 }
 
-// # Transactions that run again
+// # Transactions with automatic retry
 //
-// `quorate_pool_transaction` runs a callback in a transaction and commits it. If the database was busy, or the
-// leader or the connection was lost before the commit was sent, nothing was applied. The whole transaction then runs
-// again after a pause, until the timeout.
+// `quorate_pool_transaction` runs a callback in a transaction and commits it. If the database was busy, or the leader
+// or the connection was lost before the commit was sent, nothing was applied. The whole transaction is then retried
+// after a delay, until the timeout expires.
 
 /// Does the work of a transaction. Return `QUORATE_STATUS_OK` to commit it, and any other number to roll it back: the
 /// status of the call that failed, or a number of your own.
 ///
-/// `transaction` is valid during the call, and the callback must not free it, commit it or roll it back. `out_error`
-/// is for the error of the call that failed, which then belongs to the library; pass it to any function of the
-/// transaction. The status alone decides whether the transaction runs again, so if the error is not passed on, only
-/// its text is lost.
+/// `transaction` is valid during the call, and the callback must not free it, commit it or roll it back. Pass
+/// `out_error` to the functions that you call on the transaction; an error that is stored there belongs to the library.
+/// The status alone decides whether the transaction is retried, so if the error is not passed on, only its message is
+/// lost.
 ///
 /// The callback may be called several times, so do nothing outside the database in it that must not happen twice. It
-/// runs on the calling thread. Its calls end at the timeout of the whole transaction, even if their own is longer.
+/// runs on the calling thread. The timeout of the whole transaction also limits the calls that it makes, even if their
+/// own timeout is longer.
 pub type quorate_transaction_fn = Option<
     unsafe extern "C" fn(
         user_data: *mut c_void,
@@ -314,12 +314,11 @@ pub type quorate_transaction_fn = Option<
 /// Runs `body` in a transaction on a connection of its own. Commits the transaction if `body` returns
 /// `QUORATE_STATUS_OK`; otherwise rolls it back and returns the status of `body`.
 ///
-/// After `QUORATE_STATUS_BUSY`, `_NOT_LEADER` and `_DISCONNECTED`, the whole transaction runs again, with pauses and
-/// until the timeout, while nothing can have been applied. It does not run again after `QUORATE_OUTCOME_UNKNOWN`,
+/// After `QUORATE_STATUS_BUSY`, `_NOT_LEADER` and `_DISCONNECTED`, the whole transaction is retried with backoff until
+/// the timeout expires, as long as nothing can have been applied. It is not retried after `QUORATE_OUTCOME_UNKNOWN`,
 /// which means that something may have been applied: the commit was sent and got no reply, or `body` ended the
-/// transaction itself. `mode` is a `quorate_transaction_mode`. `user_data` and `cancel` may be NULL. If `body`
-/// returns a number that is not a status, the result is `QUORATE_STATUS_MISUSE`, with the number as
-/// `quorate_error_code`.
+/// transaction itself. `mode` is a `quorate_transaction_mode`. `user_data` and `cancel` may be NULL. If `body` returns
+/// a number that is not a status, the result is `QUORATE_STATUS_MISUSE`, with the number as `quorate_error_code`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_transaction(
     pool: *const quorate_pool,

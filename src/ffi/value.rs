@@ -24,10 +24,10 @@ pub(super) use list::with_params;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(i32)]
 pub enum quorate_type {
-    /// SQL's NULL. No member of `data` is used.
+    /// SQL NULL. No member of `data` is used.
     #[default]
     Null = 0,
-    /// A truth value: false if `data.integer` is 0, else true.
+    /// A boolean: false if `data.integer` is 0, else true.
     Bool = 1,
     /// A signed 64-bit integer: `data.integer`.
     Int64 = 2,
@@ -37,9 +37,9 @@ pub enum quorate_type {
     Text = 4,
     /// Bytes: `data.bytes`.
     Blob = 5,
-    /// A point in time: `data.timestamp`.
+    /// A timestamp: `data.timestamp`.
     Timestamp = 6,
-    /// A calendar day: `data.integer` counts days from 1970-01-01.
+    /// A date: `data.integer` is the number of days since 1970-01-01.
     Date = 7,
     /// A universally unique identifier: `data.uuid`.
     Uuid = 8,
@@ -47,8 +47,9 @@ pub enum quorate_type {
     Decimal = 9,
     /// A JSON document in its text form: `data.bytes`.
     Json = 10,
-    /// Only as a parameter: a value of another type of PostgreSQL. `data.bytes` is the number of the type, a blank, and the
-    /// text that the server reads, such as `1186 2 days`. It keeps that type where the statement would give it another one.
+    /// Only as a parameter: a value of any other PostgreSQL type. `data.bytes` is the OID of the type, a space, and the
+    /// value in text format, such as `1186 2 days`. The parameter has that type even if the server would infer another
+    /// one from the statement.
     Typed = 11,
 }
 
@@ -112,7 +113,7 @@ impl quorate_type {
     }
 }
 
-/// A point in time.
+/// A timestamp: a point in time, with a UTC offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(C)]
 pub struct quorate_timestamp {
@@ -120,7 +121,7 @@ pub struct quorate_timestamp {
     pub seconds: i64,
     /// Nanoseconds after those seconds, 0 to 999,999,999.
     pub nanoseconds: u32,
-    /// Seconds east of UTC: the offset that the time was written with.
+    /// Seconds east of UTC: the offset that the timestamp was written with.
     pub utc_offset: i32,
 }
 
@@ -135,7 +136,7 @@ impl From<DateTime<FixedOffset>> for quorate_timestamp {
     }
 }
 
-/// A pointer to bytes, and their number.
+/// A pointer to bytes, and their length.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct quorate_bytes {

@@ -1,7 +1,8 @@
 //! Version
 //!
-//! The macros are the version of the header, and the functions return that of the library. If their first
-//! numbers differ, the program was compiled for another interface. Otherwise a newer library serves it.
+//! The `QUORATE_VERSION_…` macros are the version of the header, and these functions return the version of the library.
+//! If the major versions differ, the program was compiled for an incompatible interface. Otherwise it also works with a
+//! newer library.
 
 use std::ffi::c_char;
 
@@ -25,8 +26,7 @@ pub extern "C" fn quorate_version() -> u32 {
     answer(0, || Some(VERSION))
 }
 
-/// Returns the version of the library at run time as a string such as `0.1.0`, which ends with a NUL and is
-/// always valid.
+/// Returns the version of the library at run time as a string such as `0.1.0`, which is static and NUL-terminated.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_version_text() -> *const c_char {
     answer(std::ptr::null(), || {
