@@ -63,7 +63,7 @@ pub struct quorate_column {
 pub(super) fn too_small() -> Failure {
     Failure::new(
         quorate_status::BufferTooSmall,
-        "the row needs more room for bytes; bytes_needed says how much",
+        "the bytes buffer is too small for the row; bytes_needed says how much it needs",
     )
 }
 

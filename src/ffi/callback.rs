@@ -116,7 +116,7 @@ pub unsafe extern "C" fn quorate_callbacks_revoke(
         group.is_revoked.store(true, SeqCst);
         while group.running.load(SeqCst) > 0 {
             if deadline.is_some_and(Deadline::has_passed) {
-                let text = "a callback that was revoked has not returned";
+                let text = "a revoked callback is still running";
                 return Err(Error::new(ErrorKind::Timeout, text).into());
             }
             // A program does this once, so callbacks do not pay for a way to wake it.

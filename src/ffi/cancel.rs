@@ -50,7 +50,7 @@ pub(super) unsafe fn bounds<'a>(
             Ok(ms) => Some(Deadline::after(Duration::from_millis(ms))),
             Err(_) => {
                 return Err(Failure::misuse(format!(
-                    "the timeout is {timeout_ms} ms; it must be -1, which is the configured one, or more"
+                    "the timeout is {timeout_ms} ms; it must be 0 or more, or -1 for the configured timeout"
                 )));
             }
         },
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn quorate_cancel_ask(
         let handle = &borrow(cancel, "cancel")?.handle;
         if !handle.asks() {
             return Err(Failure::misuse(
-                "the handle has no function to ask; make it with quorate_cancel_new_interrupt",
+                "the cancel handle has no interrupt callback; create it with quorate_cancel_new_interrupt",
             ));
         }
         handle.ask_at(Deadline::after(Duration::from_millis(delay_ms.into())));

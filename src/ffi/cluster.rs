@@ -337,7 +337,7 @@ fn restore(client: &ClusterClient, path: &str, name: &str) -> crate::Result<u64>
 fn restore(_: &ClusterClient, _: &str, _: &str) -> crate::Result<u64> {
     Err(crate::Error::new(
         crate::ErrorKind::Unsupported,
-        "this build of the library has no SQLite to read the file with: turn its feature sqlite-store on",
+        "this build of the library cannot read SQLite files: enable the Cargo feature sqlite-store",
     ))
 }
 

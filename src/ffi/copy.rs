@@ -72,7 +72,7 @@ pub unsafe extern "C" fn quorate_connection_copy(
                 2 => Some(CopyDirection::Out),
                 _ => {
                     return Err(Failure::misuse(format!(
-                        "{direction} is no quorate_copy_direction"
+                        "{direction} is not a quorate_copy_direction"
                     )));
                 }
             };

@@ -102,7 +102,7 @@ fn ask(
     match (status, reason.split(|byte| *byte == 0).next()) {
         (None, _) => return Err("it was revoked".to_owned()),
         (Some(0), _) => {}
-        (Some(status), None | Some([])) => return Err(format!("it has returned {status}")),
+        (Some(status), None | Some([])) => return Err(format!("it returned {status}")),
         (Some(_), Some(reason)) => return Err(String::from_utf8_lossy(reason).into_owned()),
     }
     login.set_user(text_in(&user, "user")?);

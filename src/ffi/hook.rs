@@ -186,7 +186,10 @@ pub unsafe extern "C" fn quorate_pool_report_unsent(
         let sql = text(sql, sql_len, "sql")?;
         let wrong = || Failure::misuse(format!("{status} is not the status of an error"));
         let kind = ErrorKind::of_number(status).ok_or_else(wrong)?;
-        let error = Error::new(kind, "the call has ended before it had a connection");
+        let error = Error::new(
+            kind,
+            "the call was abandoned while it waited for a connection",
+        );
         pool.report_unsent(sql, &error, Duration::from_nanos(waited_ns));
         Ok(())
     })

@@ -125,7 +125,7 @@ pub unsafe extern "C" fn quorate_pool_queue(
         inner.check_open()?;
         if pending.statements()?.contains_key(&tag) {
             return Err(Failure::misuse(format!(
-                "a statement with the tag {tag} is queued already"
+                "a statement with the tag {tag} is already queued; use a unique tag"
             )));
         }
         let (deadline, _) = inner.begin(bounds(timeout_ms, std::ptr::null())?.deadline, None);

@@ -86,7 +86,9 @@ pub unsafe extern "C" fn quorate_connection_query_pickle(
         let mut inside = borrow(connection, "connection")?.enter()?;
         let query = borrow(query, "query")?;
         if query.size < size_of::<quorate_pickled_query>() {
-            return Err(Failure::misuse("the size of the query is not set"));
+            return Err(Failure::misuse(
+                "query->size is too small; set it to sizeof(quorate_pickled_query)",
+            ));
         }
         let sql = text(query.sql, query.sql_len, "sql")?;
         let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;

@@ -132,7 +132,8 @@ pub unsafe extern "C" fn quorate_rows_fetch_raw(
         (buffer.bytes_used, buffer.bytes_needed) = (0, 0);
         let mut inside = rows.enter()?;
         if inside.has_kept_rows() {
-            let text = "rows that were received into memory are decoded already";
+            let text =
+                "rows that were buffered in memory are already decoded, so they cannot be read raw";
             return Err(after_run(Failure::misuse(text)));
         }
         let tag = inside.connection()?.command_tag();
@@ -188,7 +189,12 @@ fn split(data: &[u8], width: usize, mut take: impl FnMut(usize, Option<&[u8]>)) 
         }
         Some(data.len() - rest.len())
     };
-    read().ok_or_else(|| Error::new(ErrorKind::Internal, "a row is not as the server sent it"))
+    read().ok_or_else(|| {
+        Error::new(
+            ErrorKind::Internal,
+            "a row is not in the server's raw format",
+        )
+    })
 }
 
 /// Gets the command tag of the statement, once all its rows have been read or the rows were closed. It is empty before

@@ -366,7 +366,9 @@ fn typed(text: &str) -> FfiResult<ValueRef<'_>> {
     let parts = text.split_once(' ');
     let value = parts.and_then(|(number, text)| Some(ValueRef::Typed(number.parse().ok()?, text)));
     value.ok_or_else(|| {
-        Failure::misuse("the text does not begin with the number of a type and a blank")
+        Failure::misuse(
+            "a QUORATE_TYPE_TYPED value must begin with the OID of its type and a space",
+        )
     })
 }
 

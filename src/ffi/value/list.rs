@@ -143,7 +143,7 @@ impl<'a> ParamList<'a> {
         }
         if named != len {
             return Err(Failure::misuse(format!(
-                "{named} of {len} parameters have names; give one to all or to none"
+                "{named} of {len} parameters have names; name either all of them or none"
             )));
         }
         let mut all = Vec::with_capacity(len);
