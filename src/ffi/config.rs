@@ -192,8 +192,9 @@ pub unsafe extern "C" fn quorate_config_set_store(
     })
 }
 
-/// Sets the callback that receives the library's log messages. Without one they are discarded, but the option
-/// `log_slow` writes to standard error. `user_data` and `destroy` may be NULL.
+/// Sets the callback that receives the library's log messages. Without one they are discarded, except for a few
+/// important warnings, which go to standard error, for example those of the option `log_slow`. `user_data` and
+/// `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_config_set_log(
     config: *const quorate_config,
