@@ -1,9 +1,9 @@
-//! The calls of the crate `postgres`, made by this driver: for programs that move over, and for the types of
-//! PostgreSQL that this library has no value for.
+//! The API of the `postgres` crate, implemented by this driver. Use it to migrate a program from that crate, or for
+//! PostgreSQL types that have no [`Value`](crate::Value) variant.
 //!
-//! A parameter has any type that implements `ToSql`, and a column any type that implements `FromSql`: enums and
-//! composites derived with `postgres-derive`, arrays, ranges, addresses. A program for `postgres` keeps its calls and
-//! its types:
+//! A parameter can have any type that implements `ToSql`, and a column any type that implements `FromSql`: enums and
+//! composites derived with `postgres-derive`, arrays, ranges, addresses. A program written for `postgres` keeps its
+//! calls and its types:
 //!
 //! ```no_run
 //! use quorate::client::Client;
@@ -42,8 +42,8 @@ use crate::value::row::{self, Cell, ColumnIndex, Columns};
 
 /// A connection that is used like a `postgres::Client`.
 ///
-/// It wraps a [`Connection`] or anything that can be used as one, such as the [`Transaction`](crate::Transaction)
-/// that [`Pool::transaction`] passes to its function: `Client::new(transaction)`. Errors are those of this library.
+/// It wraps a [`Connection`] or anything that can be used as one, such as the [`Transaction`](crate::Transaction) that
+/// [`Pool::transaction`] passes to its closure: `Client::new(transaction)`. Errors are those of this library.
 #[derive(Debug)]
 pub struct Client<C = Connection> {
     connection: C,
@@ -55,7 +55,7 @@ pub struct Client<C = Connection> {
 /// [`commit`](Transaction::commit).
 pub type Transaction<'c> = Client<transaction::Transaction<'c>>;
 
-/// A part of a transaction that can be undone alone, which `transaction` returns within a transaction.
+/// A nested transaction (a savepoint), which can be rolled back separately. Calling `transaction` on a transaction returns one.
 pub type Savepoint<'t> = Client<transaction::Savepoint<'t>>;
 
 impl Client {
@@ -94,7 +94,7 @@ impl<'c> Client<transaction::Transaction<'c>> {
     ///
     /// # Errors
     ///
-    /// With the outcome [`Unknown`](crate::Outcome::Unknown), everything may have been applied, or nothing.
+    /// With the outcome [`Unknown`](crate::Outcome::Unknown), the transaction was either applied completely or not at all.
     pub fn commit(self) -> Result<()> {
         self.connection.commit()
     }
@@ -103,12 +103,12 @@ impl<'c> Client<transaction::Transaction<'c>> {
     ///
     /// # Errors
     ///
-    /// The error that kept the server from responding. It rolls back nevertheless.
+    /// The error that kept the server from responding. The transaction is rolled back even then.
     pub fn rollback(self) -> Result<()> {
         self.connection.rollback()
     }
 
-    /// Begins a part of the transaction that can be undone alone.
+    /// Begins a nested transaction (a savepoint), which can be rolled back separately.
     ///
     /// # Errors
     ///
@@ -119,7 +119,7 @@ impl<'c> Client<transaction::Transaction<'c>> {
 }
 
 impl Client<transaction::Savepoint<'_>> {
-    /// Keeps the changes, as a part of the transaction.
+    /// Releases the savepoint. Its changes remain part of the enclosing transaction.
     ///
     /// # Errors
     ///
@@ -128,7 +128,7 @@ impl Client<transaction::Savepoint<'_>> {
         self.connection.release()
     }
 
-    /// Undoes the changes.
+    /// Rolls back the changes made since the savepoint.
     ///
     /// # Errors
     ///
@@ -145,7 +145,7 @@ impl<C: AsMut<Connection>> AsMut<Connection> for Client<C> {
 }
 
 impl<C: AsMut<Connection>> Client<C> {
-    /// Wraps a connection, to make these calls on it.
+    /// Wraps an existing connection in a `Client`.
     pub fn new(connection: C) -> Self {
         Client {
             connection,
@@ -153,7 +153,7 @@ impl<C: AsMut<Connection>> Client<C> {
         }
     }
 
-    /// Begins a `COPY … FROM STDIN`, and returns the writer of its data.
+    /// Begins a `COPY … FROM STDIN`, and returns a writer for its data.
     ///
     /// # Errors
     ///
@@ -162,7 +162,7 @@ impl<C: AsMut<Connection>> Client<C> {
         self.connection.as_mut().copy_in(sql)
     }
 
-    /// Begins a `COPY … TO STDOUT`, and returns the reader of its data.
+    /// Begins a `COPY … TO STDOUT`, and returns a reader for its data.
     ///
     /// # Errors
     ///
@@ -265,11 +265,11 @@ impl<C: AsMut<Connection>> Client<C> {
         self.connection.as_mut().exec(sql, ()).map(drop)
     }
 
-    /// Prepares a statement, which can then be used in place of its text; see [`Connection::prepare`].
+    /// Prepares a statement, which can then be used in place of its SQL string; see [`Connection::prepare`].
     ///
     /// # Errors
     ///
-    /// The error that the server reports for this text.
+    /// The error that the server reports for this statement.
     pub fn prepare(&mut self, sql: &str) -> Result<Statement> {
         self.connection.as_mut().prepare(sql)
     }

@@ -25,12 +25,12 @@
 //!   transaction, and [`Pool::send_batch`] sends many statements in one round trip. [`Pool::acquire`] checks out one
 //!   [`Connection`].
 //! - Every call blocks the calling thread, which does the network I/O itself. Asynchronous code must call
-//!   where blocking is allowed (tokio's `spawn_blocking`). Every call ends by its deadline ([`Pool::within`]),
+//!   where blocking is allowed (tokio's `spawn_blocking`). Every call returns by its deadline ([`Pool::within`]),
 //!   whatever the server does, and can be cancelled from another thread ([`CancelHandle`]).
 //! - Every [`Error`] says whether the statement may have been applied ([`Outcome`]). The library retries only what
 //!   cannot have been applied, so nothing is written twice.
 //! - The same interface exists for C (`include/quorate.h`, docs/c.md), Go and Python (`bindings/`).
-//! - [`dqlite`] has the features of that database beyond SQL: node stores, the administration of a cluster, and nodes
+//! - [`dqlite`] has the features of that database beyond SQL: node stores, cluster administration, and nodes
 //!   that run in your program.
 //!
 //! # Values
@@ -61,17 +61,17 @@
 //!
 //! # Features
 //!
-//! - `cli`, on by default: the CLI `quorate`. A program that depends on this crate turns it off
+//! - `cli`, on by default: the `quorate` CLI. A program that depends on this crate should turn it off
 //!   (`default-features = false`).
 //! - `sqlite-store`, on by default: keeps the list of dqlite's nodes in an SQLite file. It compiles SQLite, of which
-//!   a program can contain only one version: a program with another version of rusqlite than this crate's (0.40) must
-//!   leave it out.
-//! - `rust_decimal`, `time`: the types of these crates as values.
-//! - `postgres`: opens a pool from a `postgres::Config`, and adds `client` with the calls of that crate, whose
-//!   parameters and columns have any type that implements its `ToSql` and `FromSql`. It adds tokio to the
+//!   a program can contain only one version: if your program uses a different version of rusqlite from this crate's
+//!   (0.40), turn this feature off.
+//! - `rust_decimal`, `time`: support the types of these crates as parameters and column values.
+//! - `postgres`: opens a pool from a `postgres::Config`, and adds `client` with the API of that crate, whose
+//!   parameters and columns can have any type that implements its `ToSql` and `FromSql`. It adds tokio to the
 //!   dependencies, but never starts it.
 //! - `r2d2`: `r2d2::ConnectionManager` provides the connections of this driver to an `r2d2::Pool`.
-//! - `portable-switch`: for this crate's own tests, which run on Linux what the library does on macOS.
+//! - `portable-switch`: only for this crate's own tests, which use it to run the macOS code paths on Linux.
 //!
 //! Any thread may use a pool, a cancel handle or a statement at any time. A connection, and whatever borrows it, is
 //! used by one thread at a time, which the borrow checker enforces.

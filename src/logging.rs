@@ -21,7 +21,7 @@ pub enum LogLevel {
     Warn = 2,
     /// A change in the cluster.
     Info = 3,
-    /// Details that help to find a fault.
+    /// Details for troubleshooting.
     Debug = 4,
 }
 
@@ -55,29 +55,29 @@ impl From<LogLevel> for log::Level {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event<'a> {
-    /// Another node became the leader, with Picodata of the raft group. Holds its address.
+    /// Another node became the leader (with Picodata, the Raft leader). Holds its address.
     Leader(&'a str),
     /// The list of the cluster's nodes has changed. Holds the number of nodes now.
     Nodes(usize),
-    /// An instance of Picodata is new.
+    /// A Picodata instance has appeared in the topology.
     InstanceCame(&'a Instance),
-    /// An instance of Picodata is gone. Holds the instance as it was last.
+    /// A Picodata instance has disappeared from the topology. Holds its last known state.
     InstanceWent(&'a Instance),
-    /// An instance of Picodata has another address.
+    /// The address of a Picodata instance has changed.
     InstanceMoved {
         /// The instance as it is now.
         instance: &'a Instance,
         /// The previous address.
         from: &'a str,
     },
-    /// An instance of Picodata has another state.
+    /// The state of a Picodata instance has changed.
     InstanceState {
         /// The instance as it is now.
         instance: &'a Instance,
         /// The previous state.
         from: &'a InstanceState,
     },
-    /// An instance of Picodata became the master of its replicaset, or no longer is.
+    /// A Picodata instance became the master of its replicaset, or no longer is.
     InstanceRole(&'a Instance),
 }
 
@@ -96,7 +96,7 @@ impl Change {
     }
 }
 
-/// A notice or a warning of PostgreSQL or Picodata: a message that is no error, such as that of `RAISE NOTICE`.
+/// A notice or a warning of PostgreSQL or Picodata: a message that is not an error, such as that of `RAISE NOTICE`.
 ///
 /// It has the fields of an [`Error`]. They may contain values of rows.
 #[derive(Debug)]
@@ -127,7 +127,7 @@ impl Notice {
         self.0.message()
     }
 
-    /// Returns what the server says beyond the message.
+    /// Returns the detail that the server sent in addition to the message, if any.
     pub fn detail(&self) -> Option<&str> {
         self.0.detail()
     }

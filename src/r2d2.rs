@@ -1,4 +1,4 @@
-//! Connections of this driver in a pool of the crate `r2d2`, for programs and libraries that are written for one.
+//! An `r2d2` connection manager for this driver, for programs and libraries that expect an `r2d2` pool.
 //!
 //! ```no_run
 //! use quorate::r2d2::ConnectionManager;
@@ -13,8 +13,8 @@
 //!
 //! A program that has the choice should use the driver's own [`Pool`]. It opens a connection on the thread of the
 //! call that needs it, within the deadline of that call. It reports at once why there is no connection, instead of
-//! "timed out". It retries on the new leader what cannot have been applied, spreads the calls over Picodata's
-//! instances, and does not ping the server before each use.
+//! "timed out". If a statement cannot have been applied, it retries it on the new leader. It spreads the calls
+//! over Picodata's instances, and does not ping the server before each use.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -31,16 +31,17 @@ use crate::net::deadline::Deadline;
 /// after another until one responds, while the program waits for a connection.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Opens the connections of an `r2d2::Pool`, for each database of this driver.
+/// Opens the connections of an `r2d2::Pool`, for any database that this driver supports.
 ///
 /// The number of connections and their lifetime are configured in `r2d2`; `pool_max_conns` has no effect. The other
 /// options of the connection string apply, including `timeout` and `on_connect`.
 ///
-/// A connection is replaced if it is returned with an open transaction, with settings of its own (`SET`, `PRAGMA`,
-/// temporary tables) or without its server. It is also replaced if it does not respond within a second when it is
-/// checked out. A connection on which a call was cancelled is kept if the server has responded since.
+/// A connection is replaced if it is returned with an open transaction, with session state (`SET`, `PRAGMA`, temporary
+/// tables) or disconnected. It is also replaced if it does not respond within a second when it is checked out. A
+/// connection on which a call was cancelled is kept if the server has responded since.
 ///
-/// So what a customizer sets holds at each checkout, but `on_acquire` runs again after each use. `on_connect` saves that.
+/// So the settings that an r2d2 connection customizer makes apply at each checkout, but the connection is replaced and
+/// `on_acquire` runs again after each use. Use the option `on_connect` to avoid that cost.
 #[derive(Debug, Clone)]
 pub struct ConnectionManager<C = Connection> {
     pool: Pool,
@@ -80,7 +81,7 @@ impl ConnectionManager {
 
 #[cfg(feature = "postgres")]
 impl ConnectionManager<crate::client::Client> {
-    /// Creates a manager whose connections are used like those of the crate `postgres`. In a program for
+    /// Creates a manager whose connections are used like those of the `postgres` crate. In a program written for
     /// `r2d2_postgres`, this type replaces `PostgresConnectionManager<NoTls>`.
     ///
     /// # Errors

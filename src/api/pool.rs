@@ -40,20 +40,21 @@ use crate::value::params::{Params, ParamsRef};
 /// Open a pool once and use it from every thread. Cloning is cheap, and all clones share the same connections. It
 /// closes when the last clone is dropped, or when [`close`](Pool::close) is called.
 ///
-/// Every call blocks the calling thread, which does the network I/O itself, and has a deadline: the configured
-/// timeout (30 s by default), or the deadline set with [`within`](Pool::within). The deadline covers the whole call:
-/// waiting for a connection, finding the leader, connecting, and reading the response. Reading further rows, or the
-/// next result of a batch, is another call: the configured timeout begins anew for it, so that a large result can be
-/// streamed, while a deadline of `within` limits all of them together.
+/// Every call blocks the calling thread, which does the network I/O itself, and has a deadline: the configured timeout
+/// (30 s by default), or the deadline set with [`within`](Pool::within). The deadline covers the whole call: waiting
+/// for a connection, finding the leader, connecting, and reading the response. Reading further rows, or the next result
+/// of a batch, is another call: the configured timeout restarts for it, so that a large result can be streamed, while a
+/// deadline set with `within` limits all of them together.
 ///
 /// With dqlite, all connections go to the leader. A statement that never left this process, or that a server refused
 /// because it is not the leader, is retried on the leader until the deadline. A statement whose outcome is unknown is
-/// never retried; with the option `exactly_once`, the new leader is asked for it.
+/// never retried; with the option `exactly_once`, the driver asks the new leader whether it was applied.
 ///
 /// With Picodata, calls are spread over the instances of the cluster, each of which has up to `pool_max_conns`
 /// connections. An instance that cannot be reached gets no calls while there are others.
 ///
-/// Statements that would wait for a connection may share one, and a round trip; see the option `multiplexing`.
+/// Statements that would have to wait for a connection may instead share one connection and one round trip; see the
+/// option `multiplexing`.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -81,19 +82,19 @@ impl Pool {
     /// This opens no connection yet: if the cluster cannot be reached, the first call fails. See [`Config`] for the
     /// options.
     ///
-    /// `dqlite:///directory/database` starts a node, unless another process already uses the directory.
-    /// The call then blocks until the node accepts connections, which includes reading its log.
-    /// [`ErrorKind::Node`](crate::ErrorKind::Node) says why the node does not run.
+    /// `dqlite:///directory/database` opens an embedded database. This starts a node, unless another process already
+    /// uses the data directory. The call then blocks until the node accepts connections, which includes reading its
+    /// log. [`ErrorKind::Node`](crate::ErrorKind::Node) says why if the node cannot be started.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Config`](crate::ErrorKind::Config) says what is wrong with the string and, for an unknown option,
-    /// names a similar one that exists.
+    /// suggests a similar one.
     pub fn open(url: &str) -> Result<Pool> {
         Pool::with_config(Config::parse(url)?)
     }
 
-    /// Returns a builder with the options as methods, so that the connection string needs none:
+    /// Returns a builder that sets options with methods instead of in the connection string:
     /// `Pool::builder(url).timeout(…).open()`.
     pub fn builder(url: &str) -> PoolBuilder {
         PoolBuilder::new(url)
@@ -178,11 +179,11 @@ impl Pool {
 
     /// Runs statements that return no rows, and returns how many rows they changed.
     ///
-    /// Several statements in one text run in order, up to the first that fails. With dqlite each takes its share of
-    /// the parameters; with the other databases such a text has no parameters. The result is that of the last
-    /// statement. A statement that does return rows runs too, and its rows are discarded.
+    /// If `sql` contains several statements, they run in order until one fails. With dqlite, each statement consumes as
+    /// many of the parameters as it needs; with the other databases, such an SQL string cannot have parameters. The
+    /// result is that of the last statement. A statement that does return rows runs too, and its rows are discarded.
     ///
-    /// With dqlite, writes that wait at the same time share one commit; see the option `group_commit`.
+    /// With dqlite, concurrent writes share one commit; see the option `group_commit`.
     ///
     /// # Errors
     ///
@@ -219,14 +220,15 @@ impl Pool {
         })
     }
 
-    /// Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
-    /// with or without `WHERE`.
+    /// Reads any number of rows of a Picodata table, whereas an ordinary query fails above 5,000 rows. `sql` is
+    /// `SELECT … FROM` one table, with or without `WHERE`.
     ///
-    /// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
-    /// again, also on another instance. Each has the configured timeout, or else two minutes, which is enough for a failover.
+    /// The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is
+    /// retried, possibly on another instance. Each page has the configured timeout or, if none was set, two minutes, which is
+    /// enough for a failover.
     ///
-    /// The rows are no snapshot. One that exists for the whole time is returned once, as it was when its page was read. One
-    /// that is inserted or deleted meanwhile is returned once or not at all.
+    /// The result is not a consistent snapshot. A row that exists throughout the scan is returned once, as it was when its
+    /// page was read. A row that is inserted or deleted during the scan is returned once or not at all.
     ///
     /// ```no_run
     /// # fn total(pool: &quorate::Pool) -> quorate::Result<i64> {
@@ -239,7 +241,7 @@ impl Pool {
     ///
     /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) for a statement of another form.
     /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) with dqlite and PostgreSQL, whose queries have no such limit.
-    /// [`ErrorKind::Busy`](crate::ErrorKind::Busy) if a replicaset stays offline, whose rows a query would leave out.
+    /// [`ErrorKind::Busy`](crate::ErrorKind::Busy) if a replicaset stays offline (an ordinary query would omit its rows).
     /// Otherwise the same as [`exec`](Pool::exec).
     pub fn scan(&self, sql: impl AsRef<str>, params: impl Params) -> Result<Rows<'static>> {
         let sql = sql.as_ref();
@@ -272,8 +274,7 @@ impl Pool {
     /// The results hold a connection until they are dropped. A batch is not a transaction: each statement has its own
     /// result or error, and one that fails does not stop the statements after it.
     ///
-    /// With Picodata 26.1 or later, a batch whose statements all concern buckets of one master is sent to that
-    /// master.
+    /// With Picodata 26.1 or later, a batch whose statements all access buckets of the same master is sent to that master.
     ///
     /// # Errors
     ///
@@ -284,7 +285,7 @@ impl Pool {
         Ok(BatchResults::new(Held::Owned(Box::new(connection)), batch))
     }
 
-    /// Begins PostgreSQL's `COPY … FROM STDIN` on a connection of its own, and returns the writer of its data.
+    /// Begins PostgreSQL's `COPY … FROM STDIN` on a dedicated connection, and returns a writer for its data.
     ///
     /// # Errors
     ///
@@ -295,7 +296,7 @@ impl Pool {
         CopyIn::of_statement(Held::Owned(connection), sql)
     }
 
-    /// Begins a COPY of rows of values on a connection of its own; see [`Connection::copy_rows`].
+    /// Begins a COPY that loads rows of typed values, on a dedicated connection; see [`Connection::copy_rows`].
     ///
     /// # Errors
     ///
@@ -306,7 +307,7 @@ impl Pool {
         CopyIn::of_target(Held::Owned(connection), target.as_ref())
     }
 
-    /// Begins PostgreSQL's `COPY … TO STDOUT` on a connection of its own, and returns the reader of its data.
+    /// Begins PostgreSQL's `COPY … TO STDOUT` on a dedicated connection, and returns a reader for its data.
     ///
     /// # Errors
     ///
@@ -317,7 +318,7 @@ impl Pool {
         CopyOut::start(Held::Owned(connection), sql)
     }
 
-    /// Begins a transaction on a connection of its own. Dropping it rolls it back.
+    /// Begins a transaction on a dedicated connection. Dropping it rolls it back.
     ///
     /// # Errors
     ///
@@ -342,9 +343,8 @@ impl Pool {
             .transaction(mode, body)
     }
 
-    /// Like [`transaction`](Pool::transaction), with an error type of the program: any type that an
-    /// [`Error`](crate::Error) converts into. See
-    /// [`Connection::try_transaction`](crate::Connection::try_transaction).
+    /// Like [`transaction`](Pool::transaction), with your own error type: any type that an [`Error`](crate::Error)
+    /// converts into. See [`Connection::try_transaction`](crate::Connection::try_transaction).
     ///
     /// # Errors
     ///
@@ -358,10 +358,10 @@ impl Pool {
             .try_transaction(mode, body)
     }
 
-    /// Reports whether the write was applied whose error had this [token](Error::token). If it was not, it never will
-    /// be, and can be made again.
+    /// Reports whether a write with an unknown outcome was applied, given the [token](Error::token) from its error. If
+    /// it was not, it never will be, and it is safe to retry.
     ///
-    /// Any pool of the same database can ask, in any process and as often as it likes. The call waits for a leader.
+    /// You can call this on any pool of the same database, in any process and any number of times. The call waits for a leader.
     ///
     /// ```no_run
     /// # fn pay(pool: &quorate::Pool, stored: &str) -> quorate::Result<()> {
@@ -373,9 +373,9 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if the text is no token.
-    /// [`ErrorKind::NoRows`](crate::ErrorKind::NoRows) if its receipt has expired, after a week, or is in another
-    /// database. [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) if no leader answers. The outcome is still unknown then.
+    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if `token` is not a valid token.
+    /// [`ErrorKind::NoRows`](crate::ErrorKind::NoRows) if its receipt has expired, after a week, or is in another database.
+    /// [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) if no leader answers. In these cases the outcome is still unknown.
     pub fn settle(&self, token: &str) -> Result<bool> {
         self.on_all(|pool, call| {
             let backend = pool.backend.without_receipts().unwrap_or(&*pool.backend);
@@ -400,21 +400,22 @@ impl Pool {
         self.acquire_for_call(RoutingHint::Any)?.ping()
     }
 
-    /// Waits until the rows of a Picodata cluster have stopped moving: its instances have agreed for 15 s (the option
+    /// Waits until a Picodata cluster has finished rebalancing: its instances have agreed for 15 s (the option
     /// `sharding_delay`) on where each bucket is, and the buckets are evenly distributed. Returns at once with dqlite
     /// and PostgreSQL.
     ///
-    /// While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by
-    /// its key does not find it, whichever driver writes it. A program that loads data into a new or a changed
-    /// cluster should wait for the end of this. If the buckets stay unevenly distributed, this takes four times as
-    /// long: a minute. So the call waits for ten minutes, unless it has a deadline or the option `timeout` is set.
+    /// While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by its
+    /// key does not find it, whichever driver writes it. A program that loads data into a new or a changed cluster
+    /// should wait until rebalancing has finished. If the buckets stay unevenly distributed, the instances must agree
+    /// for four times as long, a minute. The call therefore waits for up to ten minutes, unless it has a deadline or
+    /// the option `timeout` is set.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) says what the call was waiting for: the instances still
-    /// report different maps, or cannot report them, as before 25.5.1.
-    /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the option `topology` is off. Otherwise the same
-    /// as [`acquire`](Pool::acquire).
+    /// [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) says what the call was waiting for: the instances still report
+    /// different bucket maps, or cannot report them (before Picodata 25.5.1).
+    /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the option `topology` is off. Otherwise the same as
+    /// [`acquire`](Pool::acquire).
     pub fn wait_balanced(&self) -> Result<()> {
         const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
         let wait = |pool: &Pool| pool.on_all(|pool, call| pool.wait_balanced(call));
@@ -440,7 +441,7 @@ impl Pool {
     /// Returns the sharding key of a Picodata table, which tells a program where a row is stored: see
     /// [`ShardingKey`]. `table` is the name as it is in the table `_pico_table`.
     ///
-    /// A known key is returned at once. Otherwise one thread reads it, with up to four queries over a connection of
+    /// A cached key is returned at once. Otherwise one thread reads it, with up to four queries over a connection of
     /// the pool, while other callers wait for it.
     ///
     /// # Errors
@@ -508,7 +509,7 @@ impl Pool {
 
     /// Returns the current state of the pool and its counters. Never blocks on the network.
     ///
-    /// In a forked child all figures are 0.
+    /// In a forked child all values are 0.
     pub fn stats(&self) -> Stats {
         if self.inner().is_forked() {
             return Stats::default();
@@ -531,8 +532,8 @@ impl Pool {
     /// Returns the instances of a Picodata cluster as of the last read of the topology, sorted by uuid. Instances
     /// that are offline or that lack the configured role or tier are included. Never blocks on the network.
     ///
-    /// Returns an empty list until the topology has been read, with dqlite (whose nodes
-    /// [`ClusterClient::nodes`](crate::dqlite::ClusterClient::nodes) reads), with PostgreSQL, if the option
+    /// Returns an empty list until the topology has been read, with dqlite (use
+    /// [`ClusterClient::nodes`](crate::dqlite::ClusterClient::nodes) instead), with PostgreSQL, if the option
     /// `topology` is off, and in a forked child.
     pub fn instances(&self) -> Vec<Instance> {
         if self.inner().is_forked() {
@@ -588,7 +589,7 @@ impl PoolBuilder {
     ///
     /// # Errors
     ///
-    /// Same as [`Pool::open`]. The error names the first option that is wrong.
+    /// Same as [`Pool::open`]. The error names the first option that is invalid.
     pub fn open(self) -> Result<Pool> {
         Pool::with_config(self.config()?)
     }

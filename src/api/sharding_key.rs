@@ -18,10 +18,10 @@ use crate::value::params::Params;
 /// The columns by which the rows of a Picodata table are spread over the instances. The key computes the bucket of a
 /// row, and checks out a connection to the instance that has it.
 ///
-/// [`Pool::sharding_key`] returns a key. A statement that runs on the master of its bucket needs no hop inside of the
-/// cluster. Any other instance runs it as well, at the cost of that hop. While buckets move, connections go to any
-/// instance: see [`Pool::wait_balanced`]. A key describes the table as it was when the key was requested. Requesting
-/// it again costs no round trip while the schema is the same.
+/// [`Pool::sharding_key`] returns a key. A statement that runs on the master of its bucket needs no extra network hop
+/// within the cluster. Any other instance can run it too, at the cost of that hop. While buckets move, connections go
+/// to any instance: see [`Pool::wait_balanced`]. A key describes the table as it was when the key was requested.
+/// Requesting it again costs no round trip while the schema is the same.
 ///
 /// Cloning is cheap. Any thread may use a key. It keeps the pool open.
 ///
@@ -70,9 +70,9 @@ impl ShardingKey {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if a column has no value or two, or if there is no such
-    /// column. [`ErrorKind::Conversion`](crate::ErrorKind::Conversion) if a value has another type than its column,
-    /// or is a decimal that the server would round. Both name the column.
+    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if a column has no value or two, or if there is no such column.
+    /// [`ErrorKind::Conversion`](crate::ErrorKind::Conversion) if a value has a different type from its column, or is a
+    /// decimal that the server would round. Both name the column.
     pub fn bucket(&self, params: impl Params) -> Result<u64> {
         params.with_values(|params| self.key.bucket(params))
     }

@@ -11,9 +11,9 @@ use crate::sql::TransactionMode;
 
 /// Sets the options of a pool with methods, in addition to a connection string that says where to connect.
 ///
-/// Each method is named after its option, whose meaning and default are in the tables of [`Config`], and
-/// overrides the connection string. A duration of zero means what `0` means there. Options whose values
-/// are words accept the word.
+/// Each method is named after its option, whose meaning and default are in the tables of [`Config`], and overrides the
+/// connection string. A duration of zero means what `0` means there. An option whose value is a keyword, such as `on`
+/// or `auto`, accepts that keyword.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -195,8 +195,8 @@ impl PoolBuilder {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Config`](crate::ErrorKind::Config), which names the wrong part of the connection string or the
-    /// first wrong option.
+    /// [`ErrorKind::Config`](crate::ErrorKind::Config), which names the invalid part of the connection string or the
+    /// first invalid option.
     pub fn config(self) -> Result<Config> {
         self.config
     }

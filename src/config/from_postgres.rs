@@ -18,7 +18,7 @@ fn refuse(text: impl Into<String>) -> Error {
     Error::new(ErrorKind::Config, text).context("the configuration of the crate postgres")
 }
 
-/// Converts the whole configuration. Like that crate, it ignores the environment and the passfile.
+/// Converts the whole configuration. Like the `postgres` crate, it ignores the environment and the passfile.
 ///
 /// That crate leaves certificates to a TLS connector; here they are set with the options `sslrootcert`, `sslcert` and
 /// `sslkey`. Its `notice_callback` cannot be converted: give it to [`Config::set_notice`].
@@ -34,7 +34,7 @@ fn refuse(text: impl Into<String>) -> Error {
 /// # Errors
 ///
 /// [`ErrorKind::Config`], which names the setting that this driver does not support: a password or a path that is not
-/// UTF-8, or host names that differ and are given together with addresses.
+/// UTF-8, or several different host names combined with addresses (`hostaddr`).
 impl TryFrom<&::postgres::Config> for Config {
     type Error = Error;
 

@@ -56,12 +56,11 @@ impl Database {
         }
     }
 
-    /// Splits the first statement off a text that may contain several.
+    /// Splits the first statement off an SQL string that may contain several.
     ///
-    /// Returns the statement, without its `;` and the white space and comments around it, and the text after the
-    /// `;`. That text is `None` if no `;` ends the statement, which may then continue in text that is still to
-    /// come. Returns `None` if there is no statement. A `;` in a string, in a comment or in the body of a trigger
-    /// does not end a statement.
+    /// Returns the statement, without its `;` and the whitespace and comments around it, and the remainder after the
+    /// `;`. The remainder is `None` if no `;` terminates the statement, which may then be incomplete. Returns `None` if
+    /// there is no statement. A `;` in a string, in a comment or in the body of a trigger does not end a statement.
     ///
     /// ```
     /// # use quorate::Database;
@@ -274,7 +273,7 @@ impl Config {
         Config::new(Database::Dqlite, Vec::new(), "cluster".into())
     }
 
-    /// Returns the configuration of a client of the dqlite database `name`. `store` contains its nodes.
+    /// Returns the configuration of a client of the dqlite database `name`. `store` lists the nodes of the cluster.
     ///
     /// # Errors
     ///
@@ -287,10 +286,10 @@ impl Config {
     }
 
     /// Sets the statements that run on each new connection before it is used. Separate several with `;`, such as
-    /// `PRAGMA recursive_triggers = on` or `SET search_path TO app`. An empty text sets none.
+    /// `PRAGMA recursive_triggers = on` or `SET search_path TO app`. An empty string sets none.
     ///
-    /// They run within the time of the call that needs the connection. If the server refuses one, that call fails
-    /// with [`ErrorKind::Config`], and its own statement was not sent.
+    /// They count against the deadline of the call that needs the connection. If the server refuses one, that call
+    /// fails with [`ErrorKind::Config`], and its own statement was not sent.
     pub fn set_on_connect(&mut self, statements: &str) -> &mut Self {
         self.pool.on_connect = OnConnect::new(statements, self.dialect());
         self
@@ -315,7 +314,7 @@ impl Config {
         self
     }
 
-    /// Sets the function that opens connections; see [`DialFn`].
+    /// Sets the callback that opens connections; see [`DialFn`].
     pub fn set_dial(
         &mut self,
         dial: impl Fn(&str, Deadline) -> std::io::Result<std::os::fd::OwnedFd> + Send + Sync + 'static,
@@ -324,12 +323,13 @@ impl Config {
         self
     }
 
-    /// Sets the function that supplies the password, or the user and the password, of each new connection to PostgreSQL or
-    /// Picodata: a cloud's token, or a secret that changes while the pool lives.
+    /// Sets the callback that supplies the password, or the user and the password, of each new connection to PostgreSQL or
+    /// Picodata: for example a cloud provider's access token, or a secret that is rotated while the pool is open.
     ///
-    /// It is called on a short-lived thread of the library, by several at once, and must not use the pool. The call that needs the
-    /// connection waits no longer than its own deadline and the option `dial_timeout`, whatever the function does. An error of the
-    /// function fails that call with [`ErrorKind::Authentication`], and is its source; its text must contain no secret.
+    /// It is called on a short-lived thread of the library, possibly by several threads at once, and must not use the pool. The
+    /// call that needs the connection waits no longer than its own deadline and the option `dial_timeout`, whatever the
+    /// callback does. If the callback returns an error, that call fails with [`ErrorKind::Authentication`] and has the error as
+    /// its source, so the error's message must not contain a secret.
     ///
     /// ```no_run
     /// # fn main() -> quorate::Result<()> {
@@ -351,7 +351,7 @@ impl Config {
         self
     }
 
-    /// Sets the function that receives the library's messages, which otherwise go to the `log` facade.
+    /// Sets the callback that receives the library's log messages, which otherwise go to the `log` facade.
     ///
     /// It is called on the thread that logs the message: the thread of a call, the pool's own thread, or a
     /// short-lived thread of a leader lookup. Several threads may call it at once. It should return quickly,
@@ -361,7 +361,7 @@ impl Config {
         self
     }
 
-    /// Sets the function that is called when the leader or the list of nodes changes.
+    /// Sets the callback that is called when the leader or the list of nodes changes.
     ///
     /// It is called on the thread that noticed the change. Several threads may call it at once. It
     /// should return quickly. It may read the pool's [`stats`](crate::Pool::stats), but must not make a
@@ -371,9 +371,9 @@ impl Config {
         self
     }
 
-    /// Sets the function that receives the notices and warnings of PostgreSQL and Picodata. Without one they are logged:
-    /// warnings at the level `Warn`, all others at `Debug`. A connection can have
-    /// [a function of its own](crate::Connection::set_notice).
+    /// Sets the callback that receives the notices and warnings of PostgreSQL and Picodata. Without one they are logged:
+    /// warnings at the level `Warn`, all others at `Debug`. A connection can have [its own
+    /// callback](crate::Connection::set_notice).
     ///
     /// It is called on the thread that reads the server's response, before the call returns. Several threads may call it
     /// at once. It must not make a call that needs a connection.
@@ -382,11 +382,11 @@ impl Config {
         self
     }
 
-    /// Sets the function that gets a [`Report`] of each statement when it has ended, however it was run. It replaces an
-    /// earlier one.
+    /// Sets the callback that receives a [`Report`] for each statement when it finishes, whichever method ran it. It
+    /// replaces any earlier hook.
     ///
-    /// It is called on the thread of the call in which the statement ends, before that call returns. Several threads may
-    /// call it at once. It must not call the pool. A panic in it does not reach the caller.
+    /// It is called on the thread of the call in which the statement finishes, before that call returns. Several threads
+    /// may call it at once. It must not call the pool. A panic in it does not reach the caller.
     ///
     /// ```
     /// # fn main() -> quorate::Result<()> {
@@ -401,8 +401,9 @@ impl Config {
         self.set_statement_hook_with(|| (), move |(), report| hook(report))
     }
 
-    /// Like [`set_statement_hook`](Config::set_statement_hook), with the caller's context, such as its span. `begin` is
-    /// called for each statement on the thread of the call that sends it, and `hook` gets its result.
+    /// Like [`set_statement_hook`](Config::set_statement_hook), with the caller's context, such as a tracing span.
+    /// `begin` is called for each statement on the thread of the call that sends it, and `hook` receives the value that
+    /// `begin` returned.
     pub fn set_statement_hook_with<C: Send + 'static>(
         &mut self,
         begin: impl Fn() -> C + Send + Sync + 'static,
@@ -425,8 +426,8 @@ impl Config {
         &self.name
     }
 
-    /// Reports whether the mode of TLS is the program's choice. Without `sslmode`, that of Picodata and PostgreSQL follows the
-    /// certificates.
+    /// Reports whether the TLS mode was set explicitly. Without `sslmode`, the mode for Picodata and PostgreSQL depends on
+    /// which certificates are configured; see [`TlsConfig::mode`].
     pub fn has_sslmode(&self) -> bool {
         self.tls.is_mode_chosen()
     }
@@ -437,7 +438,7 @@ impl Config {
     }
 
     /// Returns the same configuration with a single host, written as in [`hosts`](Config::hosts), to query each host
-    /// separately. The store of a dqlite cluster's nodes is removed.
+    /// separately. The returned configuration has no dqlite node store.
     pub fn with_host(&self, host: &str) -> Config {
         let mut config = self.clone();
         config.hosts = vec![host.to_owned()];

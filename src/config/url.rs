@@ -211,14 +211,14 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Config`](crate::ErrorKind::Config), which names the wrong part and, for an unknown option, a similar one. Text that may be
-    /// part of a password is not repeated.
+    /// [`ErrorKind::Config`](crate::ErrorKind::Config), which names the invalid part and, for an unknown option, a similar one.
+    /// Text that may be part of a password is left out of the message.
     pub fn parse(url: &str) -> Result<Config> {
         Config::parse_in(url, &|name| std::env::var(name).ok())
     }
 
-    /// Parses a connection string as [`parse`](Config::parse) does, with `variable` in place of the environment.
-    /// `|_| None` is an empty environment.
+    /// Parses a connection string as [`parse`](Config::parse) does, but calls `variable` to look up environment
+    /// variables. `|_| None` is an empty environment.
     ///
     /// # Errors
     ///

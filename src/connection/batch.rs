@@ -46,8 +46,7 @@ impl Batch {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Misuse`] if a parameter cannot be bound. An error in the text is reported when the batch
-    /// is sent.
+    /// [`ErrorKind::Misuse`] if a parameter cannot be bound. An error in the SQL is reported when the batch is sent.
     pub fn queue(&mut self, sql: impl Into<String>, params: impl Params) -> Result<()> {
         self.push(&sql.into(), params)
     }
@@ -91,7 +90,7 @@ impl Batch {
 ///
 /// Read each result with the method that fits its statement: [`exec`](BatchResults::exec) for the counts,
 /// [`query`](BatchResults::query) for the rows, [`query_row`](BatchResults::query_row) for the first row. An error
-/// concerns its own statement only, and the next call returns the result of the next statement. If the connection
+/// affects only its own statement, and the next call returns the result of the next statement. If the connection
 /// breaks, all remaining results fail, each with its own outcome. An error in rows that were not read is returned by
 /// [`close`](BatchResults::close). Dropping the results reads the remaining ones.
 pub struct BatchResults<'c> {
@@ -378,9 +377,9 @@ impl<'c> BatchResults<'c> {
     ///
     /// # Errors
     ///
-    /// The first error among them. Its outcome is that of the whole batch: `Unknown` if another statement was
-    /// applied, since sending the batch again would apply that one twice, or if it is in a transaction that can
-    /// still be committed.
+    /// The first error among them. Its outcome describes the whole batch: `Unknown` if another statement was applied,
+    /// since sending the batch again would apply that one twice, or if it is in a transaction that can still be
+    /// committed.
     pub fn close(mut self) -> Result<()> {
         self.progress.close(&mut self.connection)
     }

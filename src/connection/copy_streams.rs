@@ -9,7 +9,7 @@ use crate::sql::CopyDirection;
 use crate::value::params::{Params, ParamsRef};
 
 impl Connection {
-    /// Begins PostgreSQL's `COPY … FROM STDIN`, and returns the writer of its data.
+    /// Begins PostgreSQL's `COPY … FROM STDIN`, and returns a writer for its data.
     ///
     /// # Errors
     ///
@@ -28,7 +28,7 @@ impl Connection {
         CopyIn::of_target(Held::Borrowed(self), target.as_ref())
     }
 
-    /// Begins PostgreSQL's `COPY … TO STDOUT`, and returns the reader of its data.
+    /// Begins PostgreSQL's `COPY … TO STDOUT`, and returns a reader for its data.
     ///
     /// # Errors
     ///
@@ -53,11 +53,11 @@ impl Connection {
 /// # Ok(()) }
 /// ```
 ///
-/// Data is sent in parts of 64 KiB, so the server's error for a row comes from a later call. Each call has a timeout of its
-/// own, while a deadline limits all of them together. Any error ends the COPY, and `finish` returns it again. An
+/// Data is sent in chunks of 64 KiB, so the server's error for a row comes from a later call. Each call has its own
+/// timeout, while a deadline limits all of them together. Any error aborts the COPY, and `finish` returns it again. An
 /// [`io::Error`] of [`Write`] contains the [`Error`].
 ///
-/// Dropping the writer aborts the COPY, which fails an open transaction.
+/// Dropping the writer aborts the COPY, which puts an open transaction in the failed state.
 #[derive(Debug)]
 #[must_use = "a COPY is aborted unless it is finished"]
 pub struct CopyIn<'c>(Held<'c>);
@@ -78,8 +78,8 @@ impl<'c> CopyIn<'c> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Misuse`] names the row and the column of a value that does not fit. The server's error, or the error
-    /// that kept data from reaching it. Nothing is applied.
+    /// [`ErrorKind::Misuse`] names the row and the column of a value that does not fit. Otherwise the server's error, or
+    /// the error that kept data from reaching it. Nothing is applied.
     pub fn write_row(&mut self, values: impl Params) -> Result<()> {
         let written = values.with_values(|values| match values {
             ParamsRef::Positional(row) => self.0.write_copy_rows([row]),
@@ -88,11 +88,11 @@ impl<'c> CopyIn<'c> {
         written.map_err(|error| self.0.fail_copy(error))
     }
 
-    /// Ends the data, and returns the number of rows. Outside of a transaction, this commits them.
+    /// Completes the COPY, and returns the number of rows. Outside of a transaction, this commits them.
     ///
     /// # Errors
     ///
-    /// The error that has ended the COPY. Only here can the outcome be [`Unknown`](crate::Outcome::Unknown): all rows were
+    /// The error that aborted the COPY. Only here can the outcome be [`Unknown`](crate::Outcome::Unknown): all rows were
     /// applied, or none.
     pub fn finish(mut self) -> Result<u64> {
         self.0.finish_copy()
@@ -121,7 +121,7 @@ impl Drop for CopyIn<'_> {
     }
 }
 
-/// The reader of a `COPY … TO STDOUT`. The data ends only once the statement has succeeded.
+/// The reader of a `COPY … TO STDOUT`. It reports the end of the data only once the statement has succeeded.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -131,11 +131,11 @@ impl Drop for CopyIn<'_> {
 /// # Ok(()) }
 /// ```
 ///
-/// Each call has a timeout of its own, while a deadline limits all of them together. An [`io::Error`] of [`Read`] contains
-/// the [`Error`].
+/// Each call has its own timeout, while a deadline limits all of them together. An [`io::Error`] of [`Read`] contains the
+/// [`Error`].
 ///
-/// Dropping the reader before the end cancels the statement, so what its query writes may be applied or not. In a
-/// transaction, the rest is first discarded for up to a second.
+/// Dropping the reader before the end cancels the statement, so any writes of its query may or may not be applied. In a
+/// transaction, the remaining data is first read and discarded for up to a second.
 #[derive(Debug)]
 pub struct CopyOut<'c> {
     connection: Held<'c>,
@@ -152,7 +152,7 @@ impl<'c> CopyOut<'c> {
         })
     }
 
-    /// Returns the next block of data, which ends with a row, or `None` at the end.
+    /// Returns the next block of data, which ends at a row boundary, or `None` at the end.
     ///
     /// # Errors
     ///
@@ -164,11 +164,11 @@ impl<'c> CopyOut<'c> {
         Ok(data.get(start..).filter(|block| !block.is_empty()))
     }
 
-    /// Discards the rest of the data, and returns the number of all rows.
+    /// Discards the rest of the data, and returns the total number of rows.
     ///
     /// # Errors
     ///
-    /// The error that has ended the COPY.
+    /// The error that aborted the COPY.
     pub fn finish(mut self) -> Result<u64> {
         self.connection.finish_copy()
     }

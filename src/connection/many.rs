@@ -300,7 +300,7 @@ impl Connection {
     /// rows. Returns the number of changed rows.
     ///
     /// All rows are written, or none: outside of a transaction, it begins one for them. It does not retry that
-    /// transaction, because `rows` returns each row only once. [`Pool::transaction`](crate::Pool::transaction) does:
+    /// transaction, because `rows` can be iterated only once. [`Pool::transaction`](crate::Pool::transaction) does:
     ///
     /// ```no_run
     /// # use quorate::{Pool, Result, TransactionMode};
@@ -312,11 +312,11 @@ impl Connection {
     /// }
     /// ```
     ///
-    /// The timeout applies to each round trip of 256 rows (the option `rows_in_flight`); BEGIN is a part of the first,
-    /// and COMMIT of the last. A [deadline](Connection::set_deadline) applies to all of them together.
+    /// The timeout applies to each round trip of 256 rows (the option `rows_in_flight`); BEGIN is sent with the first,
+    /// and COMMIT with the last. A [deadline](Connection::set_deadline) applies to all of them together.
     ///
     /// From Picodata 26.1 on, the rows of an INSERT go to the masters of their buckets, many in one statement, over
-    /// further connections of the pool.
+    /// additional connections of the pool.
     ///
     /// # Errors
     ///
@@ -324,8 +324,8 @@ impl Connection {
     /// written, and so may up to 255 rows after it (one less than `rows_in_flight`). Only a row that cannot be sent
     /// keeps the earlier rows of its round trip from being written. [`Error::row_outcomes`] has the outcome of each row.
     ///
-    /// If any row was written, the outcome is `Unknown`. So it is in a transaction of the program that has other rows
-    /// and can still be committed, as on dqlite: roll it back.
+    /// If any row was written, the outcome is `Unknown`. The same applies inside your own transaction if it contains
+    /// some of the rows and can still be committed, as on dqlite: roll it back.
     pub fn exec_many<P: Params>(
         &mut self,
         sql: impl AsRef<str>,

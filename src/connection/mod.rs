@@ -184,7 +184,7 @@ impl Connection {
         self.next_call = None;
     }
 
-    /// Closes the connection instead of returning it to the pool. This ends its session on the server: its
+    /// Closes the connection instead of returning it to the pool. This terminates its session on the server: its
     /// transaction is rolled back, and its temporary tables, settings and advisory locks are released. The pool opens
     /// another connection when it needs one.
     ///
@@ -231,7 +231,7 @@ impl Connection {
         self.cancel.own = OnceCell::new();
     }
 
-    /// Sets one deadline for all later calls. With `None`, each call has a timeout of its own again.
+    /// Sets one deadline for all later calls. With `None`, each call has its own timeout again.
     pub fn set_deadline(&mut self, deadline: Option<Deadline>) {
         self.deadline = deadline;
     }
@@ -252,7 +252,7 @@ impl Connection {
     }
 
     /// Returns the address of the node that the connection is open to. Empty after a failure that closed it, and after
-    /// a write that a group has committed.
+    /// a write that was part of a group commit.
     pub fn node(&self) -> &str {
         let origin = || self.session.answer.as_ref()?.origin.as_ref();
         (self.session.lease.as_ref().map(Lease::node))
@@ -355,12 +355,12 @@ impl Connection {
     /// Prepares a statement, so that an error in it is reported now, and its first run is faster.
     ///
     /// A prepared statement is not tied to this connection. Each connection keeps the statements that it has prepared
-    /// (128 by default), and evicts the least recently used one. So running the same text again does not prepare it
-    /// again, with or without this call.
+    /// (128 by default), and evicts the least recently used one. So running the same SQL string again does not prepare
+    /// it again, with or without this call.
     ///
     /// # Errors
     ///
-    /// The error that the server reports for this text.
+    /// The error that the server reports for this statement.
     pub fn prepare(&mut self, sql: impl Into<Arc<str>>) -> Result<Statement> {
         let sql = sql.into();
         let description = self.run(&Text::none(), |session, call| {
@@ -578,9 +578,9 @@ impl std::fmt::Debug for Connection {
 
 /// A statement that a server has accepted.
 ///
-/// It holds the text, not a handle on the server. It can be run on any connection of any pool, wherever the text of
-/// a statement can be given. A connection that has not prepared it yet does so. It is `Clone`, `Send` and `Sync`,
-/// and dropping it has no effect on the server.
+/// It holds the SQL string, not a handle on the server. It can be run on any connection of any pool, wherever an SQL
+/// string is accepted. A connection that has not prepared it yet does so. It is `Clone`, `Send` and `Sync`, and
+/// dropping it has no effect on the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement {
     sql: Arc<str>,
@@ -589,7 +589,7 @@ pub struct Statement {
 }
 
 impl Statement {
-    /// Returns the text of the statement.
+    /// Returns the SQL string of the statement.
     pub fn sql(&self) -> &str {
         &self.sql
     }
@@ -599,8 +599,8 @@ impl Statement {
         self.parameters
     }
 
-    /// Returns the number by which the server identifies the type of the parameter at `index`, which counts from 0:
-    /// the `oid` in PostgreSQL's `pg_type`. Returns `None` with dqlite, where a parameter has no type.
+    /// Returns the type OID of the parameter at `index`, which counts from 0: the `oid` in PostgreSQL's `pg_type`.
+    /// Returns `None` with dqlite, where a parameter has no type.
     pub fn parameter_type(&self, index: usize) -> Option<u32> {
         self.types.get(index).copied().filter(|number| *number != 0)
     }

@@ -17,8 +17,8 @@ const CHANNELS: &str = "SELECT count(*) FROM pg_catalog.pg_listening_channels()"
 const MAX_CHANNEL: usize = 63;
 
 impl Connection {
-    /// Listens to a channel of PostgreSQL, whose name is taken as it is, as by `pg_notify`. The statement `LISTEN` does
-    /// the same. It lasts until `UNLISTEN`, or until the connection is dropped.
+    /// Listens on a PostgreSQL notification channel. The name is used verbatim, as in `pg_notify`. The statement
+    /// `LISTEN` does the same. It lasts until `UNLISTEN`, or until the connection is dropped.
     ///
     /// ```no_run
     /// # fn main() -> quorate::Result<()> {
@@ -33,8 +33,9 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Unsupported`] with dqlite and Picodata. [`ErrorKind::Misuse`] in a transaction of the pool, whose
-    /// connection is returned with its end. Otherwise the same as [`exec`](Connection::exec).
+    /// [`ErrorKind::Unsupported`] with dqlite and Picodata. [`ErrorKind::Misuse`] in a transaction that was begun on
+    /// the pool, because its connection returns to the pool when the transaction ends. Otherwise the same as
+    /// [`exec`](Connection::exec).
     pub fn listen(&mut self, channel: &str) -> Result<()> {
         if self.dialect() == Dialect::Sqlite {
             return Err(no_notifications("dqlite"));
@@ -51,9 +52,9 @@ impl Connection {
 
     /// Returns the next notification, and waits for it until `deadline`. Returns `None` if there is none by then.
     ///
-    /// Notifications that arrive during other calls are kept for this one, up to 64 MiB. [`Duration::ZERO`] does not wait,
-    /// and [`Deadline::NONE`] waits without a limit: the timeout of the pool does not apply. A cancellation ends the wait
-    /// and keeps the session.
+    /// Notifications that arrive during other calls are buffered for this call, up to 64 MiB. [`Duration::ZERO`] does not
+    /// wait, and [`Deadline::NONE`] waits without a limit: the timeout of the pool does not apply. Cancelling interrupts
+    /// the wait and leaves the session open.
     ///
     /// # Errors
     ///
@@ -86,14 +87,14 @@ impl Connection {
         }
     }
 
-    /// Returns the notifications, with the calls of the crate `postgres`; see
+    /// Returns the notifications, with the same API as in the `postgres` crate; see
     /// [`wait_for_notification`](Connection::wait_for_notification).
     pub fn notifications(&mut self) -> Notifications<'_> {
         Notifications(self)
     }
 
-    /// Sets the function that receives the notices and warnings of this connection, in place of
-    /// [that of the pool](crate::Config::set_notice). It is called during a call on the connection.
+    /// Sets the callback that receives the notices and warnings of this connection, in place of [the pool's
+    /// callback](crate::Config::set_notice). It is called during a call on the connection.
     pub fn set_notice(&mut self, notice: impl Fn(&Notice) + Send + Sync + 'static) {
         if let Some(inbox) = self.inbox() {
             inbox.set_notice(Some(Arc::new(notice)));
@@ -188,12 +189,12 @@ impl Connection {
     }
 }
 
-/// The notifications of a connection, as the crate `postgres` has them.
+/// The notifications of a connection, with the same API as in the `postgres` crate.
 #[derive(Debug)]
 pub struct Notifications<'c>(&'c mut Connection);
 
 impl Notifications<'_> {
-    /// Returns those that have arrived, without waiting.
+    /// Returns an iterator over the notifications that have already arrived. It does not wait.
     #[allow(
         clippy::iter_not_returning_iterator,
         reason = "the name in the crate postgres"
@@ -202,18 +203,18 @@ impl Notifications<'_> {
         self.timeout_iter(Duration::ZERO)
     }
 
-    /// Waits for each of them without a limit.
+    /// Returns an iterator that waits indefinitely for each notification.
     pub fn blocking_iter(&mut self) -> NotificationIter<'_> {
         NotificationIter(self.0, None)
     }
 
-    /// Waits for each of them for `timeout` at most.
+    /// Returns an iterator that waits up to `timeout` for each notification.
     pub fn timeout_iter(&mut self, timeout: Duration) -> NotificationIter<'_> {
         NotificationIter(self.0, Some(timeout))
     }
 }
 
-/// Returns one notification after another.
+/// An iterator over the notifications of a connection.
 #[derive(Debug)]
 pub struct NotificationIter<'c>(&'c mut Connection, Option<Duration>);
 

@@ -40,7 +40,7 @@ impl std::ops::DerefMut for Held<'_> {
     }
 }
 
-/// The rows of a query, read as they arrive. Never more than one message of the server is in memory.
+/// The rows of a query, read as they arrive. At most one message from the server is in memory at a time.
 ///
 /// ```no_run
 /// # fn main() -> quorate::Result<()> {
@@ -52,16 +52,16 @@ impl std::ops::DerefMut for Held<'_> {
 /// # Ok(()) }
 /// ```
 ///
-/// Rows that are closed or dropped early are read to their end, unless it is proven that their query has written
-/// nothing. dqlite sends all of them even then, so its connection is closed if they take more than a megabyte outside of
-/// a transaction. A drop waits for a second at most, and then closes the connection.
+/// Rows that are closed or dropped early are read to their end, unless their query is known to have written nothing.
+/// dqlite sends all of them even then, so its connection is closed if they amount to more than a megabyte outside of a
+/// transaction. A drop waits for a second at most, and then closes the connection.
 ///
 /// After a fork, both processes can read the rows that had been received, each from its own memory. The child
 /// receives no more rows.
 ///
-/// The rows of a statement that writes (`INSERT … RETURNING`, or on PostgreSQL any query that reaches a function) arrive
-/// before its commit, which may still fail. The write is acknowledged once [`next`](Rows::next) has returned `None`, or
-/// [`close`](Rows::close) has returned `Ok`. A drop cannot return that error.
+/// The rows of a statement that writes (`INSERT … RETURNING`, or on PostgreSQL any query that calls a function, even
+/// indirectly) arrive before its commit, which may still fail. The write is acknowledged once [`next`](Rows::next) has
+/// returned `None`, or [`close`](Rows::close) has returned `Ok`. A drop cannot return that error.
 pub struct Rows<'c> {
     connection: Held<'c>,
     done: bool,
@@ -83,17 +83,16 @@ impl<'c> Rows<'c> {
         self.connection.columns()
     }
 
-    /// Returns the result of a statement that returns no rows, as [`exec`](Connection::exec) would; zeros for one
-    /// that returns rows, except for the id of dqlite's INSERT with RETURNING, once its rows are read. Makes no round trip.
-    /// So a caller need not know in advance whether a statement returns rows.
+    /// Returns the result of a statement that returns no rows, as [`exec`](Connection::exec) would; zeros for one that
+    /// returns rows, except that dqlite's `INSERT … RETURNING` has its last insert id once its rows are read. Makes no
+    /// round trip. So a caller need not know in advance whether a statement returns rows.
     pub fn result(&self) -> ExecResult {
         self.connection.written()
     }
 
     /// Returns the next row, which is valid until the next call; `None` after the last one.
     ///
-    /// Blocks until the row arrives, but no longer than the deadline of the query or, if it has none of its own, one
-    /// timeout.
+    /// Blocks until the row arrives, but no longer than the deadline of the query or, if it has no deadline, the timeout.
     ///
     /// # Errors
     ///
@@ -134,7 +133,7 @@ impl<'c> Rows<'c> {
         }
     }
 
-    /// Ends the reading, whether or not all rows were read.
+    /// Closes the result set, whether or not all rows were read.
     ///
     /// # Errors
     ///
@@ -175,7 +174,7 @@ pub struct TypedRows<'c, T> {
     types: PhantomData<fn() -> T>,
 }
 
-/// An iterator over rows, each read by a function of the program. It ends after the first error.
+/// An iterator over rows, each converted by a closure. It ends after the first error.
 pub struct MappedRows<'c, F> {
     rows: Rows<'c>,
     failed: bool,

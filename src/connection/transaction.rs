@@ -67,7 +67,7 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
 impl Connection {
     /// Begins a transaction. Dropping it rolls it back.
     ///
-    /// On PostgreSQL it begins in the round trip of its first statement, which also returns the server's errors.
+    /// On PostgreSQL BEGIN is sent together with the first statement, so that statement returns any error of BEGIN.
     ///
     /// # Errors
     ///
@@ -115,8 +115,7 @@ impl Connection {
     /// }
     /// ```
     ///
-    /// To end a transaction with an error of its own type, a program uses
-    /// [`try_transaction`](Connection::try_transaction).
+    /// To abort a transaction with your own error type, use [`try_transaction`](Connection::try_transaction).
     ///
     /// # Errors
     ///
@@ -131,8 +130,8 @@ impl Connection {
         retry(self, mode, body, |_, error| (error, None))
     }
 
-    /// Like [`transaction`](Connection::transaction), with an error type of the program: any type that an [`Error`]
-    /// converts into, such as `Box<dyn std::error::Error>`, `anyhow::Error` or an enum.
+    /// Like [`transaction`](Connection::transaction), with your own error type: any type that an [`Error`] converts
+    /// into, such as `Box<dyn std::error::Error>`, `anyhow::Error` or an enum.
     ///
     /// The whole transaction is retried if the last call that `body` made on the database failed with a transient
     /// error.
@@ -198,10 +197,10 @@ impl<'c> Transaction<'c> {
     ///
     /// # Errors
     ///
-    /// With the outcome `Rejected` or `NotSent`, nothing was applied. This includes a commit that PostgreSQL turns
-    /// into a rollback, because of an earlier error in the transaction. With `Unknown` (the connection broke, the
-    /// deadline passed, leadership was lost, or a statement has ended the transaction before), either everything may
-    /// have been applied, or nothing.
+    /// With the outcome `Rejected` or `NotSent`, nothing was applied. This includes a commit that PostgreSQL turns into
+    /// a rollback, because of an earlier error in the transaction. With `Unknown` (the connection broke, the deadline
+    /// passed, leadership was lost, or a statement had already ended the transaction), either all changes may have been
+    /// applied, or none.
     pub fn commit(mut self) -> Result<()> {
         self.open = false;
         commit(&mut self.connection)
@@ -218,7 +217,7 @@ impl<'c> Transaction<'c> {
         rollback(&mut self.connection)
     }
 
-    /// Sets a savepoint, from which on the changes of the transaction can be undone alone.
+    /// Sets a savepoint, so that later changes can be rolled back without rolling back the whole transaction.
     ///
     /// # Errors
     ///
@@ -256,8 +255,8 @@ impl Drop for Transaction<'_> {
     }
 }
 
-/// A savepoint within a transaction. It can do everything that a [`Connection`] can, and is undone if it is dropped
-/// without [`release`](Savepoint::release).
+/// A savepoint within a transaction. It can do everything that a [`Connection`] can, and is rolled back if it is
+/// dropped without [`release`](Savepoint::release).
 #[derive(Debug)]
 #[must_use = "what was done since a savepoint is undone when it is dropped"]
 pub struct Savepoint<'t> {
@@ -285,7 +284,7 @@ impl<'t> Savepoint<'t> {
         Savepoint::set(self.connection, self.depth + 1)
     }
 
-    /// Keeps the changes since the savepoint, as a part of the transaction.
+    /// Releases the savepoint. The changes made since it was set remain part of the transaction.
     ///
     /// # Errors
     ///
@@ -295,7 +294,7 @@ impl<'t> Savepoint<'t> {
         release_savepoint(self.connection, self.depth)
     }
 
-    /// Undoes the changes since the savepoint.
+    /// Rolls back the changes made since the savepoint.
     ///
     /// # Errors
     ///

@@ -26,11 +26,11 @@ use crate::process::Own;
 
 /// A client that administers a dqlite cluster: it adds, promotes and removes nodes, and transfers the leadership.
 ///
-/// Each call finds the leader, as a pool does, and uses a connection of its own. It blocks until it is done, or until
-/// the deadline of [`within`](ClusterClient::within) or the configured timeout. Any thread may use a client, and
-/// clones share what is known of the leader. A change that was refused because the node is not the leader is retried
-/// on the leader; a change whose outcome is unknown is not retried. A client of [`only`](ClusterClient::only) one node
-/// looks for no leader.
+/// Each call finds the leader, as a pool does, and uses a dedicated connection. It blocks until it is done, or until
+/// the deadline of [`within`](ClusterClient::within) or the configured timeout. Any thread may use a client, and clones
+/// share what is known of the leader. A change that was refused because the node is not the leader is retried on the
+/// leader; a change whose outcome is unknown is not retried. A client returned by [`only`](ClusterClient::only) talks
+/// to one node and does not look for the leader.
 #[derive(Clone)]
 pub struct ClusterClient {
     backend: Arc<Own<DqliteBackend>>,
@@ -63,8 +63,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeView {
-    /// The address of the leader, or `None` if the node knows none. A node may name a leader that has died until
-    /// another one is elected.
+    /// The address of the leader, or `None` if the node does not know of one. A node may name a leader that has died
+    /// until another one is elected.
     pub leader: Option<String>,
     /// The id of that leader, or 0 if there is none.
     pub leader_id: u64,
@@ -130,11 +130,12 @@ impl ClusterClient {
         }
     }
 
-    /// Returns a client that sends the requests for the leader to the node at `address`, once, and keeps its connection
-    /// to it. This is for a node that others know by an address that this process cannot use, such as one behind a proxy.
+    /// Returns a client that sends its requests to the node at `address` instead of the leader, without retries, and
+    /// keeps its connection to that node open. This is for a node that others know by an address that this process cannot
+    /// use, such as one behind a proxy.
     ///
     /// [`leader`](Self::leader), [`nodes`](Self::nodes) and [`dump`](Self::dump) return what that node knows. A change
-    /// fails with [`ErrorKind::NotLeader`] unless it leads. Only `restore` still looks for the leader.
+    /// fails with [`ErrorKind::NotLeader`] unless that node is the leader. Only `restore` still looks for the leader.
     #[must_use = "only the client that is returned is limited to the node"]
     pub fn only(&self, address: &str) -> Self {
         ClusterClient {
@@ -213,7 +214,7 @@ impl ClusterClient {
     }
 
     /// Returns the nodes of the cluster, as the leader lists them. If no leader is found within 3 seconds, or within
-    /// half of the call's time if that is less, returns the list of another node, which may be older.
+    /// half of the call's time if that is less, returns the list of another node, which may be stale.
     ///
     /// # Errors
     ///
@@ -235,7 +236,7 @@ impl ClusterClient {
     }
 
     /// Returns the leader and the nodes of the cluster, as the node at `address` knows them. Only this node is asked.
-    /// It answers even if there is no leader, when the list is needed most. The list of a node that lags is older.
+    /// It answers even if there is no leader, when the list is needed most. A lagging node may return a stale list.
     ///
     /// # Errors
     ///
@@ -305,7 +306,7 @@ impl ClusterClient {
         self.change(&request, format_args!("cannot make node {id} a {role}"))
     }
 
-    /// Removes a node from the cluster. The node itself is not told, and should be stopped.
+    /// Removes a node from the cluster. The node itself is not notified, and should be stopped.
     ///
     /// # Errors
     ///
@@ -385,8 +386,8 @@ impl ClusterClient {
         })
     }
 
-    /// Returns the files of the database `name`, as the node at `address` stores them, whether or not it is the
-    /// leader. A node that lags has an older state, and no files of a database that it does not know yet.
+    /// Returns the files of the database `name`, as the node at `address` stores them, whether or not it is the leader.
+    /// A lagging node returns stale data, and has no files for a database that has not been replicated to it yet.
     ///
     /// All files are held in memory. A database larger than `max_message` is refused.
     ///

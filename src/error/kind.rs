@@ -10,9 +10,9 @@ use std::ffi::CStr;
 #[non_exhaustive]
 #[repr(i32)]
 pub enum ErrorKind {
-    /// A connection string or an option is wrong: an unknown name, a value out of range.
+    /// A connection string or an option is invalid, for example an unknown name or a value out of range.
     Config = 1,
-    /// The call was wrong: a wrong number of parameters, an interior NUL.
+    /// The API was used incorrectly, for example with the wrong number of parameters or a NUL inside a string.
     Misuse = 2,
     /// A value cannot be converted to the requested type, or a column does not exist.
     Conversion = 3,
@@ -150,12 +150,12 @@ impl Outcome {
 pub enum ErrorField {
     /// `ERROR`, `FATAL` or `PANIC`, never translated. Picodata sends this field too, and no other.
     Severity = 1,
-    /// The position of the error in the statement: the number of a character, counted from 1, in the text that the
-    /// program gave. For a placeholder that was written as `?` or `:name`, it is the placeholder's first character.
+    /// The position of the error in the statement: the number of a character, counted from 1, in the SQL string that
+    /// you passed. For a placeholder that was written as `?` or `:name`, it is the placeholder's first character.
     Position = 2,
     /// The position of the error in [`InternalQuery`](ErrorField::InternalQuery), counted in the same way.
     InternalPosition = 3,
-    /// The text of a statement that the server has run by itself, such as a statement in a function.
+    /// The text of a statement that the server ran internally, such as a statement in a function.
     InternalQuery = 4,
     /// The context of the error: the functions and statements around it, innermost first, one per line.
     Where = 5,

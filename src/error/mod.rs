@@ -16,7 +16,7 @@ pub use crate::error::rows::{RowOutcome, RowOutcomes, RowRange};
 /// The result of every fallible call of this library.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The reason why one of several nodes could not serve a call.
+/// The reason why one of several nodes could not handle a call.
 #[derive(Debug)]
 pub struct NodeCause {
     /// The address that was tried.
@@ -312,7 +312,7 @@ impl Error {
     }
 
     /// Returns the text that the server sent in addition to the message, if any. This is PostgreSQL's detail, such as
-    /// `Key (id)=(1) already exists.`, or the whole of a Picodata message whose innermost sentence is
+    /// `Key (id)=(1) already exists.`, or the whole of a Picodata message whose innermost cause is
     /// [`message`](Error::message).
     ///
     /// It may contain values of rows, and [`Display`](fmt::Display) does not write it.
@@ -371,7 +371,7 @@ impl Error {
     }
 
     /// Returns the token of a write whose outcome is unknown, with the option `exactly_once`. It can be stored, and any
-    /// process can later ask with it whether the write was applied: [`Pool::settle`](crate::Pool::settle).
+    /// process can later pass it to [`Pool::settle`](crate::Pool::settle) to find out whether the write was applied.
     pub fn token(&self) -> Option<&str> {
         let token = self.detail.token.as_deref();
         token.filter(|_| self.outcome() == Outcome::Unknown)

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 
-/// What has become of a row.
+/// Whether a row was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RowOutcome {
     /// Its statement was not applied, and will not be.
@@ -21,7 +21,7 @@ pub struct RowRange {
     pub first: u64,
     /// The number of the last row.
     pub last: u64,
-    /// What has become of each of them.
+    /// The outcome of each row in the range.
     pub outcome: RowOutcome,
 }
 
@@ -77,12 +77,13 @@ impl RowOutcomes {
         range.map_or(RowOutcome::NotWritten, |range| range.outcome)
     }
 
-    /// Returns the rows that the call has taken, in order and without a gap. Later rows are not written.
+    /// Returns the ranges of the rows that the call consumed from its input, in order and without gaps. Later rows were
+    /// not written.
     pub fn ranges(&self) -> &[RowRange] {
         &self.ranges
     }
 
-    /// Returns how many of the rows that the call has taken have this outcome.
+    /// Returns how many of the rows that the call consumed from its input have this outcome.
     pub fn count(&self, outcome: RowOutcome) -> u64 {
         let ranges = self.ranges.iter().filter(|range| range.outcome == outcome);
         ranges.map(|range| range.last - range.first + 1).sum()
@@ -91,7 +92,7 @@ impl RowOutcomes {
 
 impl Error {
     /// Returns which rows are written, which are not and which are unknown, for an error of
-    /// [`exec_many`](crate::Connection::exec_many) on Picodata. Returns `None` if [`outcome`](Error::outcome) is that of
+    /// [`exec_many`](crate::Connection::exec_many) on Picodata. Returns `None` if [`outcome`](Error::outcome) applies to
     /// all rows, as on a database with transactions.
     pub fn row_outcomes(&self) -> Option<&RowOutcomes> {
         self.detail.rows.as_ref()

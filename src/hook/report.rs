@@ -11,36 +11,37 @@ use crate::value::params::ParamsRef;
 const SHOWN_TEXT: usize = 4096;
 const SHOWN_VALUE: usize = 256;
 
-/// A statement that has ended; see [`Config::set_statement_hook`](crate::Config::set_statement_hook).
+/// A statement that has finished; see [`Config::set_statement_hook`](crate::Config::set_statement_hook).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Report<'a> {
-    /// The text, as the program has passed it.
+    /// The SQL string, as the application passed it.
     pub sql: &'a str,
-    /// The parameters, with the option `report_values`. Always `None` for many rows, and for those of `client`.
+    /// The parameters, if the option `report_values` is on. Always `None` for `exec_many`, and for statements run
+    /// through the `client` module.
     pub params: Option<ParamsRef<'a>>,
     /// The number of sets of parameters: 1, or the rows in one round trip of [`exec_many`](crate::Connection::exec_many).
     pub sets: u64,
     /// When the call began.
     pub started: SystemTime,
-    /// The time until the statement had ended, which for a query is when its rows were read or closed.
+    /// How long the statement took. For a query, this lasts until its rows were read or closed.
     pub duration: Duration,
     /// The part of `duration` that it took to get a connection: to wait for one, to find the leader, to connect.
     pub wait: Duration,
-    /// The address of the node or instance of the last attempt. Empty if that got no connection.
+    /// The address of the node or instance of the last attempt. Empty if that attempt got no connection.
     pub node: &'a str,
-    /// How often the statement was retried.
+    /// How many times the statement was retried.
     pub retries: u32,
     /// The number of rows that were read.
     pub rows_returned: u64,
-    /// The number of rows that were inserted, changed or deleted. `None` after an error, and if the rows or the result that
-    /// would tell were not read.
+    /// The number of rows that were inserted, changed or deleted. `None` after an error, and if the rows or the result with
+    /// that count were not read.
     pub rows_changed: Option<u64>,
     /// The error, with the outcome of the statement; `None` after success.
     pub error: Option<&'a Error>,
-    /// Whether the write ran in a group, which shares a commit.
+    /// Whether the write was part of a group commit.
     pub is_grouped: bool,
-    /// Whether the answer to the write was lost, and its receipt has shown that it was applied.
+    /// Whether the response to the write was lost, and its receipt showed that it was applied.
     pub is_settled: bool,
     /// `dqlite`, `picodata` or `postgresql`.
     pub system: &'static str,

@@ -12,10 +12,11 @@ use crate::value::Value;
 /// The most bytes of a span's name. The conventions allow a summary 255 characters.
 const NAME_LIMIT: usize = 250;
 
-/// A key and its value, which is a text, an integer, a float or a truth value.
+/// A key and its value, which is a string, an integer, a float or a boolean.
 pub type SpanAttribute = (Cow<'static, str>, Value);
 
-/// What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the [`Report`].
+/// The data for an OpenTelemetry `client` span that describes a statement. Take its start time and duration from the
+/// [`Report`].
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Span {
@@ -42,7 +43,7 @@ pub struct SpanEvent {
 }
 
 impl Report<'_> {
-    /// Describes the statement as a span. It has no literal, parameter or message of the server, unless the option
+    /// Describes the statement as a span. It contains no literals, parameters or server messages, unless the option
     /// `report_values` is on.
     pub fn span(&self) -> Span {
         let mut all = Attributes::default();

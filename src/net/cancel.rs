@@ -11,11 +11,11 @@ use crate::net::waker::{Waker, remove};
 /// Cancels calls from any thread.
 ///
 /// There are two kinds of handle. [`CancelHandle::new`] creates one that is passed to calls
-/// ([`Pool::cancel_with`](crate::Pool::cancel_with)). Once cancelled, it stays cancelled, and every running
-/// or future call that uses it fails with [`ErrorKind::Cancelled`](crate::ErrorKind::Cancelled).
-/// [`Connection::cancel_handle`](crate::Connection::cancel_handle) returns the handle of a connection.
-/// Cancelling that one ends the call that is running on the connection at the moment, or the query whose rows
-/// are being read, and does nothing if there is neither.
+/// ([`Pool::cancel_with`](crate::Pool::cancel_with)). Once cancelled, it stays cancelled, and every running or future
+/// call that uses it fails with [`ErrorKind::Cancelled`](crate::ErrorKind::Cancelled).
+/// [`Connection::cancel_handle`](crate::Connection::cancel_handle) returns the handle of a connection. Cancelling that
+/// one interrupts the call that is running on the connection at the moment, or the query whose rows are being read, and
+/// does nothing if there is neither.
 ///
 /// A cancelled call returns promptly, whatever the server does. Its error says what happened to the
 /// statement. After a cancelled call, the connection is either ready for the next call or replaced.

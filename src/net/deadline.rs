@@ -13,7 +13,7 @@ const LONG: Duration = Duration::from_secs(2);
 /// The longest time between two ticks of the kernel, by which the coarse clock is late.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The time by which a call must end, if there is one.
+/// The time by which a call must finish, if there is one.
 ///
 /// A deadline covers all phases of its call: waiting for a connection, looking up the leader, dialling, TLS, writing,
 /// and every read. It is monotonic: a change of the system's clock does not move it.

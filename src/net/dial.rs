@@ -25,8 +25,8 @@ use crate::{platform, system};
 ///
 /// It is called on the thread that needs the connection, or on a short-lived thread of the library, where all signals
 /// are blocked. Several threads may call it at once. It must not call back into the same pool. The library cannot
-/// interrupt it, so it should keep the deadline, which may be later than the deadline of the call: a connection that
-/// a call has no time for is completed for the next one.
+/// interrupt it, so it should respect the deadline. That may be later than the deadline of the call: if the call times
+/// out first, the connection is still completed, for use by the next call.
 pub type DialFn = dyn Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync;
 
 /// A more direct way than the network to one address, whose node runs in this process or on this machine. The socket

@@ -1,7 +1,7 @@
 //! Node stores: where a client keeps the addresses of a dqlite cluster between runs.
 //!
 //! A client that looks for the leader asks its store for candidates, and writes back the leader's list of nodes,
-//! unless the store is a table with other data of the program ([`NodeStore::is_refreshed`]).
+//! unless the store is a table that also holds other application data ([`NodeStore::is_refreshed`]).
 //! [`MemoryNodeStore`] keeps it in memory. [`YamlNodeStore`] and, with the feature `sqlite-store`, `SqliteNodeStore`
 //! read and write the files of go-dqlite, so programs in both languages can share one.
 
@@ -130,8 +130,8 @@ pub trait NodeStore: Send + Sync {
     /// it then keeps its previous content.
     fn set(&self, nodes: &[NodeInfo]) -> Result<()>;
 
-    /// Like [`get`](NodeStore::get), for a call that ends at `deadline`. A store that may have to wait must not wait
-    /// longer. Other stores need not implement this method.
+    /// Like [`get`](NodeStore::get), for a call that must finish by `deadline`. A store that may have to wait must not
+    /// wait longer. Other stores need not implement this method.
     ///
     /// # Errors
     ///
@@ -140,7 +140,7 @@ pub trait NodeStore: Send + Sync {
         self.get()
     }
 
-    /// Like [`set`](NodeStore::set), for a call that ends at `deadline`.
+    /// Like [`set`](NodeStore::set), for a call that must finish by `deadline`.
     ///
     /// # Errors
     ///
@@ -160,7 +160,7 @@ impl dyn NodeStore {
     /// Opens the store in the file at `path`: a [`YamlNodeStore`] if the name ends in `.yaml` or `.yml`, otherwise a
     /// `SqliteNodeStore`, whose file and table are created if they are missing.
     ///
-    /// go-dqlite recognises only `.yaml`, and takes a file in `.yml` for an SQLite database.
+    /// go-dqlite recognises only `.yaml`, and treats a `.yml` file as an SQLite database.
     ///
     /// # Errors
     ///

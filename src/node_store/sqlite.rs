@@ -39,9 +39,9 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
 /// defaults. With a filter, only the rows that it selects are deleted (go-dqlite deletes all rows), and a list is
 /// refused if the filter would not select it afterwards.
 ///
-/// **Pools** write the leader's list only to a table that has nothing else to lose: one that has no filter, and either
-/// addresses alone or exactly the columns that [`open`](SqliteNodeStore::open) creates. They only read any other table,
-/// unless [`refresh`](SqliteNodeStoreBuilder::refresh) allows more.
+/// **Pools** write the leader's list only to a table where that destroys no other data: one that has no filter, and
+/// either addresses alone or exactly the columns that [`open`](SqliteNodeStore::open) creates. They only read any other
+/// table, unless [`refresh`](SqliteNodeStoreBuilder::refresh) allows more.
 ///
 /// **Blocking**: a call waits for other threads' calls and for other programs' locks, each for at most the busy
 /// timeout. One connection stays open while the store exists. A forked child opens a connection for each call.

@@ -29,8 +29,8 @@ const MAX_LINKS: usize = 40;
 ///   Role: 0
 /// ```
 ///
-/// A missing `ID` is 0, and a missing `Role` is [`Voter`](super::NodeRole::Voter). Other keys are ignored, and are
-/// lost when the list is written. Keys may be in upper or lower case. Aliases are refused.
+/// A missing `ID` is 0, and a missing `Role` is [`Voter`](super::NodeRole::Voter). Other keys are ignored, and are lost
+/// when the list is written. Keys may be in upper or lower case. YAML aliases are rejected.
 ///
 /// [`get`](NodeStore::get) reads the file every time, so it returns what another process has written.
 /// [`set`](NodeStore::set) writes a new file with the mode 0600 beside the old one, syncs it, renames it over the old
@@ -49,8 +49,8 @@ impl YamlNodeStore {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Store`] if the file exists but cannot be read, or is not a list of nodes. The message contains
-    /// the path and, for an error in the text, the line.
+    /// [`ErrorKind::Store`] if the file exists but cannot be read, or is not a list of nodes. The message contains the
+    /// path and, for an error in the YAML, the line.
     pub fn open(path: impl AsRef<Path>) -> Result<Self> {
         let store = YamlNodeStore {
             path: path.as_ref().to_owned(),

@@ -13,7 +13,7 @@ use crate::logging::NoticeFn;
 /// The most memory that unread notifications take, in bytes. Later ones are dropped, and the reader is told.
 const MAX_UNREAD: usize = 64 << 20;
 
-/// A message of PostgreSQL's NOTIFY.
+/// A notification sent with PostgreSQL's NOTIFY.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notification {
     pub(crate) process_id: i32,

@@ -39,8 +39,8 @@ pub struct Stats {
     pub failures: u64,
     /// The total number of times another node became the leader.
     pub leader_changes: u64,
-    /// The total number of times the topology was read, including failed attempts, except for a read by the first
-    /// call itself.
+    /// The total number of times the topology was read, including failed attempts, but not a read that the pool's first
+    /// call made itself.
     pub refreshes: u64,
     /// The total number of times the topology could not be read. The last good one stays in use.
     pub refresh_failures: u64,
@@ -52,11 +52,11 @@ pub struct Stats {
     pub instances: u32,
     /// With Picodata: the number of instances that calls may go to now.
     pub usable_instances: u32,
-    /// With dqlite: the total number of commits of a group, in which the writes that waited share a transaction.
+    /// With dqlite: the total number of group commits, in which concurrent writes share a transaction.
     pub groups: u64,
-    /// The total number of writes that groups have committed.
+    /// The total number of writes that were part of a group commit.
     pub grouped_writes: u64,
-    /// The most writes that one group has committed.
+    /// The largest number of writes in one group commit.
     pub largest_group: u64,
     /// Connections that are being opened. They also count as in use.
     pub opening: u32,
@@ -64,15 +64,17 @@ pub struct Stats {
     pub empty_acquires: u64,
     /// The total time that those checkouts took.
     pub empty_acquire_time: Duration,
-    /// The total number of checkouts that were cancelled or ran out of time.
+    /// The total number of checkouts that were cancelled or timed out.
     pub cancelled_acquires: u64,
-    /// The total number of connections that were closed for their age; see the option `pool_max_conn_lifetime`.
+    /// The total number of connections that were closed because they reached their maximum lifetime; see the option
+    /// `pool_max_conn_lifetime`.
     pub lifetime_closes: u64,
     /// The total number of connections that were closed for being idle; see the option `pool_max_conn_idle_time`.
     pub idle_closes: u64,
     /// The total number of statements that have shared a connection instead of waiting for one; see the option `multiplexing`.
     pub multiplexed: u64,
-    /// With an embedded database: the total number of queries that have run on their caller's thread, without the node.
+    /// With an embedded database: the total number of queries that have run on the calling thread, without a request to
+    /// the node.
     pub local_reads: u64,
 }
 

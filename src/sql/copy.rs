@@ -7,9 +7,9 @@ use crate::sql::words::each_statement;
 /// The direction of the data of a COPY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyDirection {
-    /// `COPY … FROM STDIN`: the program writes.
+    /// `COPY … FROM STDIN`: the application sends data.
     In,
-    /// `COPY … TO STDOUT`: the program reads.
+    /// `COPY … TO STDOUT`: the application receives data.
     Out,
 }
 

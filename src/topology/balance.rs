@@ -128,9 +128,9 @@ impl<'a> Candidate<'a> {
 
 /// Chooses the instance that a call goes to.
 ///
-/// A program can have its own strategy: see [`Config::set_balance`](crate::Config::set_balance). The strategy is
-/// called for each checkout, from many threads at once, on the thread of the caller, while the pool holds no lock.
-/// It should return within microseconds and must not call the pool.
+/// You can supply your own strategy: see [`Config::set_balance`](crate::Config::set_balance). The strategy is called
+/// for each checkout, from many threads at once, on the thread of the caller, while the pool holds no lock. It should
+/// return within microseconds and must not call the pool.
 ///
 /// ```
 /// use quorate::{BalanceStrategy, Candidate};
@@ -148,7 +148,7 @@ impl<'a> Candidate<'a> {
 pub trait BalanceStrategy: Send + Sync {
     /// Returns the index of the candidate that the call goes to.
     ///
-    /// There is at least one candidate. All are online, and admitted by the role, tier and failure domain of the
+    /// There is at least one candidate. All are online, and match the role, tier and failure domain of the
     /// configuration. Instances that failed recently are left out if there are others. The candidates are sorted by
     /// uuid, so their order is the same for each call. An index past the end counts as 0.
     ///
@@ -192,8 +192,8 @@ pub(crate) fn choose<'c, 'a>(
 
 /// Chooses each instance in turn. The default.
 ///
-/// A call that cannot go to the instance whose turn it is goes to a random other one, and takes no second turn:
-/// with three instances of which one is busy, that turn would always be the same neighbour's.
+/// A call that cannot go to the instance whose turn it is goes to a random other one, and does not advance the rotation
+/// again. Otherwise, with three instances of which one is busy, the same neighbour would always get its calls.
 #[derive(Debug, Default)]
 pub struct RoundRobin {
     next: AtomicUsize,
@@ -243,9 +243,9 @@ impl BalanceStrategy for RandomChoice {
 
 /// Chooses the instance with the fewest connections of this pool in use, and a random one among equals.
 ///
-/// All instances are compared, not two random ones. "The power of two choices" is for numbers that are old or
-/// expensive to get, and keeps all choosers from rushing to the same place. Here the numbers are exact and this
-/// pool's own, and the list of candidates has been made already.
+/// All instances are compared, not two random ones. "The power of two choices" suits load figures that are stale or
+/// expensive to get, where it keeps all clients from choosing the same instance. Here the counts are exact and local to
+/// this pool, and the list of candidates already exists.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct LeastBusy;
 

@@ -29,7 +29,7 @@ pub struct Instance {
     /// The place where the instance runs, by name and value (`DC`: `1`). The cluster writes both in upper
     /// case.
     pub failure_domain: BTreeMap<String, String>,
-    /// The state, which says whether the instance serves.
+    /// The state, which says whether the instance is serving requests.
     pub state: InstanceState,
     /// Whether the instance is the master of its replicaset, whose writes the other members replicate. False if that
     /// is not known.
@@ -47,13 +47,13 @@ pub struct Instance {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum InstanceState {
-    /// The instance serves.
+    /// The instance is serving requests.
     Online,
     /// The instance was stopped, or the cluster has lost contact with it.
     Offline,
     /// The instance was removed from the cluster, and does not return under this uuid.
     Expelled,
-    /// A state that this version of the driver does not know. No connection is opened to such an instance.
+    /// A state that this version of the driver does not recognise. No connection is opened to such an instance.
     Other(Arc<str>),
 }
 
@@ -109,7 +109,7 @@ impl Instance {
         (self.is_master.then_some("master")).or(self.is_replica.then_some("replica"))
     }
 
-    /// Reports whether the instance serves.
+    /// Reports whether the instance is online.
     pub fn is_online(&self) -> bool {
         self.state == InstanceState::Online
     }

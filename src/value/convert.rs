@@ -24,7 +24,7 @@ pub trait FromValue<'a>: Sized {
     /// [`ErrorKind::Conversion`], which names the type of the value and the requested type.
     fn from_value(value: ValueRef<'a>) -> Result<Self>;
 
-    /// Converts the bytes of a text or a blob as they were sent, if the type needs nothing else.
+    /// Converts the bytes of a TEXT or BLOB value as they were sent, if the type needs nothing else.
     #[doc(hidden)]
     fn from_bytes(_bytes: &'a [u8]) -> Option<Self> {
         None
@@ -249,7 +249,7 @@ impl<'a> FromValue<'a> for NaiveDate {
     }
 }
 
-/// Reads a text such as `12:34:56.5`.
+/// Reads a string such as `12:34:56.5`.
 impl<'a> FromValue<'a> for NaiveTime {
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         let ValueRef::Text(text) = value else {

@@ -9,8 +9,8 @@ mod decimal {
     use crate::value::params::{BoundValue, ToValue};
     use crate::value::{Value, ValueRef};
 
-    /// Reads a decimal number, a text, an integer, or a float of up to 15 digits, which is what SQLite keeps of a decimal number.
-    /// A number with more digits than a `Decimal` has is an error.
+    /// Reads a decimal number, a string, an integer, or a float of up to 15 digits, which is what SQLite keeps of a decimal
+    /// number. A number with more digits than a `Decimal` has is an error.
     impl<'a> FromValue<'a> for Decimal {
         fn from_value(value: ValueRef<'a>) -> Result<Self> {
             let text = match value {
@@ -107,7 +107,7 @@ mod time {
         }
     }
 
-    /// Reads the time in UTC.
+    /// Reads the timestamp in UTC.
     impl<'a> FromValue<'a> for PrimitiveDateTime {
         fn from_value(value: ValueRef<'a>) -> Result<Self> {
             let time = OffsetDateTime::from_value(value)?;
@@ -137,7 +137,7 @@ mod time {
         }
     }
 
-    /// Binds the time as UTC.
+    /// Binds the timestamp as UTC.
     impl ToValue for PrimitiveDateTime {
         fn to_value(&self) -> Result<BoundValue<'_>> {
             DateTime::from_timestamp(self.assume_utc().unix_timestamp(), self.nanosecond())

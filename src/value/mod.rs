@@ -24,10 +24,10 @@ const TIMESTAMP: u32 = 1114;
 pub enum ValueRef<'a> {
     /// SQL's NULL.
     Null,
-    /// A truth value.
+    /// A boolean.
     ///
-    /// dqlite sends a truth value only for a column declared BOOLEAN, and an integer for every other column. It sends
-    /// NULL in such a column as false; select the column as an expression, `+done`, to tell them apart.
+    /// dqlite sends a boolean only for a column declared BOOLEAN, and an integer for every other column. It sends NULL
+    /// in such a column as false; select the column as an expression, `+done`, to tell them apart.
     Bool(bool),
     /// A signed 64-bit integer. Narrower integers are widened to it.
     Int(i64),
@@ -53,9 +53,10 @@ pub enum ValueRef<'a> {
     /// A JSON document in its text form. With PostgreSQL and Picodata also an array, both as a column and as a
     /// parameter: PostgreSQL's `WHERE id = ANY($1)` accepts `[1,2]`. An array is refused as a member of `IN (…)`.
     Json(&'a str),
-    /// A parameter of a type that has no variant, such as `interval`: PostgreSQL's number of the type, and the text that the
-    /// server reads. Unlike a [`Text`](ValueRef::Text), it keeps that type where the statement would give it another one. The
-    /// text of a `timestamp` is `2024-01-31T12:00:00`, and for a `timestamptz` that is UTC. No row has such a value.
+    /// A parameter of a type that has no variant, such as `interval`: PostgreSQL's OID of the type, and the value in the
+    /// server's text format. Unlike a [`Text`](ValueRef::Text), it keeps that type where the statement would give it another
+    /// one. The text of a `timestamp` is `2024-01-31T12:00:00`, and for a `timestamptz` that is UTC. Rows never return this
+    /// variant.
     Typed(u32, &'a str),
 }
 
@@ -66,7 +67,7 @@ pub enum Value {
     /// SQL's NULL.
     #[default]
     Null,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
     /// A signed 64-bit integer.
     Int(i64),

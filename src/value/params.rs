@@ -58,7 +58,7 @@ pub trait ToValue {
 pub enum BoundValue<'a> {
     /// A value borrowed from the object that is bound.
     Borrowed(ValueRef<'a>),
-    /// A value created for the call, such as a formatted text.
+    /// A value created for the call, such as a formatted string.
     Owned(Value),
 }
 
@@ -159,7 +159,7 @@ impl ToValue for SystemTime {
     }
 }
 
-/// Binds a text such as `12:34:56.5`.
+/// Binds a string such as `12:34:56.5`.
 impl ToValue for NaiveTime {
     fn to_value(&self) -> Result<BoundValue<'_>> {
         Ok(BoundValue::Owned(Value::Text(self.to_string())))

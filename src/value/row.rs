@@ -144,7 +144,7 @@ impl Columns {
     /// are any, as PostgreSQL and Picodata do. Returns `None` with dqlite, where each value has its own
     /// type ([`Row::type_name`]).
     ///
-    /// An infinite timestamp or date of PostgreSQL is returned as text all the same.
+    /// An infinite timestamp or date of PostgreSQL is returned as text regardless of this type.
     pub fn value_type(&self, index: usize) -> Option<ValueType> {
         self.columns.get(index)?.value_type
     }
@@ -156,7 +156,7 @@ impl Columns {
         Some(server_type.name.as_str())
     }
 
-    /// Returns the server's number for the type of the column at `index`: PostgreSQL's `oid` in `pg_type`.
+    /// Returns the type OID of the column at `index`: PostgreSQL's `oid` in `pg_type`.
     pub fn type_number(&self, index: usize) -> Option<u32> {
         self.server_type(index).map(|known| known.number)
     }
@@ -329,7 +329,7 @@ impl<'a> Row<'a> {
     /// # Errors
     ///
     /// [`ErrorKind::Conversion`](crate::ErrorKind::Conversion) if the column does not exist or its text is not UTF-8.
-    /// Read such a text with `get::<&[u8]>`.
+    /// Read such a value with `get::<&[u8]>`.
     pub fn value(&self, index: impl ColumnIndex) -> Result<ValueRef<'a>> {
         let index = self.position(index)?;
         self.value_at(index).map_err(|error| self.at(index, error))

@@ -35,21 +35,22 @@ impl ClusterClient {
     /// become visible at once, or none. Calls `progress` with the number of rows sent so far and the total number of
     /// rows. Returns the number of rows.
     ///
-    /// The copy is that of one moment. Other programs can write to the file meanwhile if it is in WAL mode.
+    /// The copy is a consistent snapshot of the file. Other programs can write to the file meanwhile if it is in WAL mode.
     ///
-    /// The engine takes a UTF-8 file with pages of 4 KiB page by page, whatever its schema uses, and the rows so far are an
-    /// estimate. Otherwise a file above 4 MiB is first written to tables whose names begin with `quorate_restore`. If the
+    /// If the cluster runs quorate's engine and the file has the UTF-8 encoding and 4 KiB pages, it is copied page by page,
+    /// whatever features its schema uses. The number of rows sent so far is then an estimate. Otherwise the file is
+    /// replayed as SQL, and a file above 4 MiB is first written to tables whose names begin with `quorate_restore`. If the
     /// restore is interrupted and cannot remove them, the next one does.
     ///
-    /// A text in a BOOLEAN column, or a float in a TIMESTAMP column, ends a node that is not run by this library. Unless
-    /// the client is that of a directory, such a column gets the type `BOOLEAN_ANY`, `TIMESTAMP_ANY` and so on, with a
-    /// warning.
+    /// A TEXT value in a BOOLEAN column, or a float in a TIMESTAMP column, crashes a node that is not run by this
+    /// library. So unless the target is an embedded database, a column with such values gets the type `BOOLEAN_ANY`,
+    /// `TIMESTAMP_ANY` and so on, with a warning.
     ///
     /// The deadline covers the whole restore. A large file needs a longer one than the configured timeout.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if the file is not an SQLite database, or is damaged.
+    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if the file is not an SQLite database, or is corrupt.
     /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if the database `name` is not empty. Otherwise the error from
     /// the cluster.
     pub fn restore(

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::config::postgres::secret::Secret;
 use crate::net::deadline::Deadline;
 
-/// The login of a new connection, which the function of [`Config::set_credentials`](crate::Config::set_credentials) may change.
+/// The user and password for a new connection, which the callback of
+/// [`Config::set_credentials`](crate::Config::set_credentials) may change.
 ///
 /// `Debug` does not show the password.
 #[derive(Debug)]
@@ -23,23 +24,23 @@ impl Credentials {
         &self.address
     }
 
-    /// Returns the time after which nobody waits for the function.
+    /// Returns the deadline after which the library stops waiting for the callback.
     pub fn deadline(&self) -> Deadline {
         self.deadline
     }
 
-    /// Returns the user, which is that of the configuration until it is set.
+    /// Returns the user: the configured one, unless [`set_user`](Self::set_user) has changed it.
     pub fn user(&self) -> &str {
         &self.user
     }
 
-    /// Sets the user. The database stays that of the configuration.
+    /// Sets the user. This does not change the database name.
     pub fn set_user(&mut self, user: impl Into<String>) -> &mut Self {
         self.user = user.into();
         self
     }
 
-    /// Sets the password. Without one, or with an empty one, that of the configuration or of its passfile is used.
+    /// Sets the password. If it is not set, or is empty, the password from the configuration or its passfile is used.
     pub fn set_password(&mut self, password: impl Into<String>) -> &mut Self {
         self.password = Some(Secret::new(password)).filter(|one| !one.expose().is_empty());
         self

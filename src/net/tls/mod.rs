@@ -59,12 +59,13 @@ pub enum TlsMode {
     /// Encrypts. Without a CA, the peer's certificate is not verified, so anyone on the network path can pose as the
     /// peer. With a CA, it is verified as with [`VerifyCa`](TlsMode::VerifyCa), as libpq does.
     Require,
-    /// Encrypts, and verifies that the peer's certificate was signed by the CA and is within its dates. The name in
-    /// the certificate is not compared: any holder of a certificate from that CA can pose as the peer.
+    /// Encrypts, and verifies that the peer's certificate was signed by the CA and is within its validity period. The
+    /// name in the certificate is not compared: any holder of a certificate from that CA can pose as the peer.
     VerifyCa,
-    /// Encrypts, verifies the chain, and verifies that the certificate is for the requested host, or
-    /// for [`TlsConfig::server_name`] if that is set. The subject alternative names are compared. For PostgreSQL
-    /// and Picodata, the common name is too if there is no such name of the host's kind, as in libpq.
+    /// Encrypts, verifies the chain, and verifies that the certificate is for the requested host, or for
+    /// [`TlsConfig::server_name`] if that is set. The subject alternative names are compared. For PostgreSQL and
+    /// Picodata, the common name is compared too if no alternative name has the host's type (DNS name or IP address),
+    /// as in libpq.
     VerifyFull,
 }
 
@@ -146,8 +147,8 @@ enum Roots {
     System,
 }
 
-/// The options of TLS. Setting an option does no I/O and cannot fail; [`build`](TlsConfig::build) reads the
-/// files and checks the options.
+/// The TLS options. Setting an option does no I/O and cannot fail; [`build`](TlsConfig::build) reads the files and
+/// checks the options.
 ///
 /// Certificates and keys are PEM. Calling a setter again replaces the earlier value. `Debug` shows paths and sizes,
 /// never the content of a key. Any thread may use it.
@@ -372,8 +373,9 @@ impl TlsConfig {
     ///
     /// # Errors
     /// [`ErrorKind::Config`] if options contradict each other, if one is missing, or if the mode is
-    /// [`TlsMode::Disable`]. [`ErrorKind::Tls`] if a file cannot be read, has the wrong content, is open to others,
-    /// or contains an encrypted key. The message names the file and the fix, and never contains the file's content.
+    /// [`TlsMode::Disable`]. [`ErrorKind::Tls`] if a file cannot be read, has the wrong content, is accessible to other
+    /// users, or contains an encrypted key. The message names the file and the fix, and never contains the file's
+    /// content.
     pub fn build(&self) -> Result<TlsConnector> {
         TlsConnector::new(self)
     }
