@@ -384,8 +384,8 @@ impl fmt::Debug for Row {
 
 fn typed(session: &mut dyn Session) -> Result<&mut dyn TypedParams> {
     session.typed_params().ok_or_else(|| {
-        let text = "values of the crate postgres work only with PostgreSQL, and with Picodata without consistency=linearizable; \
-                    use the methods of Connection instead";
+        let text = "values of the postgres crate work only with PostgreSQL, and with Picodata without \
+                    consistency=linearizable; use the methods of Connection instead";
         Error::new(ErrorKind::Unsupported, text)
     })
 }

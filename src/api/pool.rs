@@ -472,7 +472,7 @@ impl Pool {
     /// `pool.within(Duration::from_secs(2)).exec(…)`.
     ///
     /// A [`Duration`](std::time::Duration) counts from now. The deadline applies to each call and to reading the rows that it returns.
-    #[must_use = "the bounds hold for calls made through the value that is returned"]
+    #[must_use = "the deadline applies only to calls made through the returned value"]
     pub fn within(&self, deadline: impl Into<Deadline>) -> Pool {
         Pool {
             deadline: Some(deadline.into()),
@@ -481,7 +481,7 @@ impl Pool {
     }
 
     /// Returns the same pool with a handle that cancels the calls made through the returned value.
-    #[must_use = "the bounds hold for calls made through the value that is returned"]
+    #[must_use = "the handle cancels only calls made through the returned value"]
     pub fn cancel_with(&self, handle: &CancelHandle) -> Pool {
         Pool {
             cancel: Some(handle.clone()),

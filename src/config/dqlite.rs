@@ -59,7 +59,7 @@ impl DqliteConfig {
             && (self.address.is_some() || !self.join.is_empty() || has_store)
         {
             return Err(bad(
-                "a throwaway database has no cluster, and so no address, join or store: name a directory, \
+                "a throwaway database has no cluster, and so no address, join or store: name a data directory, \
                  dqlite:///directory/database",
             ));
         }
@@ -73,20 +73,21 @@ impl DqliteConfig {
         }
         if self.process != NodeProcess::Auto || self.linger != DEFAULT_LINGER {
             return Err(bad(
-                "the options node_process and node_linger are for the node of a directory: dqlite:///directory/database",
+                "the options node_process and node_linger are only for the node of a directory (an embedded database): \
+                 dqlite:///directory/database",
             ));
         }
         if self.address.is_some() || !self.join.is_empty() {
             return Err(bad(
-                "the options address and join are for a node of this process, whose directory the connection string names: \
-                 dqlite:///directory/database",
+                "the options address and join apply only to an embedded database, whose data directory is in the connection \
+                 string: dqlite:///directory/database",
             ));
         }
         match self.node.any() {
             None => Ok(()),
             Some(option) => Err(bad(format!(
-                "the option {option} is for the node of a directory, dqlite:///directory/database: give it to each node of \
-                 a cluster where that is started"
+                "the option {option} is only for the node of a directory (an embedded database), \
+                 dqlite:///directory/database: for a cluster, set it on each node when you start that node"
             ))),
         }
     }
@@ -162,8 +163,8 @@ pub(super) fn check_name(name: &str) -> Result<()> {
         "the name of the database has a `/`; it must be a plain file name, without a path"
             .to_owned()
     } else if name.contains(":memory:") || name.contains("mode=memory") {
-        "the name of the database asks for one in memory (mode=memory), which is not replicated; for a \
-         throwaway database, write dqlite://:memory:"
+        "the name of the database asks for an in-memory database (mode=memory), which is not replicated; for a throwaway \
+         database, write dqlite://:memory:"
             .to_owned()
     } else {
         return Ok(());

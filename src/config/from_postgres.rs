@@ -155,8 +155,8 @@ fn hosts(from: &::postgres::Config) -> Result<(Vec<String>, Option<String>)> {
     let name = names.first().cloned();
     if names.iter().any(|other| Some(other) != name.as_ref()) {
         return Err(refuse(
-            "it has names and addresses (host and hostaddr) of several hosts, and one name alone can be looked for in a \
-             certificate: give the names alone, or the addresses",
+            "it has both names and addresses (host and hostaddr) of several hosts, but certificates can be checked against \
+             only one name: give only the names, or only the addresses",
         ));
     }
     Ok((addresses.iter().map(ToString::to_string).collect(), name))

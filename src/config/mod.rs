@@ -550,7 +550,7 @@ impl Config {
         }
         match self.database {
             Database::Dqlite if self.postgres.credentials.is_some() => Err(bad(
-                "dqlite has no users and no passwords, so it takes no credentials function: use certificates",
+                "dqlite has no users and no passwords, so it does not accept a credentials function: use certificates",
             )),
             Database::Dqlite => {
                 dqlite::check_name(&self.name)?;

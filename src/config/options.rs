@@ -67,7 +67,7 @@ const SHARED: &[OptionEntry] = &[
         |c, v| match TlsMode::from_str(&word(v)) {
             Ok(mode) if mode.is_up_to_server() && c.database == Database::Dqlite => {
                 Err(Fault::Expected(
-                    "for dqlite, whose nodes do not say whether they have tls: use require, or disable for plain text",
+                    "for dqlite, whose nodes do not say whether they support tls: use require, or disable for plain text",
                 ))
             }
             Ok(mode) => {

@@ -155,6 +155,6 @@ pub(super) fn fault_of_name(name: &str) -> Option<&'static str> {
 pub(super) fn fault_of_new_name(name: &str) -> Option<&'static str> {
     fault_of_name(name).or_else(|| {
         let is_bare = name.trim_matches(is_blank) == name;
-        (!is_bare).then_some("begins or ends with a blank: remove it")
+        (!is_bare).then_some("begins or ends with a blank (whitespace): remove it")
     })
 }

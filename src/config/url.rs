@@ -29,7 +29,7 @@ pub(super) fn split_query(query: &str, database: Database) -> Result<Vec<(String
             let place = format!("option {} of the connection string", index + 1);
             let Some((name, value)) = pair.split_once('=') else {
                 return Err(bad(format!(
-                    "{place} has no value; options are written name=value, with `&` between"
+                    "{place} has no value; options are written name=value, separated by `&`"
                 )));
             };
             let name = decode(name, "name of an option")?;
@@ -68,8 +68,8 @@ pub(super) fn check_separators(database: Database, name: &str, value: &str) -> R
     let other = other.or_else(|| value.contains("password=").then_some("password"));
     match other {
         Some(other) => Err(bad(format!(
-            "the option {other} is inside the value of {name}: options are joined by `&` in a url, and by a blank \
-             after keyword=value"
+            "the option {other} is inside the value of {name}: options are joined by `&` in a url, and by a space after \
+             keyword=value"
         ))),
         None => Ok(()),
     }
@@ -132,7 +132,7 @@ fn parse_dqlite(rest: &str) -> Result<Config> {
     {
         return Err(bad(
             "the connection string names no host and no store; write dqlite://host:port/database, or \
-             dqlite:///directory/database or dqlite://./directory/database for a database of this process",
+             dqlite:///directory/database or dqlite://./directory/database for an embedded database",
         ));
     }
     Ok(config)
@@ -254,7 +254,7 @@ fn unknown_scheme(text: &str) -> Error {
     {
         "; write two slashes after the colon"
     } else if ["/", "./", "../"].iter().any(|path| begins(path)) {
-        "; for a database in a directory, write dqlite:// before the path"
+        "; for an embedded database, write dqlite:// before the path"
     } else {
         ""
     };

@@ -269,7 +269,7 @@ impl Connection {
     pub(crate) fn abort_copy(&mut self) {
         if let Some(copy) = self.copy.take().filter(|copy| copy.end.is_none()) {
             self.stop_copy();
-            let error = Error::new(ErrorKind::Cancelled, "the program has aborted the COPY");
+            let error = Error::new(ErrorKind::Cancelled, "the application aborted the COPY");
             // The query of a COPY TO may write.
             let error = match copy.start.encoder {
                 Some(_) => error,

@@ -27,8 +27,8 @@ impl Connection {
         let read = (pool.groups.last_tables()).history_read(self.session.texts().get(sql).names());
         if read != History::Unread && !pool.groups.note_history_read() {
             pool.config.logger.info(format_args!(
-                "group_commit=on: a statement reads total_changes() or PRAGMA data_version, so held connections commit their \
-                 writes by themselves from now on"
+                "group_commit=on: a statement reads total_changes() or PRAGMA data_version, so checked-out connections no \
+                 longer use group commit"
             ));
         }
         if read == History::Total && self.session.has_joined {

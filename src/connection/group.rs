@@ -84,7 +84,7 @@ impl Connection {
                 Some(Ok(None)) => return None,
                 Some(Err(error)) => {
                     let logger = &session.pool.config.logger;
-                    logger.debug(format_args!("the write runs alone: {error}"));
+                    logger.debug(format_args!("the write runs without group commit: {error}"));
                     return None;
                 }
                 None => {}
@@ -167,7 +167,9 @@ fn start(pool: &Arc<PoolInner>, runner: Runner) {
     let started = thread::start("quorate-group", move || {
         if let Err(error) = run(&own, runner) {
             let logger = &own.config.logger;
-            logger.debug(format_args!("the writes that wait run alone: {error}"));
+            logger.debug(format_args!(
+                "the waiting writes run without group commit: {error}"
+            ));
             own.groups.give_up(runner);
         }
         // The user's objects in the pool are released before the thread counts as ended.

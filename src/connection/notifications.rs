@@ -42,7 +42,8 @@ impl Connection {
         }
         if !(1..=MAX_CHANNEL).contains(&channel.len()) {
             let len = channel.len();
-            let text = format!("the name of a channel has 1 to {MAX_CHANNEL} bytes, not {len}");
+            let text =
+                format!("the name of a channel must have 1 to {MAX_CHANNEL} bytes, not {len}");
             return Err(Error::new(ErrorKind::Misuse, text));
         }
         let sql = format!("LISTEN \"{}\"", channel.replace('"', "\"\""));

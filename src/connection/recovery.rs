@@ -293,7 +293,7 @@ impl RecoveringSession {
             return Err(error);
         }
         self.pool.config.logger.debug(format_args!(
-            "{error}; repeating the statement, which was not applied"
+            "{error}; retrying the statement, which was not applied"
         ));
         Ok(())
     }
@@ -317,7 +317,7 @@ impl RecoveringSession {
             Some(_) => Ok(()),
             None => Err(error.with_kind(ErrorKind::Database).and(
                 "the server went down while it prepared the statement, which was not run. It is sent to no other server, \
-                 since it may be the cause: see the log of this one",
+                 since it may be the cause: check this server's log",
             )),
         }
     }

@@ -301,7 +301,7 @@ impl Reporter {
     /// Reports the statements whose results will never be read.
     fn abandon(&mut self) {
         if !self.open.is_empty() {
-            let text = "the connection has ended before the result of the statement was read";
+            let text = "the connection was closed before the result of the statement was read";
             let error = Error::new(ErrorKind::Closed, text).with_outcome(Outcome::Unknown);
             self.end_all(Err(&error));
         }

@@ -86,7 +86,7 @@ impl Attempts {
             return Err(error);
         }
         let logger = &connection.session.pool.config.logger;
-        logger.debug(format_args!("repeating the transaction: {error}"));
+        logger.debug(format_args!("retrying the transaction: {error}"));
         self.retries = self.retries.saturating_add(1);
         self.before = Some(error);
         Ok(())

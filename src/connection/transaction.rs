@@ -177,7 +177,7 @@ impl Connection {
         retry(self, mode, body, |connection, error| {
             let last = connection.session.last_error.take();
             let given_up = || {
-                let text = "the program has given up the transaction";
+                let text = "the application abandoned the transaction";
                 Error::new(ErrorKind::Misuse, text)
             };
             (last.unwrap_or_else(given_up), Some(error))
@@ -258,7 +258,7 @@ impl Drop for Transaction<'_> {
 /// A savepoint within a transaction. It can do everything that a [`Connection`] can, and is rolled back if it is
 /// dropped without [`release`](Savepoint::release).
 #[derive(Debug)]
-#[must_use = "what was done since a savepoint is undone when it is dropped"]
+#[must_use = "a savepoint is rolled back when it is dropped"]
 pub struct Savepoint<'t> {
     connection: &'t mut Connection,
     depth: u32,
@@ -342,7 +342,8 @@ pub(crate) fn commit(connection: &mut Connection) -> Result<()> {
     if connection.has_ended_transaction() {
         return Err(Error::new(
             ErrorKind::Database,
-            "the transaction has ended before, by a statement in it; the statements after that one were applied",
+            "the transaction has ended before this commit, because a statement in it ended it; the statements after that \
+             one were applied",
         )
         .with_outcome(Outcome::Unknown));
     }

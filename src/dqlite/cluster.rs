@@ -113,7 +113,7 @@ impl ClusterClient {
     }
 
     /// Returns the same client with a deadline for its calls. The deadline does not apply to `self`.
-    #[must_use = "the bounds hold for calls made through the value that is returned"]
+    #[must_use = "the deadline applies only to calls made through the returned value"]
     pub fn within(&self, deadline: impl Into<Deadline>) -> Self {
         ClusterClient {
             deadline: Some(deadline.into()),
@@ -122,7 +122,7 @@ impl ClusterClient {
     }
 
     /// Returns the same client with a handle that cancels its calls. The handle does not cancel those of `self`.
-    #[must_use = "the bounds hold for calls made through the value that is returned"]
+    #[must_use = "the handle cancels only calls made through the returned value"]
     pub fn cancel_with(&self, handle: &CancelHandle) -> Self {
         ClusterClient {
             cancel: Some(handle.clone()),
@@ -324,7 +324,7 @@ impl ClusterClient {
     pub fn transfer(&self, id: u64) -> Result<()> {
         let request = Request::Transfer { id };
         match id {
-            0 => self.change(&request, format_args!("cannot pass the leadership on")),
+            0 => self.change(&request, format_args!("cannot transfer the leadership")),
             _ => self.change(&request, format_args!("cannot make node {id} the leader")),
         }
     }

@@ -125,7 +125,8 @@ impl Confirmation {
                 Err(why) => break why.causes,
             }
         };
-        let text = "no majority of the voters confirms the leader; this client has to reach them at their addresses in the cluster";
+        let text = "no majority of the voters confirms the leader; this client must be able to reach them at their \
+            addresses in the cluster";
         Err(match call.check() {
             Ok(()) => Error::new(ErrorKind::NotLeader, text),
             Err(end) => end.and(text),

@@ -64,7 +64,7 @@ impl Lookup {
             Some(failure) => failure.copy(),
             None => Error::new(
                 ErrorKind::NoLeader,
-                "the deadline passed before any node has answered",
+                "the deadline passed before any node answered",
             ),
         }
     }

@@ -91,7 +91,7 @@ pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
         ERROR_NOT_FOUND => (ErrorKind::NotLeader, Outcome::Rejected),
         ERROR_PROTOCOL | ERROR_PARSE => (ErrorKind::Protocol, Outcome::Rejected),
         RAFT_NOT_LEADER if message != NO_MEMORY => {
-            message = "the node is passing the leadership on";
+            message = "the node is transferring the leadership";
             (ErrorKind::NotLeader, Outcome::Rejected)
         }
         code if (code, message) == CLOSING => (ErrorKind::NotLeader, Outcome::Unknown),

@@ -51,7 +51,7 @@ impl Prober {
                 return Err(Error::new(
                     ErrorKind::Config,
                     format!(
-                        "sslmode `{mode}` is not for dqlite, whose nodes do not say whether they have tls: use \
+                        "sslmode `{mode}` is not for dqlite, whose nodes do not say whether they support tls: use \
                          `require`, or `disable` for plain text"
                     ),
                 ));

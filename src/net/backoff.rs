@@ -60,7 +60,7 @@ impl Backoff {
     /// Fails if the call ends first or no retry is left.
     pub(crate) fn pause(&mut self, call: &Call<'_>) -> Result<()> {
         let Some(delay) = self.next_delay() else {
-            return Err(Error::new(ErrorKind::Timeout, "no retry is left"));
+            return Err(Error::new(ErrorKind::Timeout, "no retries are left"));
         };
         let until = Deadline::after(delay);
         let waker = Waker::current();

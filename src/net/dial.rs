@@ -168,7 +168,7 @@ impl Dialer {
             }
         }
         Err(failure.unwrap_or_else(|| {
-            Error::new(ErrorKind::Connect, "the name of the host has no address")
+            Error::new(ErrorKind::Connect, "the host name resolves to no address")
         }))
     }
 

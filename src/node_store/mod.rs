@@ -188,7 +188,7 @@ fn open_sqlite(path: &Path) -> Result<Box<dyn NodeStore>> {
         ErrorKind::Unsupported,
         format!(
             "the node store {} is an SQLite file, which this build of the library cannot read: turn its feature \
-             sqlite-store on, or use a file in .yaml",
+             sqlite-store on, or use a .yaml file",
             path.display()
         ),
     ))
@@ -247,8 +247,7 @@ pub(crate) fn checked(nodes: &[NodeInfo]) -> Result<Vec<NodeInfo>> {
     if nodes.is_empty() {
         return Err(Error::new(
             ErrorKind::Misuse,
-            "an empty list of nodes would make the cluster unreachable for good; \
-             give at least one node",
+            "an empty list of nodes would make the cluster permanently unreachable; give at least one node",
         ));
     }
     if let Some(position) = nodes.iter().position(|node| node.address.is_empty()) {

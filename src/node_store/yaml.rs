@@ -461,7 +461,7 @@ fn kind_of(event: &Event<'_>) -> &'static str {
         Event::SequenceStart(..) => "a list",
         Event::MappingStart(..) => "a map",
         Event::Alias(_) => "an alias (write its value out)",
-        _ => "the end of the text",
+        _ => "the end of the file",
     }
 }
 

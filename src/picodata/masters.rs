@@ -86,8 +86,8 @@ impl Masters for MasterSessions {
                     return Err(Error::new(
                         ErrorKind::Busy,
                         format!(
-                            "the master {address} has not applied a write of this pool to a global table; see whether it reaches \
-                             the leader of raft"
+                            "the master {address} has not applied a write of this pool to a global table; check that it can \
+                             reach the raft leader"
                         ),
                     ));
                 }
@@ -95,7 +95,7 @@ impl Masters for MasterSessions {
                 Err(error) => {
                     call.check()?;
                     self.logger
-                        .debug(format_args!("{address}: reading raft's index: {error}"));
+                        .debug(format_args!("{address}: reading the raft index: {error}"));
                     self.cluster.report(&address, &error, &self.logger);
                 }
             }

@@ -448,7 +448,7 @@ impl Cluster {
         };
         if is_left_out {
             logger.info(format_args!(
-                "{address} failed several times and is left out for now"
+                "{address} failed several times and is temporarily excluded"
             ));
         }
     }

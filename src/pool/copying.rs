@@ -66,6 +66,6 @@ pub(crate) fn no_copy(database: &str) -> Error {
 pub(crate) fn not_copying() -> Error {
     Error::new(
         ErrorKind::Misuse,
-        "no COPY runs in this direction on the connection: it was not begun, or has ended",
+        "no COPY in this direction is in progress on the connection: it was not begun, or has ended",
     )
 }

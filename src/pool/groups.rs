@@ -365,7 +365,7 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         for member in &self.members {
-            let text = "the thread that ran the write with others has failed";
+            let text = "the thread that ran the group commit of this write has failed";
             let error = Error::new(ErrorKind::Internal, text);
             let answer = Answer::of_error(error.with_outcome(Outcome::Unknown));
             member.ticket.end(Some(answer), &mut Wakes::default());

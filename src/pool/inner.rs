@@ -276,7 +276,7 @@ impl PoolInner {
             Err(Unavailable::Failed(error) | Unavailable::Unfinished(error)) => Err(error),
             Err(Unavailable::Ejected) => Err(Error::new(
                 ErrorKind::Connect,
-                "the instance has failed several times and is left out for now",
+                "the instance has failed several times and is temporarily excluded",
             )),
             // The instance has just left the cluster.
             Err(Unavailable::Retired) => self.check_open(),

@@ -324,8 +324,8 @@ impl NodePool {
             return error;
         }
         let text = format!(
-            "of the {} connections of the pool, {made} are still being opened, which takes longer than the call may, and \
-             the others are in use",
+            "of the {} connections of the pool, {made} are still being opened, which takes longer than the call's deadline \
+             allows, and the others are in use",
             self.config.max_conns
         );
         Error::new(ErrorKind::PoolTimeout, text)

@@ -264,7 +264,7 @@ impl PoolInner {
             let address = &endpoint.address;
             self.report(address, &error);
             self.config.logger.debug(format_args!(
-                "{address}: a connection whose call had ended: {error}"
+                "{address}: opening a connection failed after its call had returned: {error}"
             ));
         }
     }

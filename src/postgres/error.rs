@@ -77,7 +77,8 @@ impl Failure {
         };
         let mut error = statement_error(answer, evidence.outcome(answer));
         if evidence.cannot_write() && picodata::is_over_limit(&error) {
-            error = error.and("the call `scan` reads any number of rows of a table, page by page");
+            error =
+                error.and("the method `scan` reads any number of rows of a table, page by page");
         }
         Failure::new(error, cause)
     }

@@ -281,7 +281,7 @@ pub(super) fn check_attrs(
             };
             match is_read_only {
                 true => (attrs == ReadOnly, "is read-only"),
-                false => (attrs == ReadWrite, "takes writes"),
+                false => (attrs == ReadWrite, "accepts writes"),
             }
         }
         Primary | Standby | PreferStandby => {

@@ -376,7 +376,7 @@ fn set_length(start: usize, out: &mut [u8]) -> Result<()> {
 
 fn put_text(text: &str, out: &mut Vec<u8>) -> Result<()> {
     if text.contains('\0') {
-        return Err(misuse("a text that is sent has a NUL in it"));
+        return Err(misuse("a string to be sent has a NUL character in it"));
     }
     out.extend_from_slice(text.as_bytes());
     out.push(0);

@@ -100,7 +100,10 @@ impl ServerError {
 }
 
 fn malformed() -> Error {
-    Error::new(ErrorKind::Protocol, "an error of the server is malformed")
+    Error::new(
+        ErrorKind::Protocol,
+        "an error message from the server is malformed",
+    )
 }
 
 #[cfg(test)]

@@ -243,7 +243,7 @@ impl Prepared {
             }
             #[cfg(feature = "postgres")]
             StatementParams::Own(_) if self.is_for_fractions => {
-                let text = "a block of Picodata cannot insert a value of the crate postgres as a distribution key of the type \
+                let text = "a Picodata block cannot insert a value of the postgres crate as a distribution key of the type \
                             double; use the methods of Connection";
                 return Err(Error::new(ErrorKind::Unsupported, text));
             }

@@ -216,8 +216,8 @@ pub(super) fn expired() -> Error {
     Error::new(
         ErrorKind::NoRows,
         format!(
-            "the table {NAME} has no receipt for the token, so the outcome cannot be told: a receipt expires after {days} \
-             days, and is only in the database that was written to; look for the rows themselves"
+            "the table {NAME} has no receipt for the token, so the outcome cannot be determined: a receipt expires after \
+             {days} days, and is only in the database that was written to; look for the rows themselves"
         ),
     )
 }

@@ -233,7 +233,8 @@ impl Store {
     /// Logs why a write is committed without a receipt, or with one that has no row: the first time as a warning.
     pub(super) fn log_lack(&self, reason: &Error) {
         let logger = &self.config.logger;
-        let text = "exactly_once: no row could be inserted for the receipt of a write, so a lost answer may leave its outcome unknown";
+        let text = "exactly_once: no row could be inserted for the receipt of a write, so a lost response may leave its \
+            outcome unknown";
         match self.has_warned.swap(true, Ordering::Relaxed) {
             true => logger.debug(format_args!("{text}: {reason}")),
             false => logger.warn(format_args!("{text}: {reason}")),
@@ -244,8 +245,7 @@ impl Store {
     pub(super) fn explain_lack(&self, reason: &'static str) {
         let is_new = self.explained.lock().insert(reason);
         if is_new {
-            let text =
-                "exactly_once: a write has no receipt, so a lost answer leaves its outcome unknown";
+            let text = "exactly_once: a write has no receipt, so a lost response leaves its outcome unknown";
             self.config.logger.warn(format_args!("{text}: {reason}"));
         }
     }
@@ -261,7 +261,9 @@ impl Store {
             (tables.iter()).try_for_each(|table| table.delete_expired(session, &call))
         };
         if let Err(error) = with_session(&*self.backend, &self.config, &call, delete) {
-            (self.config.logger).debug(format_args!("the expired receipts stay for now: {error}"));
+            (self.config.logger).debug(format_args!(
+                "the expired receipts cannot be deleted for now: {error}"
+            ));
         }
     }
 

@@ -74,7 +74,7 @@ impl Token {
         };
         read().ok_or_else(|| {
             let text =
-                "this is not a token, or not all of one; give the token of the error as it is";
+                "this is not a token, or it is truncated; pass the token from the error unchanged";
             Error::new(ErrorKind::Misuse, text)
         })
     }
@@ -102,8 +102,12 @@ pub(super) fn random_id() -> Result<i64> {
     if crate::system::simulated().is_some() {
         return Ok(fastrand::i64(1 << 62..i64::MAX));
     }
-    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new())
-        .map_err(|_| Error::new(ErrorKind::Internal, "the system gives no random numbers"))?;
+    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new()).map_err(|_| {
+        Error::new(
+            ErrorKind::Internal,
+            "the system's random number generator failed",
+        )
+    })?;
     Ok(i64::from_le_bytes(bytes.expose()) & i64::MAX)
 }
 

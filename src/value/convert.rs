@@ -54,7 +54,7 @@ fn out_of_range<T>(value: i64, wanted: &str) -> Result<T> {
 #[cold]
 fn inexact(wanted: &str) -> Error {
     conversion_error(format!(
-        "the decimal number does not fit {wanted} without loss; read it as a decimal or a text, or cast it in the statement"
+        "the decimal number does not fit {wanted} without loss; read it as a decimal or a string, or cast it in the statement"
     ))
 }
 

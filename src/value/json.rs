@@ -62,8 +62,8 @@ fn correct(value: &mut Value, text: &str, has_floats: bool) -> Result<()> {
             let float = exact_float(text).or_else(|| text.parse().ok().filter(is_written));
             *value = float.map(Value::from).ok_or_else(|| {
                 conversion_error(
-                    "a number has more digits than serde_json::Value keeps; read the column as a String, or cast the number to \
-                     a text or a float in the statement",
+                    "a number has more digits than serde_json::Value keeps; read the column as a String, or cast the number \
+                     to text or to a float in the statement",
                 )
             })?;
         }

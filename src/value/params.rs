@@ -155,7 +155,7 @@ impl ToValue for SystemTime {
         (since.ok())
             .and_then(|since| DateTime::UNIX_EPOCH.checked_add_signed(since))
             .map(|time| ValueRef::Timestamp(time.fixed_offset()).into())
-            .ok_or_else(|| misuse("the year of the time is out of range".to_owned()))
+            .ok_or_else(|| misuse("the year of the timestamp is out of range".to_owned()))
     }
 }
 

@@ -100,7 +100,8 @@ impl ClusterClient {
         let explain = |error: Error| {
             match error.code() {
     // SQLITE_ERROR, and SQLITE_ERROR_MISSING_COLLSEQ.
-    Some(1 | 257) => error.context("the file is replayed as SQL, since only the engine takes pages, in UTF-8 and of 4096 bytes (PRAGMA page_size, VACUUM)"),
+    Some(1 | 257) => error.context("the file is replayed as SQL, since copying it page by page needs quorate's engine, the \
+        UTF-8 encoding and a page size of 4096 bytes (PRAGMA page_size, VACUUM)"),
     _ => error,
 }
         };
@@ -143,7 +144,7 @@ fn objects(source: &Source, config: &Config) -> Result<Vec<Object>> {
             let new = format!("{old}_ANY");
             table.retype(&column, &old, &new)?;
             config.logger.warn(format_args!(
-                "the column {}.{column} is declared {new}: as {old}, some of its values would end a node that quorate \
+                "the column {}.{column} is declared {new}: as {old}, some of its values would crash a node that quorate \
                  does not run",
                 table.name
             ));

@@ -70,7 +70,8 @@ impl Pages {
             copy.query_row("PRAGMA page_count", (), |row| row.get(0))
         };
         let count = write().map_err(|error| {
-            broken(&path, error).context("cannot make a temporary copy; TMPDIR chooses its place")
+            broken(&path, error)
+                .context("cannot make a temporary copy; set TMPDIR to use another directory")
         });
         fs::remove_file(&path).map_err(|error| failed(&path, error))?;
         Ok(Pages {

@@ -230,7 +230,7 @@ impl Object {
         });
         self.sql = changed.find(has_new_type).ok_or_else(|| {
             let message = format!(
-                "the column {}.{column} has values that end a dqlite node under the type {old}: declare it {new}",
+                "the column {}.{column} has values that crash a dqlite node under the type {old}: declare it {new}",
                 self.name
             );
             Error::new(ErrorKind::Conversion, message)

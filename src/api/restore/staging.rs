@@ -78,8 +78,8 @@ impl<'a> Staging<'a> {
             if attempts == ATTEMPTS {
                 return Err(match is_lost {
                     true => error.context(
-                        "the leader has lost its role at each attempt; start the nodes with a greater network latency, or \
-                         restore to the first node before the others join",
+                        "the leader lost its leadership during each attempt; start the nodes with a higher network latency \
+                         setting, or restore to the first node before the others join",
                     ),
                     false => error,
                 });

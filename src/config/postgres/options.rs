@@ -61,7 +61,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         |c, v| {
             if v == "***" {
                 return Err(Fault::Expected(
-                    "a password, but what replaces one where a connection string is shown",
+                    "a password, but the placeholder that hides a password when a connection string is shown",
                 ));
             }
             optional(v).map(|v| c.postgres.password = v.map(Secret::new))
@@ -87,7 +87,9 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         |c, v| {
             // A URL given instead may contain a password, and the name is shown.
             if v.contains("://") {
-                return Err(Fault::Expected("a name, but a url: give that by itself"));
+                return Err(Fault::Expected(
+                    "a name, but a url: pass the url as the whole connection string",
+                ));
             }
             name(v).map(|v| c.name = v.to_owned())
         },
@@ -119,7 +121,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
             let fits = pairs(v).is_some_and(|pairs| pairs.iter().all(|(name, _)| is_word(name)));
             if c.postgres.scheme == Scheme::Picodata && !fits {
                 return Err(Fault::Expected(
-                    "of the form name=value,name=value that Picodata takes",
+                    "of the form name=value,name=value that Picodata accepts",
                 ));
             }
             optional(v).map(|v| c.postgres.options = v)
@@ -249,7 +251,7 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
             c.postgres.require_auth = match word(v).as_str() {
                 "" => None,
                 methods => Some(AuthMethods::parse(methods).ok_or(Fault::Expected(
-                    "a list of scram-sha-256, md5, password and none with commas between, or with a `!` before each",
+                    "a list of scram-sha-256, md5, password and none separated by commas, or with a `!` before each",
                 ))?),
             };
             Ok(())
@@ -380,7 +382,7 @@ fn tiers(value: &str) -> Result<Vec<String>, Fault> {
     let tiers: Vec<_> = name(value)?.split(',').map(str::trim).collect();
     match tiers[..] {
         [""] => Ok(Vec::new()),
-        _ if tiers.contains(&"") => Err(Fault::Expected("a tier, or several with commas between")),
+        _ if tiers.contains(&"") => Err(Fault::Expected("a tier, or several separated by commas")),
         _ => Ok(tiers.into_iter().map(str::to_owned).collect()),
     }
 }

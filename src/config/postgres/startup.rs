@@ -16,7 +16,7 @@ const OWN: [&str; 6] = [
 pub(super) fn parse(text: &str) -> Result<Vec<(String, String)>, Fault> {
     let malformed = || {
         Fault::Expected(
-            "of the form name=value name=value, with a backslash before a blank in a value",
+            "of the form name=value name=value, with a backslash before a space in a value",
         )
     };
     let (mut parameters, mut chars) = (Vec::new(), text.chars().peekable());
@@ -42,7 +42,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<(String, String)>, Fault> {
         let value = value.ok_or_else(malformed)?;
         if OWN.iter().any(|own| name.eq_ignore_ascii_case(own)) {
             return Err(Fault::Expected(
-                "for replication, nor for user, database, options, application_name and client_encoding, which have options",
+                "for replication, nor for user, database, options, application_name and client_encoding, which have their \
+                 own options",
             ));
         }
         parameters.push((name, value));

@@ -63,7 +63,7 @@ fn ask<R>(
             unwrapped(
                 error,
                 ErrorKind::Protocol,
-                "the answer to COPY cannot be read",
+                "the response to COPY cannot be read",
             )
         })
     })

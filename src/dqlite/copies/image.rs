@@ -60,7 +60,7 @@ impl Image {
                 count => u64::from(count) * page_size_in(&header)? as u64,
             };
             if size > written || size == 0 {
-                return Err(invalid("the node lacks pages of the database"));
+                return Err(invalid("the node is missing pages of the database"));
             }
             self.file.set_len(size)?;
             self.file.write_all_at(&[1, 1], JOURNAL_MODE)?;

@@ -55,7 +55,10 @@ impl Link {
             };
             let size = String::from_utf8_lossy(&select(channel, SIZE, call)?).parse::<u64>();
             size.map_err(|_| {
-                Error::new(ErrorKind::Protocol, "the size of the database is no number")
+                Error::new(
+                    ErrorKind::Protocol,
+                    "the size of the database is not a number",
+                )
             })
         })?;
         let link = Link::greet(address, channel, patience)?;
@@ -109,8 +112,8 @@ impl Link {
         self.run(|channel, call| {
             if size > LARGEST_DUMP {
                 let message = format!(
-                    "the database {name} has {size} bytes, and this build of dqlite may crash if it sends more than 1900 MiB: \
-                     run the node on the engine of quorate, or stop it and give its directory to quorate backup"
+                    "the database {name} has {size} bytes, and this build of dqlite may crash if it sends more than 1900 \
+                     MiB: run the node on quorate's engine, or stop it and run quorate backup on its data directory"
                 );
                 return Err(Error::new(ErrorKind::Unsupported, message));
             }
@@ -164,7 +167,12 @@ pub(super) fn select(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Resul
             value = rest.get(..span.len as usize).map(<[u8]>::to_vec);
         }
         if channel.is_answered() {
-            let missing = || Error::new(ErrorKind::Protocol, "the answer to a query has no text");
+            let missing = || {
+                Error::new(
+                    ErrorKind::Protocol,
+                    "the response to a query has no TEXT value",
+                )
+            };
             return value.ok_or_else(missing);
         }
         channel.receive(call)?;

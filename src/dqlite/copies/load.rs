@@ -90,7 +90,7 @@ impl Load<'_> {
                 // The end of the connection would free the lock only some time after the call has returned.
                 exec(channel, "ROLLBACK", call)?;
                 let message = format!(
-                    "another client has changed the database {} during the restore: stop that one first",
+                    "another client has changed the database {} during the restore: stop that client first",
                     self.name
                 );
                 return Err(Error::new(ErrorKind::Misuse, message));
@@ -102,7 +102,8 @@ impl Load<'_> {
             }
             if attempts.replace(attempts.get() + 1) >= ATTEMPTS {
                 exec(channel, "ROLLBACK", call)?;
-                let message = "the leader was lost at each attempt of a restore: see the messages of the nodes, and their free space";
+                let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their \
+                    free disk space";
                 return Err(Error::new(ErrorKind::Node, message));
             }
             if !pages.send(channel, call)? {
@@ -179,7 +180,7 @@ fn begin(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<u32> {
     let version = String::from_utf8_lossy(&version)
         .parse()
         .map(i32::cast_unsigned);
-    version.map_err(|_| Error::new(ErrorKind::Protocol, "the schema version is no number"))
+    version.map_err(|_| Error::new(ErrorKind::Protocol, "the schema version is not a number"))
 }
 
 fn exec(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<()> {

@@ -46,7 +46,7 @@ pub(crate) fn read_text(input: &mut dyn Read) -> io::Result<Vec<u8>> {
             return Ok(text);
         }
     }
-    Err(invalid("a name has no end"))
+    Err(invalid("a name is not terminated"))
 }
 
 fn big_endian(bytes: &[u8], offset: usize, len: usize) -> u32 {
@@ -58,7 +58,7 @@ fn big_endian(bytes: &[u8], offset: usize, len: usize) -> u32 {
 pub(crate) fn page_size(size: u64) -> io::Result<usize> {
     match size.is_power_of_two() && (512..=65536).contains(&size) {
         true => Ok(size as usize),
-        false => Err(invalid("the size of a page is not one of SQLite's")),
+        false => Err(invalid("the page size is not valid for SQLite")),
     }
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn read_database(input: &mut dyn Read, size: u64, sink: Sink<'_>) -> 
     page.resize(page_size_in(&page)?, 0);
     let count = u32::try_from(size / page.len() as u64).ok();
     let count = count.filter(|count| u64::from(*count) * page.len() as u64 == size);
-    for number in 1..=count.ok_or_else(|| invalid("a database does not end with a page"))? {
+    for number in 1..=count.ok_or_else(|| invalid("a database does not end at a page boundary"))? {
         input.read_exact(&mut page[if number == 1 { HEADER } else { 0 }..])?;
         sink(number, &page).map_err(io::Error::other)?;
     }
@@ -97,7 +97,7 @@ pub(crate) fn read_log(input: &mut dyn Read, size: u64, sink: Sink<'_>) -> io::R
     if size == 0 {
         return Ok(());
     }
-    let cut = || invalid("a write-ahead log does not end with a frame");
+    let cut = || invalid("a write-ahead log does not end at a frame boundary");
     let mut left = size.checked_sub(LOG_HEADER as u64).ok_or_else(cut)?;
     let mut frame = vec![0; LOG_HEADER];
     input.read_exact(&mut frame)?;
@@ -119,7 +119,7 @@ pub(crate) fn read_log(input: &mut dyn Read, size: u64, sink: Sink<'_>) -> io::R
 /// Checks the number of a page.
 pub(crate) fn page_number(number: u64) -> io::Result<u32> {
     let number = u32::try_from(number).ok().filter(|number| *number > 0);
-    number.ok_or_else(|| invalid("the number of a page is not one of SQLite's"))
+    number.ok_or_else(|| invalid("a page number is not valid for SQLite"))
 }
 
 /// Reads the body of the answer to DUMP: the database and its write-ahead log, each after its name and size.

@@ -92,7 +92,8 @@ impl DqliteSession {
     pub(super) fn check_usable(&mut self) -> Result<()> {
         let now = Moment::recent();
         let problem = if !self.is_idle() {
-            "the connection can no longer be used: an earlier answer was not read completely, or the server sent more than was requested"
+            "the connection can no longer be used: an earlier response was not read completely, or the server sent more \
+             than was requested"
         } else if self.was_closed(now) {
             "the server has closed the connection since it was last used"
         } else {

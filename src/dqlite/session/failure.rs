@@ -115,7 +115,7 @@ impl DqliteSession {
         });
         let log = |error: &Error| {
             self.logger.debug(format_args!(
-                "{}: the program of a write that has failed is not known: {error}",
+                "{}: cannot get the SQLite bytecode of a failed write: {error}",
                 self.address
             ));
         };

@@ -17,7 +17,7 @@ const COMMAND: Facts = Facts::own(Keyword::Other, Writes::Perhaps, Work::Other);
 
 fn cannot_attach(reason: &str) -> Error {
     let message = format!(
-        "{reason}: a dqlite node attaches no file; attach ':memory:', or open the other database with a connection of its own"
+        "{reason}: a dqlite node cannot attach a file; attach ':memory:', or open the other database on a separate connection"
     );
     Error::new(ErrorKind::Unsupported, message)
 }
@@ -127,8 +127,6 @@ fn with_literal_name(sql: &str, values: &[ValueRef<'_>]) -> Result<String> {
     (texts.and_then(|texts| sql::with_texts(sql, &texts)))
         .filter(|sql| sql::attached(sql) != Some(Attached::Expression))
         .ok_or_else(|| {
-            cannot_attach(
-                "the database of an ATTACH has to be a literal, or a parameter with a text",
-            )
+            cannot_attach("the database of an ATTACH has to be a literal, or a string parameter")
         })
 }

@@ -304,7 +304,7 @@ fn find_crashing_value(
         Ok(found.map(|one| {
             let takes = match holds(&one.column.declared) {
                 Holds::Integers => "a boolean or an integer",
-                _ => "a time, a text or an integer",
+                _ => "a timestamp, a string or an integer",
             };
             Error::new(
                 ErrorKind::Conversion,
@@ -314,7 +314,7 @@ fn find_crashing_value(
                     one.parameter + 1,
                     one.column.name,
                     one.column.declared,
-                    if holds(&one.column.declared) == Holds::Integers { "" } else { " or a text" },
+                    if holds(&one.column.declared) == Holds::Integers { "" } else { " or a string" },
                 ),
             )
         }))

@@ -34,8 +34,8 @@ impl DqliteSession {
     pub(super) fn defuse(&mut self, kind: Kind, call: &Call<'_>) -> Result<()> {
         match kind.hazard {
             Some(Hazard::WritingQuery) if !self.may_optimize(call)? => refused(
-                "a query that optimizes is a write, and may crash a dqlite node here: run it in a transaction that was \
-                 begun with BEGIN IMMEDIATE",
+                "a query that calls optimize() or reads pragma_optimize is a write, and may crash a dqlite node here: run \
+                 it in a transaction that was begun with BEGIN IMMEDIATE",
             ),
             Some(Hazard::Attach) => {
                 refused("only ':memory:' can be attached in a batch: run this ATTACH by itself")
@@ -44,7 +44,7 @@ impl DqliteSession {
                 "PRAGMA auto_vacuum would have no effect on this new database in a batch or a transaction: run it by itself",
             ),
             Some(Hazard::VacuumInto) => refused(
-                "VACUUM INTO writes no file on a dqlite node: use `quorate dump`, or the method dump of a cluster's client",
+                "VACUUM INTO writes no file on a dqlite node: use `quorate dump`, or the dump method of the cluster client",
             ),
             Some(Hazard::WideRows | Hazard::WritingQuery) => {
                 // The buffer doubles for this row, and never shrinks.
@@ -96,7 +96,7 @@ impl DqliteSession {
                 Err(as_not_sent(error).with_outcome(Outcome::NotSent))
             }
             _ if writes => refused(
-                "a write to an attached database may crash a dqlite node: open that database with a connection of its own",
+                "a write to an attached database may crash a dqlite node: open that database on a separate connection",
             ),
             _ => Ok(()),
         }

@@ -243,7 +243,8 @@ fn as_number(
     let operand = path.operand.clone();
     if is_needed_later && is_stored && !is_number(text) {
         return refuse(
-            "the decimal number is compared as a float, and would be stored as that; pass it as a text, and cast it where it is compared",
+            "the decimal number is compared as a float, and would be stored as one; pass it as a string, and cast it where \
+             it is compared",
         );
     } else if is_needed_later {
         // The cast gives the column its affinity, and a fraction keeps a division from being one of integers.

@@ -349,7 +349,7 @@ impl DqliteSession {
             return Err(Error::new(
                 ErrorKind::Unsupported,
                 format!(
-                    "this server takes at most 255 parameters, not {parameters}; dqlite 1.15 takes more"
+                    "this server accepts at most 255 parameters, not {parameters}; dqlite 1.15 accepts more"
                 ),
             ));
         }

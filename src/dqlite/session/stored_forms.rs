@@ -242,12 +242,12 @@ impl Watched {
         let (table, column) = (&self.table, &self.column);
         let text = match self.is_uuid {
             true => format!(
-                "{table}.{column} has UUIDs in another form than the text with hyphens that would be sent; pass the stored form: \
-                 the 16 bytes as a blob, or the digits as a text"
+                "{table}.{column} has UUIDs in a different format from the hyphenated string that would be sent; pass the \
+                 stored form: the 16 bytes as a blob, or the digits as a string"
             ),
             false => format!(
-                "{table}.{column} has this time in another form than the one that would be sent; pass the stored form, which \
-                 `SELECT +{column}` returns, or find the row with `{column} = ?`"
+                "{table}.{column} has this timestamp in a different format from the one that would be sent; pass the stored \
+                 form, which `SELECT +{column}` returns, or find the row with `{column} = ?`"
             ),
         };
         Error::new(ErrorKind::Conversion, text)

@@ -156,7 +156,7 @@ impl fmt::Display for Problem {
                 )
             }
             Problem::Unaddressable(size) => {
-                write!(f, "has {size} bytes, more than a message can")
+                write!(f, "has {size} bytes, more than a message can hold")
             }
             Problem::InteriorNul(position) => write!(
                 f,

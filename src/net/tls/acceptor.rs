@@ -42,7 +42,7 @@ fn server_config(options: &TlsConfig) -> Result<Arc<ServerConfig>> {
         Error::new(
             ErrorKind::Config,
             format!(
-                "a node with tls needs {what}: it shows them to its clients and asks for theirs"
+                "a node with tls needs {what}: it presents its certificate to clients and asks for theirs"
             ),
         )
     };

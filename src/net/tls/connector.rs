@@ -211,7 +211,7 @@ pub(super) fn versions(
         (TlsVersion::V1_2, TlsVersion::V1_2) => Ok(&ONE_VERSION[0]),
         (TlsVersion::V1_3, TlsVersion::V1_3) => Ok(&ONE_VERSION[1]),
         (TlsVersion::V1_3, TlsVersion::V1_2) => Err(config_error(
-            "ssl_min_protocol_version is TLSv1.3 and ssl_max_protocol_version TLSv1.2: no version is left",
+            "ssl_min_protocol_version is TLSv1.3 and ssl_max_protocol_version TLSv1.2: no tls version satisfies both",
         )),
     }
 }
@@ -337,7 +337,7 @@ impl<T: Clone> ReloadedOnChange<T> {
                 Ok(value) => *current = (now, value),
                 Err(error) => log::warn!(
                     target: "quorate",
-                    "changed certificates cannot be used, the last ones are kept: {error}"
+                    "changed certificates cannot be used, the previous ones are kept: {error}"
                 ),
             }
         }

@@ -60,7 +60,8 @@ pub(super) fn failure(
         }
         rustls::Error::PeerIncompatible(problem) => incompatible(problem),
         rustls::Error::DecryptError => {
-            "a received record was altered or damaged on the way: its check fails".to_owned()
+            "a received record was altered or damaged in transit: its integrity check fails"
+                .to_owned()
         }
         _ => format!("the peer breaks the tls protocol: {error}"),
     };
@@ -101,7 +102,7 @@ pub(super) fn failure_of_client(error: rustls::Error) -> Error {
         rustls::Error::AlertReceived(alert) => {
             format!("the client refuses the session with the alert {alert:?}")
         }
-        _ => format!("the client does not speak tls as it should: {error}"),
+        _ => format!("the client violates the tls protocol: {error}"),
     };
     Error::new(ErrorKind::Tls, message).with_source(error)
 }
@@ -122,7 +123,7 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
             "the peer's certificate is not for `{name}`: set the tls server name to one of its names"
         ),
         CertificateError::ApplicationVerificationFailure => {
-            "the program's verifier refuses the peer's certificate".to_owned()
+            "the application's verifier refuses the peer's certificate".to_owned()
         }
         CertificateError::UnknownIssuer => {
             "the peer's certificate has an unknown issuer: set the ca (sslrootcert) to the certificate that \
@@ -142,8 +143,8 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
             "the peer's certificate has expired: renew it, or correct this machine's clock".to_owned()
         }
         CertificateError::NotValidYetContext { not_before, .. } => format!(
-            "the peer's certificate is not valid before {}: correct this machine's clock, or the peer's when \
-             it issues",
+            "the peer's certificate is not valid before {}: correct this machine's clock, or that of the machine that \
+             issued it",
             date(not_before.as_secs().cast_signed())
         ),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
@@ -199,7 +200,7 @@ fn received(alert: AlertDescription, name: &ServerName<'_>, has_client_cert: boo
             "the peer does not serve the name `{}`: set the tls server name",
             name.to_str()
         ),
-        _ => format!("the peer ends the session with the alert {alert:?}"),
+        _ => format!("the peer terminated the session with the alert {alert:?}"),
     }
 }
 

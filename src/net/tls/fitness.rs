@@ -149,7 +149,7 @@ pub(super) fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), 
         } else if is_in(&READ) && one.parsed_extension().error().is_some() {
             "is malformed"
         } else if is_in(&READ) && certificate.get_extension_unique(&one.oid).is_err() {
-            "is there twice"
+            "appears twice"
         } else {
             continue;
         };
@@ -201,7 +201,7 @@ fn check_issuer(
             || extension!(issuer, NSCertType).is_some_and(NSCertType::ssl_ca)
     };
     let problem = if !basic.map_or_else(|| is_last && is_old_ca(), |basic| basic.ca) {
-        "has signed another one, but is no ca: issue it with the basic constraint CA:TRUE"
+        "has signed another certificate, but is no ca: issue it with the basic constraint CA:TRUE"
     } else if !usage.is_none_or(KeyUsage::key_cert_sign) {
         "may not sign certificates: issue it with the key usage keyCertSign"
     } else if basic

@@ -272,7 +272,8 @@ pub(super) fn check(
         let covering = || lists.iter().filter(|list| list.covers(certificate, issuer));
         let Some(newest) = covering().filter(is_current).map(|list| list.begin).max() else {
             let problem = match covering().max_by_key(|list| list.begin) {
-                None => "has no complete revocation list: add one to sslcrl or ~/.postgresql/root.crl, which need one of each ca of the chain".to_owned(),
+                None => "has no complete revocation list: add one to sslcrl or ~/.postgresql/root.crl, which must contain a \
+                    list from each ca in the chain".to_owned(),
                 Some(list) if now < list.begin => format!("has a revocation list that is not valid before {}: correct this machine's clock", date(list.begin)),
                 Some(list) => format!("has a revocation list that expired on {}: fetch a new one", date(list.end)),
             };

@@ -308,7 +308,8 @@ impl Pages for TablePages {
             presence.confirm(session, call)?;
         }
         if read.last.as_ref() == Some(&self.last) {
-            let text = "the server has returned the same row again: it changes the value of its key, so the table cannot be read along it";
+            let text = "the server has returned the same row again: it alters the value of the row's key, so the table \
+                cannot be paginated by that key";
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
         self.filtering = self.filtering.saturating_sub(1);

@@ -31,7 +31,7 @@ const NO_KEY: &str = "the server names no distribution key for the statement: it
                       parameter of its own, or the server is older than 26.1";
 const NO_MAP: &str =
     "the instances do not agree on where the buckets are, or one is offline; see wait_balanced";
-const NO_BUCKET: &str = "a value of the distribution key has another type than its column";
+const NO_BUCKET: &str = "a value of the distribution key has a different type from its column";
 /// The hash of one with a fraction depends on the build of Tarantool, which no server reports. That of a whole one depends on the
 /// other rows of its statement (`calculate_unified_types`).
 const DOUBLE: &str = "a column of the distribution key is a double";
@@ -39,7 +39,8 @@ const NO_RIGHTS: &str = "ON CONFLICT needs the keys of the table; as an administ
                          user, and the same for _pico_index";
 const NO_ORDER: &str =
     "the distribution key is not a part of the primary key, so ON CONFLICT could keep another row";
-const SPELLINGS: &str = "a key is given in two forms, such as 1.0 and 1.00, or a time as a string, so ON CONFLICT could keep another row";
+const SPELLINGS: &str = "a key is given in two forms, such as 1.0 and 1.00, or a timestamp as a string, so ON CONFLICT \
+    could keep another row";
 
 impl Sharding {
     /// Returns the uuid of each replicaset that gets rows, with the indexes of those in ascending order. That must be known

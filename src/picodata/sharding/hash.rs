@@ -119,7 +119,8 @@ pub(crate) fn bucket_id<'v>(
 pub(super) fn integer_keys(bucket_count: u64) -> Result<Vec<i64>> {
     const MOST_BUCKETS: u64 = 1 << 20;
     if bucket_count > MOST_BUCKETS {
-        let text = format!("the option exactly_once is for tiers of up to {MOST_BUCKETS} buckets");
+        let text =
+            format!("the option exactly_once supports only tiers of up to {MOST_BUCKETS} buckets");
         return Err(Error::new(ErrorKind::Config, text));
     }
     let (mut keys, mut missing, mut key) = (vec![0; bucket_count as usize], bucket_count, 0);

@@ -229,7 +229,7 @@ impl TableKey {
                         self.bucket_count
                     ))
                 }),
-            [other] => Err(self.no_bucket(&format!("a {}, no integer", other.type_name()))),
+            [other] => Err(self.no_bucket(&format!("a {}, not an integer", other.type_name()))),
             _ => Err(misuse(format!(
                 "the sharding key has 1 column ({}), but was given {}",
                 self.columns.join(", "),

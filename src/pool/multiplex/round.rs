@@ -122,7 +122,7 @@ impl Round<'_> {
         let logger = &self.pool.config.logger;
         let sent = sent.inspect_err(|error| {
             logger.debug(format_args!(
-                "statements that were to share a connection run alone: {error}"
+                "statements that were to share a connection run separately: {error}"
             ));
         });
         let mut sent = sent.unwrap_or_default().into_iter();
@@ -242,8 +242,8 @@ impl Round<'_> {
             }
         }
         if answer.size() > MAX_RESULT {
-            let text = "the result takes more than 64 MiB, which is too much for a statement that shares its connection: run it \
-                        again, or on a connection that is checked out for it";
+            let text = "the result is larger than 64 MiB, which is too much for a statement that shares its connection: run \
+                        it again, or on a connection that is checked out for it";
             let error = Error::new(ErrorKind::Unsupported, text);
             *answer = Answer::of_error(error.with_outcome(Outcome::Unknown));
             return false;
@@ -298,7 +298,8 @@ impl Drop for Round<'_> {
                 member.ticket.end(None, &mut self.wakes);
                 continue;
             }
-            let text = "the connection was lost before the answer to the statement, which shared it with others";
+            let text = "the connection was lost before the response to the statement arrived; it was shared with other \
+                statements";
             let mut error =
                 Error::new(ErrorKind::Disconnected, text).with_outcome(Outcome::Unknown);
             if let Some(loss) = &self.loss {

@@ -172,7 +172,7 @@ impl Runner {
         if let Err(error) = started {
             let logger = &pool.config.logger;
             logger.debug(format_args!(
-                "statements run alone, for want of a thread: {error}"
+                "statements are not multiplexed, because no thread can be started: {error}"
             ));
         }
     }

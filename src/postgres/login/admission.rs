@@ -368,8 +368,8 @@ impl Refusal {
             return error;
         }
         error.context(format_args!(
-            "refused {} times and not tried again, since the server may lock the user out: open a pool with the right \
-             password, or call reset once the server has it",
+            "refused {} times and not retried, since the server may lock the user out: open a pool with the right password, \
+             or call reset once the server has it",
             self.risky.max(self.towards_lockout)
         ))
     }

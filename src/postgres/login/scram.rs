@@ -91,7 +91,12 @@ impl Scram {
     pub(super) fn new(binding: Binding) -> Result<Self> {
         let mut random = [0; 18];
         let filled = SystemRandom::new().fill(&mut random);
-        filled.map_err(|_| Error::new(ErrorKind::Connect, "the system has no random numbers"))?;
+        filled.map_err(|_| {
+            Error::new(
+                ErrorKind::Connect,
+                "the system's random number generator failed",
+            )
+        })?;
         let nonce = STANDARD.encode(random);
         Ok(Scram {
             binding,

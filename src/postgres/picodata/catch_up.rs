@@ -77,7 +77,7 @@ impl PostgresSession {
             self.give_up();
             return Err(Error::new(
                 ErrorKind::Connect,
-                "the instance has not applied a write of this pool to a global table; see whether it reaches the leader of raft",
+                "the instance has not applied a write of this pool to a global table; check that it can reach the raft leader",
             ));
         }
         let own = &self.options.own_writes;
@@ -169,8 +169,9 @@ impl PostgresSession {
             // The write has succeeded whatever becomes of this. Without its index, a reader takes the barrier.
             match self.read_index(&call.at_most(Deadline::after(PATIENCE))) {
                 Ok(read) => index = read,
-                Err(error) => (self.options.logger)
-                    .debug(format_args!("reading raft's index after a write: {error}")),
+                Err(error) => (self.options.logger).debug(format_args!(
+                    "reading the raft index after a write: {error}"
+                )),
             }
             self.applied.has_unplaced = false;
         }

@@ -30,8 +30,8 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
     if facts.effect != Effect::None && !options.allow_transactions {
         return Err(Error::new(
             ErrorKind::Unsupported,
-            "picodata has no transactions: it accepts begin, commit and rollback but does nothing, so \
-             that what seems to be rolled back stays; each statement is committed by itself",
+            "picodata has no transactions: it accepts begin, commit and rollback but does nothing, so a change that seems \
+             to be rolled back stays in the database; each statement is committed by itself",
         ));
     }
     if facts.listens && facts.verb == Keyword::Other {
@@ -117,7 +117,7 @@ impl PostgresSession {
                 damaging_uuid()
             }
             Some(Err(error)) => damaging_uuid().context(format_args!(
-                "the type of a literal cannot be found out ({})",
+                "the type of a literal cannot be determined ({})",
                 error.message()
             )),
             None => damaging_uuid(),

@@ -31,15 +31,16 @@ pub(crate) struct UuidGuard {
 }
 
 fn refusal(text: &str) -> Error {
-    let text = format!("{text}. For a server that is mended, set the option crash_guard to off");
+    let text =
+        format!("{text}. If your server has a fix for this, set the option crash_guard to off");
     Error::new(ErrorKind::Unsupported, text)
 }
 
 /// The value is not repeated, since it may be secret.
 pub(crate) fn damaging_uuid() -> Error {
     refusal(
-        "picodata stores a UUID whose 17th digit is e or f, but cannot read it again, nor replicate it, nor restart; \
-         keep such values, as hashes are, in a column of the type TEXT",
+        "picodata stores a UUID whose 17th digit is e or f, but cannot read it again, nor replicate it, nor restart; store \
+         such values, for example hashes, in a column of the type TEXT",
     )
 }
 
@@ -85,8 +86,8 @@ pub(crate) fn check_text(sql: &str) -> Result<()> {
     };
     if begins("GRANT") && names_admin("GRANT") || begins("REVOKE") && names_admin("FROM") {
         return Err(refusal(
-            "the privileges of admin can be neither passed on nor revoked, and the attempt ends a picodata instance before \
-             26.2; grant each privilege, or a role",
+            "the privileges of admin can be neither granted to others nor revoked, and the attempt crashes a picodata \
+             instance before 26.2; grant each privilege, or a role",
         ));
     }
     Ok(())

@@ -113,6 +113,6 @@ impl PostgresSession {
 
 fn warn_of_leftovers(options: &ConnectOptions, error: &dyn Display) {
     options.logger.warn(format_args!(
-        "what was set in a session may stay for other clients of the pooler: {error}"
+        "the settings of a session may remain in effect for other clients of the pooler: {error}"
     ));
 }

@@ -62,7 +62,7 @@ impl Abandoned {
         let sent = self.sent.as_mut().map_or(Ok(()), |sent| sent.wait(&call));
         if let Err(error) = cancelled.and(sent) {
             self.options.logger.debug(format_args!(
-                "{}: a statement whose call has ended cannot be cancelled: {error}",
+                "{}: a statement whose call has returned cannot be cancelled: {error}",
                 self.node
             ));
         }
@@ -124,7 +124,10 @@ impl PostgresSession {
     /// the outcome `Unknown`, it may still do so, and the session must be given up.
     pub(crate) fn cancel(&mut self, call: &Call<'_>) -> Result<()> {
         let key = self.greeting.key.ok_or_else(|| {
-            Error::new(ErrorKind::Unsupported, "the server cancels no statements")
+            Error::new(
+                ErrorKind::Unsupported,
+                "the server does not support cancelling statements",
+            )
         })?;
         let sent = send_cancel(&self.address, &self.options, key, call);
         let cancelled = sent.and_then(|mut sent| {
@@ -179,7 +182,7 @@ impl PostgresSession {
         });
         if let Err(error) = started {
             self.options.logger.warn(format_args!(
-                "a statement whose call has ended may go on: cannot start a thread to cancel it: {error}"
+                "a statement whose call has returned may keep running: cannot start a thread to cancel it: {error}"
             ));
         }
     }

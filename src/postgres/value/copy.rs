@@ -63,7 +63,7 @@ impl Encoder {
             )),
             (false, _) if !has_default_text => Some(
                 "rows of values are written in the format text or binary, without options such as DELIMITER, NULL or \
-                 HEADER; leave these out, or write data that is formatted already"
+                 HEADER; leave these out, or write preformatted data"
                     .to_owned(),
             ),
             _ => None,
@@ -94,7 +94,7 @@ impl Encoder {
 }
 
 fn mixed() -> Error {
-    misuse("a binary COPY takes either rows of values or formatted data, not both".into())
+    misuse("a binary COPY accepts either rows of values or formatted data, not both".into())
 }
 
 impl RowEncoder for Encoder {
@@ -248,11 +248,11 @@ fn check_binary(value: ValueRef<'_>, kind: &Type, is_utc: bool) -> Result<()> {
         };
     if needs_zone {
         let text =
-            "in the format binary, a time for a timestamptz needs an offset; pass a timestamp";
+            "in the format binary, a value for a timestamptz needs an offset; pass a timestamp";
         return Err(misuse(text.into()));
     }
     if element_of(kind).is_some() && literal(value).is_some() {
-        let text = "in the format binary, an array cannot be given as a text; pass a list";
+        let text = "in the format binary, an array cannot be given as a string; pass a list";
         return Err(misuse(text.into()));
     }
     Ok(())

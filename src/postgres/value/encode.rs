@@ -114,7 +114,7 @@ pub(crate) fn check_double(value: ValueRef<'_>, kind: &Type, server: Server) -> 
     Err(Error::new(
         ErrorKind::Unsupported,
         format!(
-            "picodata would take {double:e} for {}; pass it as a text to `?::text::double`. An UPDATE outside of a block \
+            "picodata would take {double:e} for {}; pass it as a string to `?::text::double`. An UPDATE outside of a block \
              changes even that: write the row with INSERT … ON CONFLICT DO REPLACE",
             double as i64
         ),

@@ -81,8 +81,8 @@ fn ask(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result
     }
     Err(Error::new(
         ErrorKind::Unsupported,
-        "the new master does not have the write, but with asynchronous replicas it may still get it from the old one; ask again \
-         when that is back, and look for the rows if the answer stays the same",
+        "the new master does not have the write, but with asynchronous replicas it may still get it from the old one; ask \
+         again when the old master is back, and look for the rows if the answer stays the same",
     ))
 }
 

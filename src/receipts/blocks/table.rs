@@ -182,8 +182,12 @@ impl Table {
                     .and_then(|kept| now.checked_sub_signed(kept));
             }
         })?;
-        let oldest = oldest
-            .ok_or_else(|| Error::new(ErrorKind::Protocol, "the server has not told its time"))?;
+        let oldest = oldest.ok_or_else(|| {
+            Error::new(
+                ErrorKind::Protocol,
+                "the server did not report its current time",
+            )
+        })?;
         let sql = format!("DELETE FROM {} WHERE used < $1 {UNLIMITED}", self.name);
         read_with(
             session,

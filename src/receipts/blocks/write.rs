@@ -97,7 +97,7 @@ impl Writer<'_> {
                 (self.store.config.logger).debug(format_args!(
                     "exactly_once: the block of a write was refused: {error}"
                 ));
-                (self.store).explain_lack("the server refuses it in a block with its receipt");
+                (self.store).explain_lack("the server rejects it in a block with its receipt");
                 match self.session.exec(sql, params, call) {
                     Ok(alone) => Ok(Written::Changed(alone.rows_affected)),
                     Err(error) => Err(self.texts()?.of_one_bucket(error)),
@@ -144,8 +144,8 @@ impl Writer<'_> {
             }
             Err(error) if is_refusal(&error) => Err(Error::new(
                 ErrorKind::Config,
-                "the option exactly_once needs Picodata 26.2 or later; leave it out, and give each row a key by which a second \
-                 INSERT fails",
+                "the option exactly_once needs Picodata 26.2 or later; leave it out, and give each row a unique key, so \
+                 that a second INSERT fails",
             )),
             prepared => prepared.map(drop),
         }
