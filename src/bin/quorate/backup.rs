@@ -26,30 +26,30 @@ use place::Place;
 const DESCRIPTION: &str = "\
 Copies all databases of SOURCE to a new folder in DIR, as SQLite files, and
 prints the path of that folder. SOURCE is a cluster, such as dqlite://host:port,
-or a data directory, which may be in use or on read-only media. A database in
-the connection string does not limit the backup; --database does.
+or a data directory, which may be in use or on read-only media. A database name
+in the connection string is ignored; use --database to select databases.
 
-Each file has its database as it was at one moment, and has passed SQLite's
-integrity check. The folder gets its name once all of it is on disk. Only its
-owner can read it.
+Each file is a consistent snapshot of its database, and has passed SQLite's
+integrity check. The folder gets its final name only when the whole backup is on
+disk. Only its owner can read it.
 
-To load all databases again, use quorate restore.";
+To restore a backup, use quorate restore.";
 
 /// The longest time for which a node may send nothing.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How often a closed directory is read, if a node begins to write to it meanwhile.
 const ATTEMPTS: u32 = 3;
 
-/// Copy all databases of a dqlite cluster or directory to SQLite files
+/// Back up all databases of a dqlite cluster or data directory to SQLite files
 #[derive(Args)]
 #[command(override_usage = "quorate backup SOURCE DIR [OPTIONS]", before_help = DESCRIPTION)]
 pub(crate) struct Options {
     #[arg(hide = true, value_hint = ValueHint::AnyPath)]
     places: Vec<OsString>,
-    /// Afterwards, delete the backups of SOURCE in DIR but the last N
+    /// After the backup, delete all but the latest N backups of SOURCE in DIR
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
-    /// Copy only this database; may be repeated. Needed for nodes that quorate does not run
+    /// Copy only this database; may be repeated. Required if the nodes are not run by quorate
     #[arg(long = "database", value_name = "NAME")]
     databases: Vec<String>,
 }

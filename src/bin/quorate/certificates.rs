@@ -14,22 +14,23 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use crate::common::{Stop, say};
 
 const DESCRIPTION: &str = "\
-Writes the files for TLS in one dqlite cluster to DIR: ca.crt, node.crt and
-node.key for all nodes, and client.crt and client.key for clients. Whoever has
-one of the keys can read and write all data. The key of the CA is not kept, so
-no other certificate can be signed with it. Existing files are not overwritten.";
+Writes the TLS files for one dqlite cluster to DIR: ca.crt, node.crt and
+node.key for all nodes, and client.crt and client.key for clients. Anyone who
+has one of the keys can read and write all data. The CA's private key is
+discarded, so no other certificate can be signed with it. Existing files are not
+overwritten.";
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const NAMES: [&str; 5] = ["ca.crt", "node.crt", "node.key", "client.crt", "client.key"];
 
-/// Make the certificates for a dqlite cluster
+/// Generate TLS certificates for a dqlite cluster
 #[derive(Args)]
 #[command(before_help = DESCRIPTION)]
 pub(crate) struct Options {
     /// Directory for the files, created if missing
     #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: PathBuf,
-    /// Names and IP addresses of the nodes, which only sslmode=verify-full needs
+    /// Host names and IP addresses of the nodes; needed only for sslmode=verify-full
     #[arg(value_name = "HOST")]
     hosts: Vec<String>,
     /// How many days the certificates are valid

@@ -19,17 +19,17 @@ use crate::sql::output::text::for_terminal;
 use report::Report;
 
 const DESCRIPTION: &str = "\
-Checks each node or server in URL, and the nodes that those know of, and prints
-what is wrong and how to fix it. It changes nothing, unless --write is given.
-Without URL, QUORATE_URL is used.
+Checks each node or server in URL, and the other cluster members that they
+report, and prints what is wrong and how to fix it. It changes nothing unless
+--write is given. Without URL, QUORATE_URL is used.
 
-It reports nodes that do not respond, a cluster without a majority or a leader,
-nodes that lag behind, differing versions and clocks, certificates that have
-expired or soon will, a wrong password, a password file that is ignored, missing
-privileges, and Picodata instances that are not online. Of dqlite, it reports
-replicas that differ, two clusters, ports without TLS, nodes that have not
-joined and, for nodes on this machine, damaged files and full disks. What it
-cannot see from here, it lists as skipped.
+It reports nodes that do not respond, a cluster without a quorum or a leader,
+replication lag, version mismatches, clock skew, certificates that have expired
+or soon will, a wrong password, a password file that is ignored, missing
+privileges, and Picodata instances that are not online. For dqlite, it also
+reports replicas that differ, nodes split into two clusters, ports without TLS,
+nodes that have not joined and, for nodes on this machine, corrupt files and
+full disks. Checks that cannot be run from this machine are listed as skipped.
 
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
 arguments are wrong. Warnings do not count as problems.";
@@ -44,19 +44,20 @@ pub(crate) struct Options {
     /// Connection string of the cluster
     #[arg(value_name = "URL")]
     url: Option<String>,
-    /// Print one JSON object, for scripts: ok, findings with level, code, subject, message and advice, and skipped
+    /// Print one JSON object with the keys ok, findings and skipped. Each finding has a level, code, subject, message
+    /// and advice
     #[arg(long)]
     json: bool,
-    /// Print the figures in the text format of Prometheus: roles, lag, sizes, certificates
+    /// Print metrics in the Prometheus text format: roles, lag, sizes, certificates
     #[arg(long)]
     prometheus: bool,
-    /// How long to wait for each node: 500ms, 5s
+    /// How long to wait for each node, such as 500ms or 5s
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = duration)]
     timeout: Duration,
-    /// Also try a write to dqlite, which finds a full disk on another machine. It goes to the database quorate-check
+    /// Also try a write to the dqlite database quorate-check, which detects a full disk on another machine
     #[arg(long)]
     write: bool,
-    /// Do not compare the replicas of dqlite's databases, for which each node reads all its data
+    /// Do not compare the replicas of dqlite databases. The comparison makes each node read all its data
     #[arg(long)]
     no_compare: bool,
 }

@@ -17,9 +17,10 @@ use writes::{Acknowledgement, Report, Table, Writers};
 
 const DESCRIPTION: &str = "\
 Starts a dqlite cluster of three nodes, each in its own process, with their data
-in a temporary directory. Kills the leader while four threads write, then
-accounts for every write. The threads use the option exactly_once, so that no
-outcome stays unknown. This takes some seconds and leaves nothing behind.
+in a temporary directory. Kills the leader while four threads write, then checks
+every write against the table. The threads use the option exactly_once, so that
+no outcome stays unknown. The demo takes a few seconds and cleans up after
+itself.
 
 The last line of the output is:
   acknowledged=A unknown=U found=F lost=L duplicates=D

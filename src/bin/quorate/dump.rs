@@ -15,8 +15,8 @@ use crate::common::{Stop, check_directory_exists, say};
 
 const DESCRIPTION: &str = "\
 Copies the database in URL, such as dqlite://host:port/main, to the SQLite file
-DIR/main. The copy is a snapshot of one moment, and the cluster keeps running.
-An existing file is not overwritten. Only its owner can read the new one.
+DIR/main. The copy is a consistent snapshot, and the cluster keeps running. An
+existing file is not overwritten. Only the file's owner can read it.
 
 To load the file into a cluster, use quorate restore. To copy all databases,
 use quorate backup.";

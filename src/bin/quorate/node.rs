@@ -24,7 +24,7 @@ Runs a dqlite node. On SIGTERM or SIGINT, stops it and exits with status 0. Once
 the node accepts connections and has joined the cluster, it prints one line to
 standard output:
   ready id=N address=HOST:PORT sqlite=VERSION version=VERSION
-The last version is that of dqlite.
+The field version is the version of dqlite.
 
 To run a cluster of three on one machine, start each node in its own terminal:
   quorate node --address 127.0.0.1:9001 --dir data1
@@ -35,13 +35,13 @@ To run a cluster of three on one machine, start each node in its own terminal:
 #[derive(Args)]
 #[command(override_usage = "quorate node --address HOST:PORT --dir DIR [OPTIONS]", before_help = DESCRIPTION)]
 pub(crate) struct Options {
-    /// Address at which clients and other nodes reach it
+    /// Address at which clients and other nodes reach this node
     #[arg(long, value_name = "HOST:PORT")]
     address: String,
     /// Data directory, created if missing
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     dir: OsString,
-    /// Nodes of the cluster to join
+    /// Addresses of existing nodes of the cluster to join
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
     /// Number of voters in the cluster (default 3); must be the same for all its nodes
@@ -56,14 +56,14 @@ pub(crate) struct Options {
     /// Use TLS with this certificate, which is reloaded when it changes
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     cert: Option<OsString>,
-    /// Key of the certificate, which is reloaded when it changes
+    /// Private key of the certificate; reloaded when it changes
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     key: Option<OsString>,
     /// CA certificates for verifying nodes and clients
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<OsString>,
     /// Run a plain node with this id; 1 starts a new cluster. A plain node joins as a voter, does not adjust its role,
-    /// and hands nothing over when it stops
+    /// and does not hand over its role or the leadership when it stops
     #[arg(long, value_name = "N")]
     id: Option<u64>,
     /// Listen at HOST:PORT or @NAME instead of --address
@@ -72,46 +72,46 @@ pub(crate) struct Options {
     /// Accept an address other than the one recorded in --dir, because the node has moved
     #[arg(long)]
     moved: bool,
-    /// Time limit for a stop, in milliseconds (default 10000); the process then exits anyway, and acknowledged writes
-    /// are on disk
+    /// Shutdown timeout, in milliseconds (default 10000). After it, the process exits anyway; acknowledged writes are
+    /// already on disk
     #[arg(long, value_name = "MS")]
     stop_timeout: Option<u64>,
-    /// Failure domain that the node reports
+    /// Failure domain of the node, such as the number of its rack or zone
     #[arg(long, value_name = "N")]
     failure_domain: Option<u64>,
-    /// Average one-way latency between nodes, in milliseconds (default 200); a silent leader is replaced after 15 to 30
-    /// times this. Without it, nodes in new directories replace a dead leader at once
+    /// Average one-way latency between nodes, in milliseconds (default 200). An unresponsive leader is replaced after
+    /// 15 to 30 times this value. Without this option, nodes with new data directories replace a dead leader
+    /// immediately
     #[arg(long, value_name = "MS")]
     network_latency: Option<u64>,
-    /// Log entries between two snapshots (default 1024, and fewer while they are large)
+    /// Number of log entries between snapshots (default 1024, or fewer if the entries are large)
     #[arg(long, value_name = "N")]
     snapshot_threshold: Option<u32>,
-    /// Log entries kept after a snapshot (default 8192, and fewer while they are large)
+    /// Number of log entries kept after a snapshot (default 8192, or fewer if the entries are large)
     #[arg(long, value_name = "N")]
     snapshot_trailing: Option<u32>,
     /// Size of a log block (libdqlite 1.15+)
     #[arg(long, value_name = "BYTES")]
     block_size: Option<usize>,
-    /// Let the leader change roles (libdqlite 1.15+)
+    /// Let the leader promote and demote nodes (libdqlite 1.15+)
     #[arg(long)]
     role_management: bool,
-    /// Voters the leader aims for (libdqlite 1.15+)
+    /// Target number of voters for --role-management (libdqlite 1.15+)
     #[arg(long, value_name = "N")]
     target_voters: Option<u32>,
-    /// Stand-bys the leader aims for (libdqlite 1.15+)
+    /// Target number of stand-bys for --role-management (libdqlite 1.15+)
     #[arg(long, value_name = "N")]
     target_standbys: Option<u32>,
-    /// Whether to start with what is left of a damaged log; by default only if the cluster has other voters
-    /// (libdqlite 1.16+)
+    /// Whether to salvage a corrupt log at startup; by default only if the cluster has other voters (libdqlite 1.16+)
     #[arg(long, value_name = "BOOL")]
     auto_recovery: Option<bool>,
-    /// How long a write waits for another one, in milliseconds (libdqlite 1.18.2+)
+    /// How long a write waits for another connection's transaction, in milliseconds (libdqlite 1.18.2+)
     #[arg(long, value_name = "MS")]
     busy_timeout: Option<u64>,
-    /// The libdqlite to use instead of the installed one
+    /// Path of the libdqlite to use instead of the installed one
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     library: Option<OsString>,
-    /// Kill the node when its parent process ends
+    /// Kill the node when its parent process exits
     #[arg(long)]
     die_with_parent: bool,
 }

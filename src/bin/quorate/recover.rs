@@ -12,29 +12,32 @@ use crate::common::{Stop, say};
 use crate::sql::output::text::escape;
 
 const RECOVER_HELP: &str = "\
-Makes the node of DIR the only member of its cluster, with all its data. This is
-for a cluster that has lost the majority of its voters for good, for one whose
-addresses have all changed, and for a node that should have no port any more.
+Makes the node whose data directory is DIR the only member of its cluster. The
+node keeps all its data. Use this if a cluster has permanently lost the majority
+of its voters, if the addresses of all its nodes have changed, or if a node
+should no longer listen on a port.
 
   1. Stop all nodes.
-  2. Run quorate recover DIR on each. Without --yes, it changes nothing.
-  3. If their histories differ, keep to one. One that was founded later is a new
-     cluster of a node that has lost its disk, and has none of the older data.
-     One that a recovery has begun continues an older one.
-  4. In that history, choose the directory with the greatest term, and then the
-     greatest index. Run quorate recover DIR --yes there, with --address if that
-     has changed.
+  2. Run quorate recover DIR on each. Without --yes, it changes nothing, and
+     prints the node's history (when its cluster was founded, or that it was
+     recovered) and the term and index of its last log entry.
+  3. If the histories differ, choose one. A history that was founded later is a
+     new cluster, started by a node that lost its disk, and has none of the
+     older data. A history begun by a recovery continues an older one.
+  4. Among the directories with that history, choose the one with the highest
+     term, and then the highest index. Run quorate recover DIR --yes on it, with
+     --address if the node's address has changed.
   5. Start that node without --join.
-  6. Start the others in empty directories, with --join. Keep their old ones
-     until you have seen the data.
+  6. Start the other nodes in empty directories, with --join. Keep their old
+     directories until you have verified the data.
 
-The files are first copied to a new folder in DIR.";
+The original files are first copied to a new folder in DIR.";
 
-/// Make one node the whole cluster, after the loss of the majority or of all addresses
+/// Rebuild a cluster from one node, after losing quorum or changing all addresses
 #[derive(Args)]
 #[command(before_help = RECOVER_HELP)]
 pub(crate) struct Recover {
-    /// Data directory of a node that does not run
+    /// Data directory of a stopped node
     #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: PathBuf,
     /// New address of the node
@@ -43,7 +46,7 @@ pub(crate) struct Recover {
     /// Give the node no address, so that it is reached only as dqlite:///DIR/database
     #[arg(long)]
     no_port: bool,
-    /// Do it, and not only show it
+    /// Apply the changes; without this option, the command is a dry run
     #[arg(long)]
     yes: bool,
 }
@@ -141,22 +144,23 @@ fn cautions(found: &Inspection) -> Vec<String> {
 }
 
 const SALVAGE_HELP: &str = "\
-Makes a data directory with damaged or missing files fit to start. It keeps the
-newest snapshot that is whole, and the log that follows it up to the first gap,
-so each database is as it was at one moment. Without --yes, it shows what would
-be lost, and changes nothing.
+Repairs a data directory with corrupt or missing files so that its node can
+start. It keeps the newest intact snapshot and the log that follows it, up to
+the first gap, so each database is consistent as of one point in time. Without
+--yes, it shows what would be lost and changes nothing.
 
-The files are first copied to a new folder in DIR. A node that has other voters
-needs no salvage: it does that at its start, and gets the rest from them.";
+The original files are first copied to a new folder in DIR. You do not need this
+command if the cluster has other voters: the node then salvages its directory at
+startup and gets the missing entries from them.";
 
-/// Save what is left in a damaged data directory
+/// Repair a corrupt data directory, keeping the data that is still intact
 #[derive(Args)]
 #[command(before_help = SALVAGE_HELP)]
 pub(crate) struct Salvage {
-    /// Data directory of a node that does not run
+    /// Data directory of a stopped node
     #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: PathBuf,
-    /// Do it, and not only show it
+    /// Apply the changes; without this option, the command is a dry run
     #[arg(long)]
     yes: bool,
 }

@@ -29,9 +29,10 @@ use script::Source;
 use shell::Shell;
 
 const DESCRIPTION: &str = "\
-Runs the statements given as arguments and in files, or else those on standard
-input. If that is a terminal, the shell is interactive: Tab completes, Ctrl-C
-cancels the running statement, and exit or Ctrl-D quits.
+Runs the SQL statements given as arguments and in files. If there are none,
+reads statements from standard input. If that is a terminal, the shell is
+interactive: Tab completes, Ctrl-C cancels the running statement, and exit or
+Ctrl-D quits.
 
 Separate statements with a semicolon. Shell commands begin with a dot or a
 backslash, such as .tables, .schema, .import, \\d and \\x; .help lists them.
@@ -42,13 +43,13 @@ URL is one of:
   postgres://user@host:port/database
 
 Connection options follow a question mark. Without URL, QUORATE_URL is used.
-Other users of the machine can see the arguments of a program, so a password for
-Picodata or PostgreSQL is better kept in PGPASSWORD or ~/.pgpass.";
+Other users of the machine can see command-line arguments, so keep a password
+for Picodata or PostgreSQL in PGPASSWORD or ~/.pgpass instead.";
 
 // The lines of lists are short enough for the margin of the manual page.
 const NOTES: &str = "\
 Formats:
-  table     aligned columns; long strings are cut, and control
+  table     aligned columns; long strings are truncated, and control
             characters are shown as \\n or \\x1b
   expanded  one line per value
   csv       RFC 4180, but lines end in LF; NULL is an empty field, and
@@ -62,13 +63,13 @@ control characters are escaped in every format.
 
 Environment:
   QUORATE_URL      URL to use if none is given
-  QUORATE_HISTORY  history file; empty for none. Lines with passwords
+  QUORATE_HISTORY  history file; empty to disable. Lines with passwords
                    and lines that begin with a space are not saved
                    (default ~/.local/state/quorate/history)
   PAGER            pager for results longer than the terminal (default
                    less)
 
-Results go to standard output, everything else to standard error. The run ends
+Results go to standard output, everything else to standard error. Execution stops
 at the first error, unless --keep-going is given. The exit status is 0 if there
 was no error, 1 if there was one, and 2 if the arguments are wrong. A
 transaction that is still open at the end is rolled back.";
@@ -96,7 +97,7 @@ pub(crate) struct Options {
     /// Omit the column names (table, csv, list)
     #[arg(long)]
     no_header: bool,
-    /// Time limit for each statement: 500ms, 5s, 1h30m; 0 for none (default 30s)
+    /// Statement timeout, such as 500ms, 5s or 1h30m; 0 for none (default 30s)
     #[arg(long, value_name = "TIME")]
     timeout: Option<String>,
     /// Continue after an error

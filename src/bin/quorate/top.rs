@@ -20,15 +20,15 @@ use crate::common::{Stop, config, duration, with_time_limit};
 use picture::{Event, Picture, Screen};
 
 const DESCRIPTION: &str = "\
-Shows the state of a cluster in the terminal, updated every second: who leads,
+Shows the state of a cluster in the terminal, updated every second: the leader,
 and for each node its role, response time, lag, connections, transactions per
 second and errors. Press any key to quit. Without URL, QUORATE_URL is used.
 
-A - marks a value that the server does not report. dqlite does not count
+A dash (-) marks a value that the server does not report. dqlite does not count
 transactions, and its connections are shown only for nodes on this machine.
-Picodata gives its users neither count. Errors are counted from the start of the
-program: the queries that a node did not respond to and, on PostgreSQL, the
-transactions that were rolled back.";
+Picodata reports neither count to its users. Errors are counted since quorate
+top started. They are the queries that a node did not respond to and, on
+PostgreSQL, the transactions that were rolled back.";
 
 /// The time limit for a node to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,10 +49,10 @@ pub(crate) struct Options {
     /// Connection string of the cluster
     #[arg(value_name = "URL")]
     url: Option<String>,
-    /// Print the state once and exit, as when standard output is not a terminal
+    /// Print the state once and exit; the default if standard output is not a terminal
     #[arg(long)]
     once: bool,
-    /// Time between updates: 500ms, 5s
+    /// Time between updates, such as 500ms or 5s
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration)]
     interval: Duration,
 }

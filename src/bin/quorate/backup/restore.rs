@@ -13,18 +13,18 @@ use super::{folder, progress};
 use crate::common::{CHECK_DATABASE, Stop, Warnings, say, tell};
 
 const DESCRIPTION: &str = "\
-Loads all databases of a backup into TARGET, which is a cluster, such as
-dqlite://host:port, or the path of a data directory, which may be new. FROM is a
-folder that quorate backup has made, or the folder around it, of which the last
-backup is taken. Nothing is written unless all files have their checksums, and
-all these databases are new or empty.
+Restores all databases of a backup into TARGET. TARGET is a cluster, such as
+dqlite://host:port, or the path of a new or existing data directory. FROM is a
+folder created by quorate backup, or its parent folder, in which case the latest
+backup is used. Nothing is written unless all files match their checksums and
+all these databases are new or empty in TARGET.
 
-If TARGET names a database, such as dqlite://host:port/main, only that is loaded.
-FROM can then also be any SQLite file, or a folder with the file main of quorate
-dump. Other programs may write to the file meanwhile: the copy is that of one
-moment.
+If TARGET names a database, such as dqlite://host:port/main, only that database
+is restored. FROM can then also be any SQLite file, or a folder in which quorate
+dump has written the file main. Other programs may write to the file during the
+restore: the copy is a consistent snapshot.
 
-Of each database, either all is loaded or nothing.";
+Each database is restored completely or not at all.";
 
 const ONLY_DQLITE: &str = "restore writes only to dqlite databases; use quorate sql URL -f FILE for a file of statements, and \
      quorate sql URL '.import FILE TABLE' for a CSV file";
@@ -35,7 +35,7 @@ const ONLY_DQLITE: &str = "restore writes only to dqlite databases; use quorate 
 pub(crate) struct Options {
     #[arg(hide = true, value_hint = ValueHint::AnyPath)]
     places: Vec<OsString>,
-    /// Leave the databases that are not empty as they are, and load the others; continues a restore that was interrupted
+    /// Skip databases that are not empty in TARGET and restore the others; use this to resume an interrupted restore
     #[arg(long)]
     skip_existing: bool,
 }
