@@ -31,7 +31,7 @@ use crate::process::Own;
 /// The port of a node without a given address.
 const DEFAULT_PORT: u16 = 9000;
 
-/// An app that is configured but not yet started. Made by [`App::builder`].
+/// A builder for an [`App`]. Created by [`App::builder`].
 #[derive(Clone)]
 #[must_use = "an app runs only once it is started"]
 pub struct AppBuilder {
@@ -75,18 +75,19 @@ impl AppBuilder {
         }
     }
 
-    /// Sets the address at which the other nodes and clients reach the node, `host:port`. The default is the address
-    /// that the directory records or, for a new directory, that of the network interface, with port 9000.
+    /// Sets the address at which the other nodes and clients reach the node, as `host:port`. The default is the address
+    /// recorded in the data directory or, for a new directory, the address of the network interface with port 9000.
     ///
-    /// A node that is alone in its cluster may be given another address later, and keeps its data. A node that has
-    /// others in its cluster may not.
+    /// The only node of a cluster can be restarted with a different address, and keeps its data. If the cluster has
+    /// other nodes, the address cannot be changed.
     pub fn address(mut self, address: &str) -> Self {
         self.address = Some(address.into());
         self
     }
 
     /// Sets the addresses of one or more voters or stand-bys of the cluster to join. Without any, a new node starts a
-    /// cluster. The addresses matter only at the first start, because the directory then records the cluster.
+    /// new cluster. The addresses are needed only at the first start; after that, the data directory records the
+    /// cluster.
     pub fn cluster<I>(mut self, nodes: I) -> Self
     where
         I: IntoIterator,
@@ -96,9 +97,10 @@ impl AppBuilder {
         self
     }
 
-    /// Sets whether a node that would start a cluster first listens at its address for 1.25 s. If a node calls, this one
-    /// has lost its disk, and joins that node's cluster instead. By default it does not listen: it then accepts writes
-    /// until such a call, at which it [stops](App::failure).
+    /// Sets whether a node that is about to start a new cluster first listens on its address for 1.25 s. If another
+    /// node connects in that time, this node was a member of an existing cluster and has lost its disk, so it joins
+    /// that cluster instead. This is off by default: the node then accepts writes until such a node connects, and then
+    /// [stops](App::failure).
     pub fn listen_first(mut self, listens: bool) -> Self {
         self.listens_first = listens;
         self
@@ -118,8 +120,8 @@ impl AppBuilder {
         self
     }
 
-    /// Sets whether the second node of a cluster becomes a stand-by, so that it has a copy of the data. By default it
-    /// does. Otherwise it stays a spare until a third one joins, as in go-dqlite.
+    /// Sets whether the second node of a cluster becomes a stand-by, so that it has a replica of the data. This is on
+    /// by default. If it is off, the node stays a spare until a third one joins, as in go-dqlite.
     pub fn early_standby(mut self, enabled: bool) -> Self {
         self.early_standby = enabled;
         self
@@ -131,8 +133,8 @@ impl AppBuilder {
         self
     }
 
-    /// Sets a function that receives the leader and the nodes of the cluster after each check of the roles. It is
-    /// called on the app's own thread, which waits for it, and must not close the app.
+    /// Sets a callback that receives the leader and the nodes of the cluster after each role check. It runs on the
+    /// app's background thread, which it blocks, and must not close the app.
     pub fn on_roles(
         mut self,
         hook: impl Fn(&NodeInfo, &[NodeInfo]) + Send + Sync + 'static,
@@ -141,7 +143,8 @@ impl AppBuilder {
         self
     }
 
-    /// Sets the number of the node's failure domain. Voters are spread over the domains. The default is 0.
+    /// Sets the node's failure domain, such as the number of its rack or zone. Voters are spread across failure
+    /// domains. The default is 0.
     pub fn failure_domain(mut self, domain: u64) -> Self {
         self.node = self.node.failure_domain(domain);
         self
@@ -160,9 +163,9 @@ impl AppBuilder {
         self
     }
 
-    /// Connects to the other nodes with this function, and speaks plain text over the sockets that it returns. The
-    /// node then listens only on an abstract Unix socket ([`App::local_address`]), and the program must carry the
-    /// connections of others there. Addresses may be any texts that the function knows.
+    /// Sets a custom dial function for connections to the other nodes. No TLS is added to the sockets that it returns.
+    /// The node then listens only on an abstract Unix socket ([`App::local_address`]), and your program must forward
+    /// incoming connections to that socket. An address can be any string that the dial function accepts.
     pub fn dial(
         mut self,
         dial: impl Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync + 'static,
@@ -185,7 +188,7 @@ impl AppBuilder {
         self
     }
 
-    /// Sets the function that receives the messages that the library would otherwise send to the `log` facade.
+    /// Sets a callback that receives the log messages, which otherwise go to the `log` crate.
     pub fn log(mut self, log: impl Fn(LogLevel, &str) + Send + Sync + 'static) -> Self {
         self.client.set_log(log);
         self
@@ -232,21 +235,23 @@ impl AppBuilder {
         self
     }
 
-    /// Starts the node, and a thread that joins the cluster and maintains the roles. Blocks, without a deadline,
-    /// until the node accepts connections, which includes reading its log. [`App::ready`] waits for the rest.
+    /// Starts the node, and a background thread that joins the cluster and maintains the roles. Blocks, without a
+    /// deadline, until the node has read its log and accepts connections. Use [`App::ready`] to wait until it has
+    /// joined.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Config`] if an option is wrong, or contradicts what the directory records. Otherwise the same as
-    /// for [`NodeBuilder::start`].
+    /// [`ErrorKind::Config`] if an option is invalid, or conflicts with what is recorded in the data directory.
+    /// Otherwise the same as for [`NodeBuilder::start`].
     pub fn start(self) -> Result<App> {
         self.check()?;
         let directory = Directory::prepare(&self.directory)?;
         self.start_in(directory)
     }
 
-    /// Starts the app as [`start`](AppBuilder::start) does, until the deadline passes or `cancel` is fired. An app
-    /// that is still starting then is closed once it has started, and keeps its directory until then.
+    /// Like [`start`](AppBuilder::start), but returns early if the deadline passes or `cancel` is triggered. An app
+    /// that is still starting at that point is closed as soon as it has started, and its data directory stays locked
+    /// until then.
     ///
     /// # Errors
     ///

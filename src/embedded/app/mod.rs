@@ -1,5 +1,5 @@
-//! A node that takes care of itself: it joins its cluster and gets a role, and the cluster replaces it when it is
-//! lost.
+//! A dqlite node that manages its own membership: it joins its cluster and is assigned a role, and the cluster gives
+//! that role to another node if this one fails.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -18,12 +18,12 @@
 //! # }
 //! ```
 //!
-//! A cluster of two nodes has one voter, and a stand-by with a copy of the data. A cluster of three or more nodes has
-//! three voters, and stand-bys that replace lost voters. The leader's app maintains these roles. What applies to
-//! [nodes](crate::embedded::node) also applies to their apps.
+//! A cluster of two nodes has one voter, and a stand-by with a replica of the data. A cluster of three or more nodes
+//! has three voters, and stand-bys that replace failed voters. The leader's app maintains these roles. The
+//! documentation of [nodes](crate::embedded::node) also applies to apps.
 //!
-//! The directory has the files of go-dqlite's `app`, and programs of both kinds may be in one cluster. Other
-//! processes of the machine reach the node with `dqlite:///directory/database`.
+//! The data directory has the same files as that of go-dqlite's `app`, and a cluster may mix quorate and go-dqlite
+//! nodes. Other processes on the same machine can connect to the node with `dqlite:///directory/database`.
 
 mod builder;
 mod catch_up;
@@ -55,9 +55,10 @@ use crate::process::Own;
 /// The pause after the leader has refused a change because of another one.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A node with everything that it needs to be a member of a cluster. It closes when it is dropped.
+/// A dqlite node that joins its cluster and manages roles automatically. It is closed when it is dropped.
 ///
-/// Any thread may use it. Its pools and clients keep working after it has closed, while other nodes run.
+/// It can be used from any thread. Its pools and clients keep working after it is closed, as long as other nodes are
+/// running.
 pub struct App {
     // The properties of the node, which are still known after it was stopped, with those in `keeper.task`.
     local_address: String,
@@ -88,7 +89,7 @@ impl App {
         &self.bind_address
     }
 
-    /// Returns the address at which this process reaches the node in plain text; see [`Node::local_address`].
+    /// Returns the address at which this process can connect to the node without TLS; see [`Node::local_address`].
     pub fn local_address(&self) -> &str {
         &self.local_address
     }
@@ -130,15 +131,15 @@ impl App {
         catch_up::wait(&self.cluster()?, &self.keeper.task, || self.check_open())
     }
 
-    /// Returns the reason if the node has stopped by itself; see [`Node::failure`].
+    /// Returns the error that made the node stop by itself, if any; see [`Node::failure`].
     pub fn failure(&self) -> Option<Error> {
         // The lock is held only for a moment, but a forked child may have inherited it.
         let node = self.node.is_ours().then(|| self.node.lock())?;
         node.as_ref()?.failure()
     }
 
-    /// Returns the configuration for a client of the database `name`. It includes the nodes of the cluster and the
-    /// way to reach them. Options may be set before a pool or a cluster client is made from it.
+    /// Returns a client configuration for the database `name`. It includes the nodes of the cluster and the settings
+    /// needed to connect to them. You can set more options on it before you create a pool or a cluster client from it.
     ///
     /// # Errors
     ///
@@ -159,12 +160,12 @@ impl App {
         ClusterClient::start(self.keeper.task.client.clone(), DqliteBackend::new)
     }
 
-    /// Hands over the node's duties before the app closes: its role to a node that has a lesser one, and the
-    /// leadership to another voter. The cluster then need not notice the loss first.
+    /// Prepares for a graceful shutdown: hands the node's role over to a node with a lower role, and the leadership to
+    /// another voter. Call this before closing the app, so that the cluster does not have to detect a failure first.
     ///
     /// # Errors
     ///
-    /// The error that prevented the handover, which may be the deadline. The app may be closed nevertheless.
+    /// The error that prevented the handover, for example a timeout. The app can still be closed.
     pub fn handover(&self, deadline: impl Into<Deadline>) -> Result<()> {
         self.handover_within(deadline.into(), None)
     }
@@ -179,12 +180,12 @@ impl App {
             .hand_over(&self.client_within(deadline, cancel)?)
     }
 
-    /// Hands over the node's duties, and removes the node from the cluster. The app should then be closed. If the
-    /// directory is started again, the node joins again.
+    /// Performs a [handover](App::handover), and removes the node from the cluster. Close the app afterwards. If an app
+    /// is later started with the same data directory, the node rejoins the cluster.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Config`] if the node is the only one. Otherwise the error that prevented the removal.
+    /// [`ErrorKind::Config`] if this is the only node of the cluster. Otherwise the error that prevented the removal.
     pub fn leave(&self, deadline: impl Into<Deadline>) -> Result<()> {
         self.leave_within(deadline.into(), None)
     }
@@ -222,11 +223,11 @@ impl App {
         }
     }
 
-    /// Stops the app's thread and the node. The node's data is on disk when this returns. A second call does nothing,
-    /// and neither does a call in a child of the process that started the app.
+    /// Stops the app's background thread and the node. The node's data is on disk when this returns. A second call does
+    /// nothing, and neither does a call in a forked child of the process that started the app.
     ///
-    /// Blocks for as long as [`Node::stop`] may, and up to 5 s longer if the program has set a function with
-    /// [`on_roles`](AppBuilder::on_roles).
+    /// Can block for as long as [`Node::stop`], and up to 5 s longer if an [`on_roles`](AppBuilder::on_roles) callback
+    /// is set.
     ///
     /// # Errors
     ///

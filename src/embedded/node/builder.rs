@@ -26,7 +26,7 @@ use crate::net::tls::{TlsConfig, TlsMode};
 /// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A node that is configured but not yet started. Made by [`Node::builder`].
+/// A builder for a [`Node`]. Created by [`Node::builder`].
 ///
 /// If an option needs a newer libdqlite than the installed one, [`start`](NodeBuilder::start) returns
 /// [`ErrorKind::Unsupported`].
@@ -106,7 +106,8 @@ impl NodeBuilder {
     /// abstract Unix socket, which accepts connections only from this process. With a bare `@`, the kernel chooses
     /// the name, and [`Node::bind_address`] returns it.
     ///
-    /// The node's own address may then be any text, such as `1`. Others need a dial function that knows it.
+    /// The node's advertised address can then be any string, such as `1`. Other nodes and clients need a dial function
+    /// that resolves it.
     pub fn bind_address(mut self, address: &str) -> Self {
         self.bind_address = Some(address.into());
         self
@@ -115,9 +116,9 @@ impl NodeBuilder {
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
     /// certificates that the CA of `tls` has signed. The node's address must be `host:port`.
     ///
-    /// The certificate, its key and the CA are required. [`TlsMode::VerifyFull`] checks the names in the certificates
-    /// of other nodes, [`TlsMode::VerifyCa`] does not. Files are read again when they change. Either all nodes of a
-    /// cluster have TLS, or none. This process reaches the node in plain text, at [`Node::local_address`].
+    /// The certificate, its key and the CA are required. [`TlsMode::VerifyFull`] checks the host names in the
+    /// certificates of other nodes; [`TlsMode::VerifyCa`] does not. The files are reloaded when they change. Either all
+    /// nodes of a cluster use TLS, or none. This process connects to the node without TLS, at [`Node::local_address`].
     pub fn tls(mut self, tls: TlsConfig) -> Self {
         self.tls = tls;
         self
@@ -127,11 +128,11 @@ impl NodeBuilder {
         &self.tls
     }
 
-    /// Connects to other nodes with this function; see [`DialFn`]. It is called on threads of libdqlite, and should
-    /// return within its deadline, 5 s, because a stop waits for it. It cannot be combined with
+    /// Sets a custom dial function for connections to other nodes; see [`DialFn`]. It is called on libdqlite's threads.
+    /// It should return within its deadline of 5 s, because stopping the node waits for it. It cannot be combined with
     /// [`tls`](NodeBuilder::tls).
     ///
-    /// Addresses may be any texts that the function knows. A node whose own address is neither `host:port` nor
+    /// An address can be any string that the dial function accepts. A node whose own address is neither `host:port` nor
     /// `@name` needs a [`bind_address`](NodeBuilder::bind_address).
     pub fn dial(
         mut self,
@@ -151,8 +152,8 @@ impl NodeBuilder {
     /// Allows an address other than the one that the data directory records, because the node has moved. The
     /// directory records the new address from then on.
     ///
-    /// The other nodes keep looking for the node at its old address until the cluster's list has the new one. To
-    /// change the list, [remove](crate::dqlite::ClusterClient::remove) the node from it and add it again.
+    /// The other nodes keep using the old address until the cluster's membership is updated. To update it,
+    /// [remove](crate::dqlite::ClusterClient::remove) the node from the cluster and add it again.
     pub fn moved(mut self, moved: bool) -> Self {
         self.moved = moved;
         self
@@ -164,7 +165,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the failure domain that the node reports, for the placement of roles. The default is 0.
+    /// Sets the node's failure domain, such as the number of its rack or zone, which is used when roles are assigned.
+    /// The default is 0.
     pub fn failure_domain(mut self, domain: u64) -> Self {
         self.failure_domain = Some(domain);
         self
@@ -172,30 +174,32 @@ impl NodeBuilder {
 
     /// Sets the average one-way latency to the other nodes, from 1 ms to 1 hour, in whole milliseconds.
     ///
-    /// The leader sends a heartbeat every 1.5 times this latency, and a follower that receives none for 15 times this
-    /// latency starts an election. The defaults for these are 500 ms and 3 s.
+    /// The heartbeat interval of the leader is 1.5 times this latency, and the election timeout is 15 times this
+    /// latency. Without this option, they are 500 ms and 3 s.
     pub fn network_latency(mut self, latency: Duration) -> Self {
         self.network_latency = Some(latency);
         self
     }
 
-    /// Sets whether the node starts an election as soon as the leader accepts no connections, without waiting for the
-    /// timeout. A leader that is only busy keeps its role. A majority of the voters must have this for it to take effect.
+    /// Sets whether the node starts an election as soon as the leader stops accepting connections, without waiting for
+    /// the election timeout. A leader that is only busy keeps its role. This takes effect only if it is enabled on a
+    /// majority of the voters.
     ///
-    /// By default it is on in a data directory that version 0.2 or later has set up, unless the node has a
-    /// [`network_latency`](NodeBuilder::network_latency). It cannot be combined with [`dial`](NodeBuilder::dial).
+    /// It is on by default for a data directory created by quorate 0.2 or later, unless
+    /// [`network_latency`](NodeBuilder::network_latency) is set. It cannot be combined with
+    /// [`dial`](NodeBuilder::dial).
     pub fn fast_election(mut self, enabled: bool) -> Self {
         self.fast_election = Some(enabled);
         self
     }
 
-    /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after one. `trailing` must be 4 or
-    /// more and not less than `threshold`. By default they are 1024 and 8192, and less while that many entries take
-    /// more than 16 MiB and a third of the data.
+    /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after each snapshot. `trailing` must
+    /// be at least 4 and not less than `threshold`. The defaults are 1024 and 8192. They are lowered automatically
+    /// while that many entries take up more than 16 MiB plus a third of the size of the data.
     ///
-    /// A node that takes a snapshot while it catches up after an absence misses the leader's snapshot if that arrives
-    /// meanwhile. The leader sends it again after 30 seconds, and the node lags until then (1.11.1 and 1.18.6). A
-    /// threshold that is not reached while the node catches up prevents this.
+    /// If the leader's snapshot arrives while a node that is catching up is taking its own snapshot, the node misses
+    /// it. The leader resends it after 30 seconds, and the node lags until then (libdqlite 1.11.1 and 1.18.6). To
+    /// prevent this, set a threshold that the node does not reach while it catches up.
     pub fn snapshot_params(mut self, threshold: u32, trailing: u32) -> Self {
         self.snapshot_params = Some((threshold, trailing));
         self
@@ -215,7 +219,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Lets the leader promote and demote nodes by itself, towards the target numbers. Since libdqlite 1.15.0.
+    /// Lets the leader promote and demote nodes automatically, to reach [`target_voters`](NodeBuilder::target_voters)
+    /// and [`target_standbys`](NodeBuilder::target_standbys). Since libdqlite 1.15.0.
     pub fn role_management(mut self, enabled: bool) -> Self {
         self.role_management = enabled;
         self
@@ -240,7 +245,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node may [salvage](crate::dqlite::node::salvage()) a damaged log when it starts. This lets it
+    /// Sets whether the node may [salvage](crate::dqlite::node::salvage()) a corrupt log at startup. This lets it
     /// start, but may lose data. By default it does so only if its cluster has other voters. Since libdqlite 1.16.0.
     pub fn auto_recovery(mut self, enabled: bool) -> Self {
         self.auto_recovery = Some(enabled);
@@ -253,8 +258,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the number of threads that run statements. The default is 4. The libdqlite of this library's packages adds one
-    /// for each statement that is slow. Since libdqlite 1.16.5.
+    /// Sets the number of threads that run statements. The default is 4. quorate's engine adds a thread for each slow
+    /// statement. Since libdqlite 1.16.5.
     pub fn pool_threads(mut self, threads: u32) -> Self {
         self.pool_threads = Some(threads);
         self
@@ -267,24 +272,24 @@ impl NodeBuilder {
         self
     }
 
-    /// Opens libdqlite from this file. A process can use only one libdqlite, which the first start determines.
+    /// Loads libdqlite from this file. A process can load only one libdqlite, and the first node that starts determines
+    /// which.
     pub fn library(mut self, path: impl Into<PathBuf>) -> Self {
         self.library = Some(path.into());
         self
     }
 
-    /// Starts the node. Blocks, without a deadline, until the node accepts connections, which includes reading its
-    /// log.
+    /// Starts the node. Blocks, without a deadline, until the node has read its log and accepts connections.
     ///
-    /// The data directory is created if it is missing, with mode 0700. Starts in one process wait for each other.
+    /// The data directory is created if it is missing, with mode 0700. Within one process, nodes start one at a time.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, or the data
     /// directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
-    /// libdqlite does not have an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
-    /// another node uses it or libdqlite would take a file of the user there for its own, the address cannot be bound,
-    /// or libdqlite could not start the node; the message then has its reason.
+    /// libdqlite does not support an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
+    /// is in use by another node or contains a file that libdqlite would mistake for its own, the address cannot be
+    /// bound, or libdqlite could not start the node; the message then gives the reason.
     pub fn start(self) -> Result<Node> {
         // This is checked before the directory is created, so that a missing library or function leaves no trace.
         self.check()?;
@@ -292,8 +297,9 @@ impl NodeBuilder {
         self.start_in(directory)
     }
 
-    /// Starts the node as [`start`](NodeBuilder::start) does, until the deadline passes or `cancel` is fired. A node
-    /// that is still starting then is stopped once it has started, and keeps its directory until then.
+    /// Like [`start`](NodeBuilder::start), but returns early if the deadline passes or `cancel` is triggered. A node
+    /// that is still starting at that point is stopped as soon as it has started, and its data directory stays locked
+    /// until then.
     ///
     /// # Errors
     ///

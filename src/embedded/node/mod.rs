@@ -1,8 +1,9 @@
-//! A dqlite server inside this process: libdqlite's node, opened at run time.
+//! A dqlite server that runs inside your process, using libdqlite.
 //!
-//! libdqlite (`libdqlite.so.0`) is not linked but opened at its first use, so a program that is only a client does
-//! not need it. It is the engine that this crate builds or a package brings, or else the system's (`docs/engine.md`). The environment
-//! variable `QUORATE_LIBDQLITE` or [`NodeBuilder::library`] names another file.
+//! libdqlite (`libdqlite.so.0`) is loaded dynamically on first use, so a program that is only a client does not need
+//! it. quorate uses the engine that is built by this crate or shipped in a package, and otherwise the system's
+//! libdqlite (see `docs/engine.md`). To load a different file, set the environment variable `QUORATE_LIBDQLITE` or call
+//! [`NodeBuilder::library`].
 //!
 //! ```no_run
 //! use quorate::Pool;
@@ -28,33 +29,38 @@
 //! # }
 //! ```
 //!
-//! # What the host should know
+//! # Effects on your process
 //!
-//! - A node has a thread of its own, on which libdqlite runs everything, and uses the threads of libuv's pool, which
-//!   all nodes of a process share. A process may run several nodes, each with its own directory and address.
-//! - Two more threads limit the size of the node's log and watch its leader. These, the end of a statement whose client
-//!   has gone, and other corrections are patches of libdqlite, which `QUORATE_PATCHES=off` turns off. Other users of SQLite
-//!   and libuv are not affected.
-//! - libdqlite installs no signal handler and changes no disposition. But libuv, which writes for it, does not
-//!   suppress SIGPIPE: a client that closes its side and resets the connection can end a process that has
-//!   left SIGPIPE at its default (1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these threads with all
-//!   signals except faults blocked. The host's own threads and dispositions stay as they are. If the host has used
-//!   libuv's thread pool before, the threads of the pool keep their mask, and the host must ignore SIGPIPE.
-//! - After a `fork`, the child has the object but not the thread. In the child, [`Node::stop`] and dropping the node
-//!   do nothing; the parent's node continues.
-//! - The first node registers an exit handler. It acts only in forked children, which libuv would crash when they exit.
-//!   It also registers fork handlers, which hold SQLite's locks during a fork, so that the child finds them free.
-//! - A data directory belongs to one node. It records the node's id and address, and a start with others is refused.
-//! - Each start checks the whole log. A node that has the only copy of a damaged one does not start; see [`salvage()`].
-//!   One that has lost entries does not vote until it has caught up, and nodes of different [`History`] ignore each other.
-//! - libdqlite checks its own invariants with assertions, and a failed one ends the process. Releases after 1.11 may
-//!   fail one when a node that has run is destroyed (1.18.6, after a cancelled query). With them, a stopped node's
-//!   object is therefore leaked: the copy of its databases in memory and a few descriptors remain until the process
-//!   ends.
-//! - A node that does not stop in time is abandoned. Its thread continues, and its directory stays locked, until the
-//!   process ends. Acknowledged changes are on disk nevertheless.
-//! - A create or start that fails inside libdqlite leaks some memory and a few descriptors, because libdqlite cannot
-//!   take down a node that never ran. Whatever is known to fail is refused before it gets there.
+//! - Each node has its own thread, which runs libdqlite. It also uses libuv's thread pool, which all nodes of a process
+//!   share. A process may run several nodes, each with its own data directory and address.
+//! - Two more threads limit the size of the node's log and monitor its leader. These threads, the cancellation of a
+//!   statement whose client has disconnected, and other fixes are patches to libdqlite; `QUORATE_PATCHES=off` disables
+//!   them. Other users of SQLite and libuv are not affected.
+//! - libdqlite installs no signal handler and changes no signal disposition. But it writes through libuv, which does
+//!   not suppress SIGPIPE: a client that closes its side and resets the connection can terminate a process that has the
+//!   default disposition for SIGPIPE (libdqlite 1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these
+//!   threads with all signals blocked, except fault signals. Your own threads and signal dispositions are unchanged. If
+//!   your program has already used libuv's thread pool, those threads keep their signal mask, and you must ignore
+//!   SIGPIPE yourself.
+//! - After a `fork`, the child has the [`Node`] but not its thread. In the child, [`Node::stop`] and dropping the node
+//!   do nothing; the node keeps running in the parent.
+//! - The first node registers an exit handler. It has an effect only in forked children, which would otherwise crash in
+//!   libuv when they exit. The node also registers fork handlers, which hold SQLite's locks during a fork, so that they
+//!   are unlocked in the child.
+//! - A data directory belongs to one node. It records the node's id and address, and starting with a different id or
+//!   address fails.
+//! - The whole log is verified at every start. If it is corrupt and no other node has a replica, the node does not
+//!   start; see [`salvage()`]. A node that has lost entries does not vote until it has caught up, and nodes with a
+//!   different [`History`] ignore each other.
+//! - libdqlite checks its invariants with assertions, and a failed assertion aborts the process. In releases after
+//!   1.11, one can fail when a node that has run is destroyed (in 1.18.6, after a cancelled query). With these
+//!   releases, a stopped node is therefore leaked: its in-memory databases and a few file descriptors remain until the
+//!   process exits.
+//! - A node that does not stop in time is abandoned. Its thread keeps running, and its data directory stays locked,
+//!   until the process exits. Acknowledged changes are still on disk.
+//! - If libdqlite fails to create or start a node, some memory and a few file descriptors are leaked, because libdqlite
+//!   cannot destroy a node that never ran. quorate checks for the known causes of such failures before it calls
+//!   libdqlite.
 
 mod builder;
 mod consensus;
@@ -135,9 +141,9 @@ impl Node {
     /// Returns a builder for the node `id`. Others reach the node at `address` (`host:port`, or `@name` for an
     /// abstract Unix socket inside this process), and it keeps its data in `directory`.
     ///
-    /// A node must be given the same id and address, and a directory its own node, at every start. Others are
-    /// refused, except for [an address that was changed on purpose](NodeBuilder::moved). The id [`BOOTSTRAP_ID`]
-    /// starts a cluster; [`generate_id`] makes one for a node that joins.
+    /// A data directory must be used with the same id and address at every start. Otherwise the start fails, unless you
+    /// [allow a new address](NodeBuilder::moved). The id [`BOOTSTRAP_ID`] starts a new cluster; use [`generate_id`] for
+    /// a node that joins one.
     pub fn builder(id: u64, address: &str, directory: impl Into<PathBuf>) -> NodeBuilder {
         NodeBuilder::new(id, address, directory.into())
     }
@@ -157,8 +163,8 @@ impl Node {
         &self.bind_address
     }
 
-    /// Returns the address at which this process reaches the node in plain text: the address that the node listens on
-    /// or, if it has TLS, an abstract Unix socket that only this process can use.
+    /// Returns the address at which this process can connect to the node without TLS. This is the address that the node
+    /// listens on or, if the node uses TLS, an abstract Unix socket that only this process can use.
     pub fn local_address(&self) -> &str {
         &self.local_address
     }
@@ -168,15 +174,15 @@ impl Node {
         self.directory.path()
     }
 
-    /// Returns what the node's operator should be told of its start: that its port is open to anybody, or that damaged
-    /// files were set aside. These messages are logged too.
+    /// Returns the startup messages for the node's operator, for example that its port is open to anyone, or that
+    /// corrupt files were salvaged. These messages are also logged.
     pub fn messages(&self) -> &[(LogLevel, String)] {
         &self.messages
     }
 
-    /// Returns the reason if the node has stopped by itself. It does so if it has founded a cluster in an empty
-    /// directory, and an older cluster turns out to have a member at its address. With libdqlite 1.11, it also does if it
-    /// has peers and cannot write to its log.
+    /// Returns the error that made the node stop by itself, if any. A node stops by itself if it started a new cluster
+    /// in an empty directory, and an older cluster turns out to have a member at its address. With libdqlite 1.11, it
+    /// also stops if it has peers and cannot write to its log.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
     }
@@ -187,30 +193,31 @@ impl Node {
         move || running.upgrade()?.pages()
     }
 
-    /// Hands over the node's duties before a stop: the leadership to another voter, then its vote to another node, so
-    /// that the cluster need not notice the loss first.
+    /// Prepares for a graceful shutdown: hands the leadership over to another voter, and then the voter role to another
+    /// node, so that the cluster does not have to detect a failure first.
     ///
     /// Blocks, without a deadline, until libdqlite is done.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Unsupported`] before libdqlite 1.15.0. [`ErrorKind::Node`] if not everything could be handed
-    /// over, for example because there is no other node; the node may be stopped nevertheless. [`ErrorKind::Forked`]
-    /// if called in a child of the process that started the node.
+    /// [`ErrorKind::Unsupported`] before libdqlite 1.15.0. [`ErrorKind::Node`] if the handover is incomplete, for
+    /// example because there is no other node; the node can still be stopped. [`ErrorKind::Forked`] if called in a
+    /// forked child of the process that started the node.
     pub fn handover(&mut self) -> Result<()> {
         let handed = self.running.handover();
         handed.map_err(|error| error.with_node(&self.address))
     }
 
-    /// Stops the node. It closes its connections, and its data is on disk when this returns. Does nothing in a child
+    /// Stops the node and closes its connections. Its data is on disk when this returns. Does nothing in a forked child
     /// of the process that started the node.
     ///
-    /// Blocks until the requests in progress have ended, at most for the [time limit](NodeBuilder::stop_timeout). An
-    /// attempt to reach another node can delay the stop by 5 seconds for each address of that node.
+    /// Blocks until the requests in progress have finished, or until the [stop timeout](NodeBuilder::stop_timeout)
+    /// expires. A pending connection attempt to another node can delay the stop by 5 seconds for each address of that
+    /// node.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Timeout`] if the limit has passed. The node is then abandoned, and its acknowledged changes are
+    /// [`ErrorKind::Timeout`] if the stop timeout expires. The node is then abandoned, but its acknowledged changes are
     /// on disk. [`ErrorKind::Node`] if libdqlite could not stop the node. Its memory is then leaked.
     pub fn stop(mut self) -> Result<()> {
         self.halt()
@@ -251,7 +258,7 @@ impl fmt::Debug for Node {
     }
 }
 
-/// Makes a node id from `address` and the clock. Two calls return two different ids.
+/// Generates a node id from `address` and the current time. Each call returns a different id.
 ///
 /// # Errors
 ///
@@ -270,8 +277,8 @@ pub(crate) fn may_pass_leadership() -> bool {
 
 /// Returns the version of libdqlite: major, minor, release.
 ///
-/// The number that 1.11 and 1.15 give for themselves is corrected. 1.16.6, 1.17.2 and 1.18.1 cannot be told from the release
-/// before them.
+/// libdqlite 1.11 and 1.15 report a wrong version, which this function corrects. 1.16.6, 1.17.2 and 1.18.1 cannot be
+/// distinguished from the release before them.
 ///
 /// # Errors
 ///
@@ -280,11 +287,11 @@ pub fn library_version() -> Result<(u32, u32, u32)> {
     Ok(Library::open(None)?.version())
 }
 
-/// Returns the version of the SQLite with which libdqlite runs statements, such as `3.53.2`.
+/// Returns the version of SQLite that libdqlite uses, such as `3.53.2`.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Node`] if libdqlite is missing, or does not show its SQLite.
+/// [`ErrorKind::Node`] if libdqlite is missing, or does not expose its SQLite.
 pub fn sqlite_version() -> Result<&'static str> {
     let sqlite = Library::open(None)?.sqlite.as_ref();
     let unknown = || Error::new(ErrorKind::Node, "the SQLite of libdqlite was not found");

@@ -149,7 +149,8 @@ pub(crate) fn is_first(id: u64) -> bool {
     matches!(id, BOOTSTRAP_ID | BOOTSTRAP_ID_HASHED)
 }
 
-/// Checks that a node has been set up in `directory`, for programs that must not create one at a mistyped path.
+/// Checks that `directory` is the data directory of an existing node. Use it to avoid creating a new node at a mistyped
+/// path.
 ///
 /// # Errors
 ///

@@ -20,18 +20,20 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
 
 /// Makes the node of a data directory the only member of its cluster, at `address`, or without a port if that is
-/// `None`. This is for a cluster that has lost the majority of its voters, or whose addresses have all changed.
+/// `None`. Use this if a cluster has lost the majority of its voters, or if the addresses of all its nodes have
+/// changed.
 ///
-/// Stop all nodes first, and choose the directory with the greatest last entry among those of the right history
-/// ([`inspect`](salvage::inspect)): changes that only others have are lost. The node begins a new history. The other nodes
-/// then join from empty directories, and must not start with their old ones.
+/// Stop all nodes first. Then [`inspect`](salvage::inspect) their directories and, among those with the history that
+/// you want to keep, choose the one with the highest last entry. Changes that exist only on other nodes are lost. The
+/// node begins a new history. The other nodes must then join with empty data directories, and must not be started with
+/// their old ones.
 ///
-/// The files are first copied to a new folder in the directory, whose path is returned.
+/// The original files are first copied to a new folder in the data directory. Returns the path of that folder.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Config`] if the address is malformed. [`ErrorKind::Node`] if the directory has no log, is damaged, is
-/// in use, or has no room for the copy.
+/// [`ErrorKind::Config`] if the address is malformed. [`ErrorKind::Node`] if the directory has no log, is corrupt or is
+/// in use, or if there is not enough disk space for the copy.
 pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<PathBuf> {
     let address = address.map_or_else(private_address, |address| {
         Address::parse(address).map(|_| address.to_owned())
@@ -62,23 +64,24 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
     })
 }
 
-/// Replaces the members of the cluster in a data directory, by force. This is for a cluster that has lost the
-/// majority of its voters. [`recover`] does it in one step, if the others can join again.
+/// Forcibly replaces the cluster membership stored in a data directory. Use this if a cluster has lost the majority of
+/// its voters. If the other nodes can rejoin with empty directories, [`recover`] does the job in one step.
 ///
-/// Changes that only other nodes have are lost. The steps are therefore:
+/// Changes that exist only on other nodes are lost, so follow these steps:
 ///
 /// 1. stop all nodes of the cluster;
-/// 2. find the directory with the greatest [`last_entry`];
+/// 2. find the directory with the highest [`last_entry`];
 /// 3. call this once, on that directory, with the nodes that the cluster will have;
 /// 4. copy the directory to each of the other nodes in place of their own; an app keeps its own `info.yaml`;
 /// 5. start the nodes.
 ///
-/// If a member is left out, the others begin a new history, so that it cannot disturb them when it comes back.
+/// If `nodes` omits a current member, the cluster begins a new history, so that this member cannot disrupt it if it
+/// comes back.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Config`] if the list is empty, or has a node without an id or an address. [`ErrorKind::Node`] if the
-/// directory has no log, is damaged or is in use, or libdqlite refuses it.
+/// directory has no log, is corrupt or is in use, or libdqlite rejects it.
 pub fn reconfigure(directory: impl AsRef<Path>, nodes: &[NodeInfo]) -> Result<()> {
     let directory = existing(directory.as_ref())?;
     directory.as_owner(|| {
@@ -149,12 +152,12 @@ fn trim(directory: &Path, survey: &Survey) -> Result<()> {
     Ok(())
 }
 
-/// Returns the last entry of the log in the data directory of a node that does not run. Both numbers are 0 if there is
-/// no log, as for a spare.
+/// Returns the last log entry in the data directory of a stopped node. The term and the index are 0 if there is no log,
+/// as for a spare.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Node`] if the directory is missing, in use or damaged.
+/// [`ErrorKind::Node`] if the directory is missing, in use or corrupt.
 pub fn last_entry(directory: impl AsRef<Path>) -> Result<LastEntry> {
     let directory = existing(directory.as_ref())?;
     let (term, index) = undamaged(directory.path())?.last_entry();

@@ -15,7 +15,8 @@ use crate::node_store::NodeInfo;
 /// The most damaged files that an error names.
 const NAMED: usize = 5;
 
-/// The last entry of a log. Of two logs of one [`History`], the one with the greater last entry is the newer.
+/// The last entry of a Raft log. If two logs have the same [`History`], the one with the higher last entry is more
+/// recent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LastEntry {
     /// The term in which the entry was made. Each election begins a new term.
@@ -24,29 +25,32 @@ pub struct LastEntry {
     pub index: u64,
 }
 
-/// What a data directory has. Made by [`inspect`].
+/// The state of a data directory, as returned by [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inspection {
     /// The node that the directory belongs to, if that is known.
     pub node: Option<NodeInfo>,
-    /// The newest members of the cluster that can be read in the log. A spare has none.
+    /// The latest cluster membership that can be read from the log. Empty for a spare.
     pub members: Vec<NodeInfo>,
-    /// The last entry that can be applied. Both numbers are 0 if there is none.
+    /// The last entry that can be applied. The term and the index are 0 if there is none.
     pub last_entry: LastEntry,
-    /// The number of entries, at least, that followed it and are lost to damage. Most are one transaction each.
+    /// A lower bound on the number of later entries that were lost to corruption. Most entries are one transaction
+    /// each.
     pub lost_entries: u64,
-    /// The files that keep a node from starting.
+    /// The corrupt or missing files that prevent the node from starting.
     pub damage: Vec<Damage>,
     /// Whether the node still has to be added to its cluster.
     pub is_joining: bool,
-    /// The history that the node belongs to, unless an earlier release or another program has begun it.
+    /// The history that the node belongs to. `None` if it was begun by an earlier release of quorate or by another
+    /// program.
     pub history: Option<History>,
-    /// Whether the node has founded its cluster in an empty directory, and has had no other member.
+    /// Whether the node started a new cluster in an empty directory, and that cluster has never had another member.
     pub is_founder: bool,
-    /// The address of a node that counts this founder as a member of an older cluster.
+    /// If this node started a new cluster: the address of a node that still considers it a member of an older cluster.
     pub older_cluster: Option<String>,
-    /// Whether the node may have lost entries, and does not vote until it has caught up. So is a spare without a log.
+    /// Whether the node may have lost entries, and so does not vote until it has caught up. Also true for a spare
+    /// without a log.
     pub is_catching_up: bool,
 }
 
@@ -72,7 +76,8 @@ impl Inspection {
 
 /// Reads the whole log of a data directory and checks it, without libdqlite. Changes nothing.
 ///
-/// A node may run there. A file that it changes meanwhile can then seem damaged, but not twice in the same way.
+/// The node may be running. A file that it changes during the inspection can then appear corrupt, but a second call
+/// does not report the same damage.
 ///
 /// # Errors
 ///
@@ -83,15 +88,17 @@ pub fn inspect(directory: impl AsRef<Path>) -> Result<Inspection> {
     Inspection::new(directory, &Survey::of(directory)?)
 }
 
-/// Makes a damaged data directory fit to start. It keeps the newest snapshot that is whole, and the entries that follow
-/// it up to the first gap, so each database is as it was at one moment. [`inspect`] tells beforehand what is lost.
+/// Repairs a corrupt data directory so that its node can start. It keeps the newest intact snapshot and the entries
+/// that follow it, up to the first gap, so each database is consistent as of one point in time. Call [`inspect`] first
+/// to see what would be lost.
 ///
-/// The original files are first copied to a new folder in the directory. Returns its path, or `None` if nothing is
-/// damaged. A node that has other voters then does not vote until it has caught up.
+/// The original files are first copied to a new folder in the data directory. Returns the path of that folder, or
+/// `None` if nothing is corrupt. If the cluster has other voters, the node then does not vote until it has caught up.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Node`] if the directory is not that of a node, is in use, or has no room for the copy.
+/// [`ErrorKind::Node`] if the directory is not a node's data directory or is in use, or if there is not enough disk
+/// space for the copy.
 pub fn salvage(directory: impl AsRef<Path>) -> Result<Option<PathBuf>> {
     identity::check_directory(directory.as_ref())?;
     let directory = Directory::take_over(directory.as_ref())?;

@@ -22,13 +22,13 @@ const OPEN_SIZE: usize = 8 << 20;
 /// The number of bytes that libdqlite reads to find that no batch follows. It aborts if a segment has fewer.
 const PREAMBLE: usize = 16;
 
-/// A file of a data directory that is damaged or missing.
+/// A corrupt or missing file in a data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Damage {
     /// The name of the file.
     pub file: String,
-    /// What is wrong with it, as the rest of a sentence that begins with the name.
+    /// What is wrong with the file, worded to follow its name, for example `is missing or empty`.
     pub fault: String,
 }
 

@@ -14,7 +14,8 @@ const SPAN: u64 = 1_000_000;
 /// Histories with lower numbers were not named after the time: this one is in the year 2001.
 const FIRST_TIME: u64 = 1_000_000_000_000;
 
-/// The life of a cluster from its founding, or from a recovery. Only logs of the same history can be compared.
+/// Identifies the lineage of a Raft log. A new history begins when a cluster is first started, and at each recovery.
+/// Only logs with the same history can be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct History(u64);
 
@@ -24,7 +25,7 @@ impl History {
         (term / SPAN >= FIRST_TIME).then_some(History(term / SPAN))
     }
 
-    /// Reports whether it has begun with a recovery, and so with the data of an earlier history.
+    /// Reports whether this history began with a recovery, and so continues the data of an earlier history.
     pub fn is_recovered(self) -> bool {
         self.0 % 2 == Beginning::Recovery as u64
     }
