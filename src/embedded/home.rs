@@ -151,9 +151,9 @@ impl DirectoryUser {
         {
             // The users so far keep their anchor, by which their calls fail.
             if let Err(error) = state.release(Duration::ZERO) {
-                config
-                    .logger
-                    .debug(format_args!("the node of a removed directory: {error}"));
+                config.logger.debug(format_args!(
+                    "cannot stop the node of a removed directory: {error}"
+                ));
             }
         }
         if state
@@ -228,7 +228,7 @@ impl DirectoryUser {
             match recorded.build() {
                 Ok(_) => client.tls = recorded,
                 Err(error) => config.logger.warn(format_args!(
-                    "only the node of {} can be reached, not the others of its cluster: {error}",
+                    "only the node of {} can be reached, not the other nodes of its cluster: {error}",
                     home.path.display()
                 )),
             }
@@ -487,8 +487,8 @@ impl NodeWatch for Watch {
             return limits::explain(error);
         };
         let message = match statement {
-            "" => format!("the node's process has {end}, and is started again"),
-            _ => format!("the node's process has {end} during {statement}, and is started again"),
+            "" => format!("the node's process has {end}, and is being restarted"),
+            _ => format!("the node's process has {end} during {statement}, and is being restarted"),
         };
         // A statement that has crashed the node would do so again, so its error is not of a kind that is retried.
         match is_crash && !statement.is_empty() {
@@ -571,7 +571,7 @@ fn check_tls_is_on(config: &Config) -> Result<()> {
             ErrorKind::Config,
             format!(
                 "{option} has no effect, since dqlite uses plain text unless sslmode is set: set it to `verify-ca` or \
-                 `verify-full`, or to `disable` if plain text is meant"
+                 `verify-full`, or to `disable` if you want plain text"
             ),
         )),
         false => Ok(()),

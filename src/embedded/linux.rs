@@ -12,7 +12,7 @@ pub(crate) fn require() -> Result<()> {
         true => Ok(()),
         false => Err(Error::new(
             ErrorKind::Unsupported,
-            "a dqlite node, and so a database in a directory, needs Linux, as libdqlite does; run `quorate node` in a Linux \
+            "a dqlite node, and so an embedded database, needs Linux, as libdqlite does; run `quorate node` in a Linux \
              container or on another machine, and connect to dqlite://HOST:PORT/DATABASE",
         )),
     }

@@ -62,7 +62,7 @@ pub(super) fn stop(app: &App) -> Result<()> {
         && let Err(error) = app.handover(HANDOVER_TIMEOUT)
     {
         // The other nodes notice that this one is gone.
-        log::debug!(target: "quorate", "the node ends without a handover: {error}");
+        log::debug!(target: "quorate", "the node stops without a handover: {error}");
     }
     app.close()
 }

@@ -90,7 +90,8 @@ fn search(directory: &Path, config: &Config) -> Result<Found> {
             });
         } else if is_locked && without_host.elapsed() >= START_TIMEOUT {
             return Err(Directory::in_use(directory).context(
-                "it accepts no other process: connect to its address, or stop the process that runs it",
+                "it accepts no connections from other processes through the directory: connect to its address, or stop \
+                 the process that runs it",
             ));
         } else if let Some(reason) = &why_here {
             if let Some(found) = run_here(directory, config, reason)? {
@@ -114,7 +115,7 @@ fn search(directory: &Path, config: &Config) -> Result<Found> {
                     return Err(Error::new(
                         ErrorKind::Node,
                         format!(
-                            "the node cannot have the process of its own that node_process asks for: {reason}"
+                            "the node cannot run in a separate process, which node_process requires: {reason}"
                         ),
                     ));
                 }

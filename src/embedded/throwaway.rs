@@ -50,7 +50,7 @@ impl Throwaway {
         }
         let made = Throwaway::make(&parent).map(Arc::new).map_err(|error| {
             let message = format!(
-                "cannot make the directory of a throwaway database in {}: {error}; set TMPDIR to another place",
+                "cannot create the directory of a temporary database in {}: {error}; set TMPDIR to another place",
                 parent.display()
             );
             Error::new(ErrorKind::Node, message).with_source(error)

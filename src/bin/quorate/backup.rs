@@ -82,7 +82,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     }
     let is_missing = |name: &&String| entries.iter().all(|entry| entry.name != **name);
     if let Some(name) = chosen.iter().find(is_missing) {
-        let message = format!("the source has no database {name}, or an empty one");
+        let message = format!("the source has no database {name}, or it is empty");
         return Err(place::refused(message));
     }
     if entries.is_empty() {
@@ -135,8 +135,8 @@ fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Vec<Stri
             bar.finish_and_clear();
             if copied.members > 1 {
                 tell(&format!(
-                    "quorate: warning: {} is that of one of {} nodes: the others may have later changes, and its last ones \
-                     may not have been acknowledged",
+                    "quorate: warning: {} belongs to one of {} nodes: the others may have newer changes, and this node's \
+                     latest changes may not have been acknowledged",
                     directory.display(),
                     copied.members
                 ));

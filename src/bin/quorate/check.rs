@@ -20,8 +20,8 @@ use report::Report;
 
 const DESCRIPTION: &str = "\
 Checks each node or server in URL, and the other cluster members that they
-report, and prints what is wrong and how to fix it. It changes nothing unless
---write is given. Without URL, QUORATE_URL is used.
+report, and prints what is wrong and how to fix it. It changes nothing
+unless --write is given. Without URL, QUORATE_URL is used.
 
 It reports nodes that do not respond, a cluster without a quorum or a leader,
 replication lag, version mismatches, clock skew, certificates that have expired

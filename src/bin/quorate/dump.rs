@@ -48,7 +48,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let cluster = backup::cluster(config)?;
     let missing = || {
         refused(format!(
-            "the cluster has no database {name}, or an empty one"
+            "the cluster has no database {name}, or it is empty"
         ))
     };
     cluster.size(&name)?.ok_or_else(missing)?;

@@ -25,8 +25,8 @@ should no longer listen on a port.
      new cluster, started by a node that lost its disk, and has none of the
      older data. A history begun by a recovery continues an older one.
   4. Among the directories with that history, choose the one with the highest
-     term, and then the highest index. Run quorate recover DIR --yes on it, with
-     --address if the node's address has changed.
+     term, and then the highest index. Run quorate recover DIR --yes on it. If
+     the node's address has changed, add --address.
   5. Start that node without --join.
   6. Start the other nodes in empty directories, with --join. Keep their old
      directories until you have verified the data.
@@ -69,7 +69,7 @@ pub(crate) fn recover(options: &Recover) -> Result<(), Stop> {
     let Some(own) = found.node.as_ref().filter(|_| found.last_entry.index > 0) else {
         let path = directory.display();
         return Err(refused(format!(
-            "{path} has no log, or does not record its node: choose that of a voter or a stand-by"
+            "{path} has no log, or does not record its node: choose the directory of a voter or a stand-by"
         )));
     };
     for caution in cautions(&found) {
@@ -117,14 +117,14 @@ fn cautions(found: &Inspection) -> Vec<String> {
     let mut cautions = Vec::new();
     if let Some(address) = &found.older_cluster {
         cautions.push(format!(
-            "This node has founded a new cluster, and the node at {} belongs to an older one. Whatever the terms are, the \
-             data of that cluster is not here: to keep it, choose one of its directories.",
+            "This node has founded a new cluster, and the node at {} belongs to an older one. Regardless of the Raft \
+             terms, the data of that cluster is not here: to keep it, choose one of its directories.",
             escape(address)
         ));
     } else if found.is_founder {
         cautions.push(
             "This node has founded its cluster in an empty directory, and has had no other member. If it has replaced a \
-             lost disk, the older data is not here, whatever the terms are: choose the directory of another node."
+             lost disk, the older data is not here, regardless of the Raft terms: choose the directory of another node."
                 .into(),
         );
     } else if found.members.len() > 1 {
@@ -136,7 +136,7 @@ fn cautions(found: &Inspection) -> Vec<String> {
     }
     if found.is_catching_up {
         cautions.push(
-            "This node may have lost entries, and has not caught up. Choose it only if no other has a greater last entry."
+            "This node may have lost entries, and has not caught up. Choose it only if no other node has a higher last entry."
                 .into(),
         );
     }
@@ -146,8 +146,8 @@ fn cautions(found: &Inspection) -> Vec<String> {
 const SALVAGE_HELP: &str = "\
 Repairs a data directory with corrupt or missing files so that its node can
 start. It keeps the newest intact snapshot and the log that follows it, up to
-the first gap, so each database is consistent as of one point in time. Without
---yes, it shows what would be lost and changes nothing.
+the first gap, so each database is consistent as of one point in time.
+Without --yes, it shows what would be lost and changes nothing.
 
 The original files are first copied to a new folder in DIR. You do not need this
 command if the cluster has other voters: the node then salvages its directory at

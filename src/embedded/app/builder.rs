@@ -323,8 +323,8 @@ impl AppBuilder {
 
         if identity.stays_alone {
             client.logger.warn(format_args!(
-                "the node in {} does not join {}: it has a cluster of its own, as after a recovery. If those nodes have \
-                 another one, keep one of the two, and start the nodes of the other in empty directories",
+                "the node in {} does not join {}: it has a cluster of its own, for example after a recovery. If those \
+                 nodes form another cluster, keep one of the two, and start the nodes of the other in empty directories",
                 path.display(),
                 self.cluster.join(",")
             ));
@@ -399,7 +399,7 @@ fn default_address() -> Result<String> {
     let address = interface_address().ok_or_else(|| {
         Error::new(
             ErrorKind::Config,
-            "this machine has no address in a network: give the app one",
+            "this machine has no network address: set the app's address",
         )
     })?;
     Ok(SocketAddr::new(address, DEFAULT_PORT).to_string())

@@ -242,9 +242,9 @@ fn identify_known(
         return Err(Error::new(
             ErrorKind::Config,
             format!(
-                "the data directory {} belongs to a node that the others of its cluster know at {}, not at {address}: \
-                 give it the same address, or let it leave the cluster and join from a new directory; if all addresses \
-                 have changed, see `quorate recover --help`",
+                "the data directory {} belongs to a node that the other members of its cluster know at {}, not at \
+                 {address}: give it the same address, or let it leave the cluster and join from a new directory; if all \
+                 addresses have changed, see `quorate recover --help`",
                 path.display(),
                 known.address
             ),
@@ -255,8 +255,8 @@ fn identify_known(
         return Err(Error::new(
             ErrorKind::Config,
             format!(
-                "the data directory {} has a database of its own, which cannot be merged with that of {}: leave the option \
-                 join out here and give the other nodes join={address}, or join with an empty directory",
+                "the data directory {} has a database of its own, which cannot be merged with that of {}: omit the \
+                 option join here and give the other nodes join={address}, or join with an empty directory",
                 path.display(),
                 others.join(",")
             ),

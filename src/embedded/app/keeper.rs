@@ -180,7 +180,7 @@ impl Keeper {
             let mut failure = change.is_some().then(|| {
                 Error::new(
                     ErrorKind::NoLeader,
-                    "no other voter answers, so the node keeps its role",
+                    "no other voter responds, so the node keeps its role",
                 )
             });
             for voter in voters.filter(|voter| voter.info.id != own) {
@@ -226,7 +226,7 @@ impl Keeper {
             // The thread has ended. A panic was reported by its hook.
             Err(mpsc::RecvTimeoutError::Disconnected) | Ok(()) => drop(handle.join()),
             Err(mpsc::RecvTimeoutError::Timeout) => self.task.client.logger.warn(format_args!(
-                "the on_roles function has not returned within {END_TIMEOUT:?}"
+                "the on_roles callback has not returned within {END_TIMEOUT:?}"
             )),
         }
     }
@@ -281,7 +281,8 @@ impl Run {
                     self.task.interval
                 }
                 Err(error) if stop.is_cancelled() => {
-                    self.logger.debug(format_args!("the app ends: {error}"));
+                    self.logger
+                        .debug(format_args!("the app is stopping: {error}"));
                     return;
                 }
                 Err(error) => {
@@ -374,7 +375,7 @@ impl Run {
             // The roles are maintained even if the function panics.
             if catch_unwind(AssertUnwindSafe(|| hook(leader, &nodes))).is_err() {
                 self.logger
-                    .warn(format_args!("the on_roles function has panicked"));
+                    .warn(format_args!("the on_roles callback has panicked"));
             }
         }
         Ok(())

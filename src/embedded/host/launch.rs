@@ -56,7 +56,7 @@ pub(crate) enum Launched {
 /// Starts a host for the directory, and waits until its node runs or `call` ends.
 pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Result<Launched> {
     if linux::has_gained_privileges() {
-        let reason = "a program that is setuid, setgid or has file capabilities starts no other";
+        let reason = "quorate does not start a child process from a program that is setuid, setgid or has file capabilities";
         return Ok(Launched::NoProgram(reason.into()));
     }
     let mut refused = Vec::new();
@@ -93,7 +93,8 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
                 if error.kind() == ErrorKind::Disconnected && !host.report.end().1 {
                     let directory = directory.display();
                     let message = format!(
-                        "the process of the node in {directory} was killed at its start: it may lack memory for the databases"
+                        "the process of the node in {directory} was killed at its start: there may not be enough memory \
+                         for the databases"
                     );
                     return Ok(Launched::Killed(Error::new(ErrorKind::Node, message)));
                 }
@@ -103,7 +104,7 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
     }
     Ok(Launched::NoProgram(match refused.is_empty() {
         true => format!(
-            "the program {PROGRAM} is neither beside the library nor in PATH, and {PROGRAM_VARIABLE} is not set"
+            "the executable {PROGRAM} is neither next to the library nor in PATH, and {PROGRAM_VARIABLE} is not set"
         ),
         false => refused.join("; "),
     }))
@@ -113,7 +114,7 @@ fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
     let what = match error.kind() {
         ErrorKind::Disconnected => format!("has {} at its start", report.end().0),
         ErrorKind::Timeout if Link::is_own_timeout(&error) => {
-            "has not started in the time that the size of its files allows".into()
+            "has not started within the timeout, which depends on the size of its files".into()
         }
         _ => return error,
     };
@@ -160,7 +161,7 @@ impl Child {
             Err(error) if error.kind() == ErrorKind::Timeout => {
                 // It has its end of the socket still, so its id is not another process's.
                 let _ = child.kill();
-                Some(format!("it has not answered within {HELLO_TIMEOUT:?}"))
+                Some(format!("it has not responded within {HELLO_TIMEOUT:?}"))
             }
             _ => Some("it has no command `host`".into()),
         };

@@ -58,7 +58,7 @@ pub(crate) fn join(
         Ok(socket) => socket,
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
             let message = format!(
-                "the node in {} runs for another user, and admits only that one and root",
+                "the node in {} runs for another user, and accepts connections only from that user and root",
                 directory.display()
             );
             return Err(Error::new(ErrorKind::Node, message).with_source(error));

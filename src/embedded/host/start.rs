@@ -112,7 +112,7 @@ fn start(
             Ok(started) => return Ok(started?.map(|app| (app, marks))),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => {
-                let message = "the thread that starts the node has ended without an answer";
+                let message = "the thread that starts the node has exited without a result";
                 return Err(Error::new(ErrorKind::Internal, message));
             }
         }

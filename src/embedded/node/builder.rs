@@ -329,7 +329,7 @@ impl NodeBuilder {
         if self.id == 0 {
             return Err(Error::new(
                 ErrorKind::Config,
-                "a node id of 0 is not allowed: give 1 to the node that begins a cluster",
+                "a node id of 0 is not allowed: use 1 for the node that starts a new cluster",
             ));
         }
         match self.bind_address {
@@ -361,7 +361,7 @@ impl NodeBuilder {
         let bad = |message: String| Err(Error::new(ErrorKind::Config, message));
         if self.fast_election == Some(true) && self.dial.is_some() {
             return bad(
-                "a node with a dial function has no fast_election: set network_latency instead"
+                "a node with a dial function does not support fast_election: set network_latency instead"
                     .into(),
             );
         }

@@ -63,8 +63,8 @@ fn obstacles() -> impl Iterator<Item = String> {
     let size = getrlimit(Resource::Fsize).current;
     let size = size.filter(|size| *size < SEGMENT_SIZE).map(|size| {
         format!(
-            "the process may write files of {size} bytes, and those of the log have {SEGMENT_SIZE}: raise `ulimit -f`, or \
-             systemd's LimitFSIZE"
+            "the process has a file size limit of {size} bytes, but a log file takes {SEGMENT_SIZE}: raise `ulimit -f`, \
+             or systemd's LimitFSIZE"
         )
     });
     let denied = |call: &str, answer: Option<Errno>| {

@@ -87,7 +87,7 @@ impl Folder {
                 _lock: lock,
             }),
             Err(rustix::io::Errno::WOULDBLOCK) => Err(refused(format!(
-                "another backup into {} is running: wait for its end, or give another folder",
+                "another backup into {} is running: wait for it to finish, or use another folder",
                 path.display()
             ))),
             Err(error) => Err(cannot("lock", &file)(error.into())),
@@ -128,7 +128,7 @@ impl Folder {
             } else if let Some(file) = found.difference(&own).next() {
                 let (path, file) = (path.display(), file.display());
                 tell(&format!(
-                    "quorate: warning: {path} is kept, because it has {file}, which no backup has made"
+                    "quorate: warning: {path} is kept, because it contains {file}, which is not part of the backup"
                 ));
             } else {
                 self.delete(&path).map_err(cannot("delete", &path))?;
@@ -138,7 +138,7 @@ impl Folder {
         if others > 0 {
             let path = self.path.display();
             tell(&format!(
-                "quorate: warning: {others} of the backups in {path} are not of {source}, and are kept"
+                "quorate: warning: {others} of the backups in {path} are from a source other than {source}, and are kept"
             ));
         }
         Ok(())

@@ -95,7 +95,7 @@ impl Manifest {
         };
         Manifest::parse(rest).map(Some).ok_or_else(|| {
             refused(format!(
-                "{} is damaged: use another backup, or restore each file by itself",
+                "{} is damaged: use another backup, or restore each file separately",
                 path.display()
             ))
         })

@@ -80,8 +80,7 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
         return Ok(dump);
     };
     let entries = &backup.manifest.entries;
-    const ALL: &str =
-        "to load all, name no database: dqlite://host:port, or the path of a directory";
+    const ALL: &str = "to restore all databases, omit the database name: dqlite://host:port, or the path of a directory";
     let Some(entry) = entries.iter().find(|entry| entry.name == name) else {
         let names: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
         return Err(refused(format!(
@@ -126,8 +125,8 @@ fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<
     }
     if !existing.is_empty() && !skips_existing {
         return Err(refused(format!(
-            "nothing is restored, because a database is not empty: {}; restore into a new cluster or directory, or leave \
-             these as they are with --skip-existing",
+            "nothing is restored, because a database is not empty: {}; restore into a new cluster or directory, or skip \
+             these databases with --skip-existing",
             existing.join(", ")
         )));
     }
@@ -136,7 +135,7 @@ fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<
             true => say(&format!("{name}: skipped"))?,
             false => target.load(path, name).inspect_err(|_| {
                 tell(&format!(
-                    "quorate: the restore has stopped at {name}; --skip-existing continues it"
+                    "quorate: the restore stopped at {name}; run it again with --skip-existing to resume"
                 ));
             })?,
         }
@@ -166,7 +165,7 @@ impl Backup {
             return Ok(None);
         };
         let lacks = format!(
-            "the last backup, {}, lacks its {}: give another one",
+            "the latest backup, {}, lacks its {}: use another one",
             path.display(),
             manifest::NAME
         );
@@ -176,13 +175,13 @@ impl Backup {
         if let Some(other) = older.find(|other| other.manifest.source != last.manifest.source) {
             let [last, other] = [last, other].map(|one| {
                 format!(
-                    "{} is the last of {}",
+                    "{} is the latest backup of {}",
                     one.path.display(),
                     one.manifest.source
                 )
             });
             return Err(refused(format!(
-                "the backups are of several sources, so give one of them: {last}, and {other}"
+                "the backups are from several sources, so specify one of them: {last}, and {other}"
             )));
         }
         tell(&format!("from {}", last.path.display()));
@@ -196,8 +195,8 @@ impl Backup {
         match manifest::checksum(&path)?.0 == entry.sha256 {
             true => Ok(path),
             false => Err(refused(format!(
-                "{} is damaged or was changed, as its checksum shows: use another backup, or give that file itself to \
-                 load it nevertheless",
+                "{} is damaged or was changed, as its checksum shows: use another backup, or restore from that file \
+                 directly to load it anyway",
                 path.display()
             ))),
         }

@@ -112,7 +112,7 @@ fn check_files(config: &Config, report: &mut Report) -> bool {
         if certificates.is_empty() {
             report.skipped(
                 &path,
-                "it has no certificate in the format PEM, so no dates are checked",
+                "it has no certificate in PEM format, so no dates are checked",
             );
         }
         for certificate in certificates {

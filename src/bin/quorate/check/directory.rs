@@ -26,8 +26,7 @@ pub(super) fn check(path: &Path, report: &mut Report) -> bool {
         return false;
     };
     if found.is_joining {
-        let advice =
-            "open it and see its messages; check that it can reach the nodes in the option join";
+        let advice = "open it and read its log messages; check that it can reach the nodes in the option join";
         report.problem(
             "not-joined",
             &subject,
@@ -107,7 +106,7 @@ pub(super) fn check_running(
     unseen.retain(|address| !local.iter().any(|one| is_at(one, address)));
     if !unseen.is_empty() {
         let text = format!(
-            "the files and the free space of {} are seen only on that machine, by the user of the node",
+            "the files and the free space of {} can be checked only on that machine, as the user that runs the node",
             unseen.join(", ")
         );
         report.skipped("disks", text);
@@ -152,17 +151,17 @@ fn check_space(path: &Path, report: &mut Report) {
         "its disk has {} MiB free, and the log grows by 8 MiB at a time",
         free >> 20
     );
-    let advice = "make room, and restart the node if writes still fail; delete no file of the log";
+    let advice = "free up disk space, and restart the node if writes still fail; do not delete any file of the Raft log";
     // Some file systems count neither blocks nor files.
     match disk.f_blocks {
-        0 => report.skipped(&subject, "its file system does not tell its free space"),
+        0 => report.skipped(&subject, "its file system does not report its free space"),
         _ => report.measure(metrics::FREE, &[("directory", &subject)], free as f64),
     }
     if disk.f_files > 0 && disk.f_favail == 0 {
         report.problem(
             "disk",
             &subject,
-            "its disk is full: it can have no more files",
+            "its disk is full: no more files can be created",
             advice,
         );
     } else if disk.f_blocks > 0 && free < SEGMENT {

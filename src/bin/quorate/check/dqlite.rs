@@ -108,7 +108,7 @@ fn report_roles(client: &ClusterClient, leader: &str, time_limit: Duration, repo
             Err(error) => {
                 return report.skipped(
                     "roles",
-                    format!("they are not watched: {}", error.message()),
+                    format!("they cannot be monitored: {}", error.message()),
                 );
             }
         };
@@ -148,9 +148,9 @@ fn report_old_versions(
             Ok(true) => report.warning(
                 "old-dqlite",
                 address,
-                "it runs dqlite 1.11: a slow statement holds up all clients and replication, and a leader whose disk was \
-                 full loses acknowledged writes, unless quorate runs it and so stops it",
-                "restart the nodes one by one with the dqlite that comes with the packages of quorate",
+                "it runs dqlite 1.11: a slow statement blocks all clients and replication, and a leader whose disk was \
+                 full loses acknowledged writes, unless it is run by quorate, which stops it in that case",
+                "restart the nodes one by one with the dqlite from quorate's packages",
             ),
         }
     }
@@ -174,9 +174,9 @@ fn report_open_ports(answering: &[&str], report: &mut Report) {
         report.warning(
             "open-port",
             "ports",
-            text("anybody in the network", public),
-            "make certificates with quorate certificates, and give them to all nodes and clients; a node that needs no \
-             port closes it with quorate recover DIR --no-port",
+            text("anybody on the network", public),
+            "generate certificates with quorate certificates, and give them to all nodes and clients; if a node needs no \
+             port, close it with quorate recover DIR --no-port",
         );
     }
 }
@@ -194,7 +194,7 @@ fn report_write(config: &Config, leader: &str, report: &mut Report) {
             "write",
             leader,
             format!("it is the leader, but cannot write: {}", error.message()),
-            "look at the free space of the voters' disks",
+            "check the free disk space on the voters",
         ),
     }
 }
@@ -232,7 +232,7 @@ fn report_leader(config: &Config, leader: &Node, report: &mut Report) -> bool {
     };
     // Only the nodes of this library have the function.
     let dqlite = pool.query_row::<String>("SELECT dqlite_version()", ());
-    let dqlite = dqlite.unwrap_or_else(|_| "of a version that it does not tell".into());
+    let dqlite = dqlite.unwrap_or_else(|_| "(version unknown)".into());
     drop(pool);
     report.ok(
         &leader.address,
@@ -240,7 +240,7 @@ fn report_leader(config: &Config, leader: &Node, report: &mut Report) -> bool {
     );
     check_clock(&leader.address, time - (start + end) / 2.0, report);
     if is_new && config.directory().is_some() {
-        let text = format!("the directory has no database {name}, or an empty one");
+        let text = format!("the directory has no database {name}, or it is empty");
         report.warning("no-database", &leader.address, text, "check its name");
     }
     true

@@ -84,7 +84,7 @@ fn report_rights(pool: &Pool, time_limit: Duration, report: &mut Report) -> Resu
                 format!(
                     "{user} is not allowed to read the list of tables, so it is unknown which tables {user} may read"
                 ),
-                format!("GRANT READ ON TABLE _pico_table TO {user}, and the same for each table of the program"),
+                format!("GRANT READ ON TABLE _pico_table TO {user}, and the same for each table that your application uses"),
             );
             return Ok(());
         }

@@ -67,7 +67,7 @@ impl fmt::Display for Fault {
             Fault::Library(error) => f.write_str(&text(error, true)),
             Fault::Command(text) => write!(f, "{}", escape(text)),
             Fault::Cancelled(Outcome::Unknown) => f.write_str(
-                "cancelled; it may still have been applied, so check before you repeat it",
+                "cancelled; it may still have been applied, so check before you retry it",
             ),
             Fault::Cancelled(_) => f.write_str("cancelled"),
             Fault::Told => Ok(()),

@@ -75,8 +75,8 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     }
     if let Some(line) = checked.late_quote {
         shell.note(&format!(
-            "line {line} has blanks before a double quote, so the blanks and the quotes are part of the value; remove \
-             the blanks if they are not"
+            "line {line} has blanks before a double quote, so the whitespace and the quotes are part of the value; \
+             remove the whitespace if that is not intended"
         ));
     }
     if ignored > 0 {
@@ -171,7 +171,7 @@ fn open(shell: &Shell, path: &str) -> Result<Input, Fault> {
     let is_input = matches!(path, "-" | "/dev/stdin");
     if is_input && (shell.reads_standard_input || io::stdin().is_terminal()) {
         return Err(Fault::Command(
-            "standard input has the statements: give the name of a file, or the statements as arguments".into(),
+            "standard input has the statements: give the name of a file to import, or pass the statements as arguments".into(),
         ));
     }
     let cannot = |error: io::Error| Fault::Command(format!("cannot open {path}: {error}"));

@@ -210,13 +210,13 @@ impl Shell {
             && let Some(limit) = self.timeout()
         {
             self.note(&format!(
-                "the time limit is {limit:?}; .timeout TIME or the option --timeout sets another one, and 0 means none"
+                "the time limit is {limit:?}; .timeout TIME or the option --timeout changes it, and 0 disables it"
             ));
         }
         if let Some(odd) = sql.chars().find(|c| is_lookalike(*c)) {
             self.note(&format!(
-                "the statement contains the character U+{:04X}, which texts from web pages and documents often \
-                 have; SQL accepts only plain spaces and quotes",
+                "the statement contains the character U+{:04X}, which is common in text copied from web pages and \
+                 documents; SQL accepts only plain spaces and quotes",
                 u32::from(odd)
             ));
         }

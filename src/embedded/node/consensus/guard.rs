@@ -134,8 +134,8 @@ impl Guard {
         let name = |term| History::of(term).map_or(format!("term {term}"), |one| one.to_string());
         self.warn(memory, Warning::Foreign, |directory| {
             format!(
-                "the node in {} ignores the node at {address}, which belongs to another cluster: the history of this one \
-                 is {}, and of that one {}. Stop the nodes of the cluster that is not wanted, and start them in empty \
+                "the node in {} ignores the node at {address}, which belongs to another cluster: this node's history is \
+                 {}, and that node's is {}. Stop the nodes of the cluster that is not wanted, and start them in empty \
                  directories, with --join; `quorate recover DIR` shows what a directory has",
                 directory.display(),
                 name(state.term),
@@ -150,8 +150,8 @@ impl Guard {
         self.warn(memory, Warning::Lacks, |directory| {
             format!(
                 "the node in {0} does not follow the leader at {1}, which lacks entries that were acknowledged, up to \
-                 entry {committed}: its log was salvaged, or is an old copy. To keep these writes, stop all nodes and run \
-                 `quorate recover {0}`; to give them up, start this node in an empty directory, with --join",
+                 entry {committed}: its log was salvaged, or is an old copy. To keep these writes, stop all nodes and \
+                 run `quorate recover {0}`; to discard them, start this node in an empty directory, with --join",
                 directory.display(),
                 message.address(),
             )
@@ -164,8 +164,8 @@ impl Guard {
         if since.elapsed() >= PATIENCE {
             self.warn(memory, Warning::NoLeader, |directory| {
                 format!(
-                    "the node in {} has no leader: {}. Start all other voters; if they run or are gone for good, see \
-                     `quorate recover --help`",
+                    "the node in {} has no leader: {}. Start all other voters; if they are already running or are \
+                     permanently lost, see `quorate recover --help`",
                     directory.display(),
                     cause()
                 )

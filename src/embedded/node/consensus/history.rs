@@ -53,10 +53,11 @@ fn conflict(directory: &Path, outsider: &str) -> Error {
     Error::new(
         ErrorKind::Node,
         format!(
-            "the node in {directory} has founded a new cluster, but the node at {outsider} (noted in {FOUNDED}) counts it \
-             as a member of an older one, as after the loss of a disk. To join that one, move the directory away, and \
-             start the node with --join {outsider} (join={outsider} in a connection string; instead of the id 1, with a new one). To keep the new cluster \
-             instead, or to read what was written to it, run `quorate recover {directory}`"
+            "the node in {directory} has founded a new cluster, but the node at {outsider} (noted in {FOUNDED}) counts \
+             it as a member of an older one, for example after the loss of a disk. To join the older cluster, move the \
+             directory away, and start the node with --join {outsider} (join={outsider} in a connection string; if the \
+             node has the id 1, give it a new id). To keep the new cluster instead, or to read what was written to it, \
+             run `quorate recover {directory}`"
         ),
     )
 }

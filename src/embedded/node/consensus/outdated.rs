@@ -67,9 +67,9 @@ impl Peers {
             }
             if deadline.has_passed() {
                 let message = format!(
-                    "the data directory {0} is a copy, in which this node is the only voter, and none of {1} answers whether the \
-                     cluster has gone on since: start one of them first. If this is the newest data, start the node once without \
-                     --join (join in a connection string)",
+                    "the data directory {0} is a copy, in which this node is the only voter, and none of {1} responds, \
+                     so it is unknown whether the cluster has newer data: start one of them first. If this is the newest \
+                     data, start the node once without --join (join in a connection string)",
                     directory.display(),
                     others.join(", ")
                 );

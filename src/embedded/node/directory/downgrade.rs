@@ -32,8 +32,8 @@ pub(crate) fn check(directory: &Path, version: Version) -> Result<()> {
         if let Some((other, _)) = longer.find(|(_, earlier)| *earlier < place) {
             let [name, other] = [name, other].map(|name| String::from_utf8_lossy(name));
             let message = format!(
-                "dqlite 1.11 would merge the database {name:?} of {} into {other:?}: stay on the engine, or move the data with \
-                 `quorate backup` and `quorate restore`, which create the shorter name first",
+                "dqlite 1.11 would merge the database {name:?} of {} into {other:?}: stay on the engine, or migrate the \
+                 data with `quorate backup` and `quorate restore`, which create the shorter name first",
                 directory.display()
             );
             return Err(Error::new(ErrorKind::Unsupported, message));

@@ -48,7 +48,7 @@ pub(crate) fn check(directory: &Directory, id: u64, address: &str, moved: bool) 
         .find(|name| path.join(name).exists())
         .unwrap_or("its log");
     let its = format!(
-        "the data directory {} belongs to node {} at {}, not to node {id} at {address}, says {source}",
+        "the data directory {} belongs to node {} at {}, not to node {id} at {address}, according to {source}",
         path.display(),
         owner.id,
         owner.address

@@ -159,7 +159,7 @@ impl Directory {
 
     /// Runs `change`. If root does that in the directory of another user, the files that it creates become that user's.
     pub(super) fn as_owner<T>(&self, change: impl FnOnce() -> Result<T>) -> Result<T> {
-        let unusable = |error| failed("cannot keep the owner of", &self.path, error);
+        let unusable = |error| failed("cannot preserve the ownership of", &self.path, error);
         let Some((user, group)) = owner::other_than_root(&self.path) else {
             return change();
         };

@@ -55,8 +55,8 @@ pub(crate) fn check(directory: &Path) -> Result<()> {
         Some((user, _)) => Err(Error::new(
             ErrorKind::Node,
             format!(
-                "the files in the data directory {} belong to user {user}, who could not read those that root adds: run \
-                 this as that user (`sudo -u '#{user}' …`), or give the files to root",
+                "the files in the data directory {} belong to user {user}, who could not read files created by root: run \
+                 this as that user (`sudo -u '#{user}' …`), or change the owner of the files to root",
                 directory.display()
             ),
         )),

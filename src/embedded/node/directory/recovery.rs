@@ -47,7 +47,7 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
     }
     let Some(own) = found.node.filter(|_| found.last_entry.index > 0) else {
         let message = format!(
-            "the data directory {} has no log, or does not record its node: recover that of a voter or a stand-by",
+            "the data directory {} has no log, or does not record its node: recover the directory of a voter or a stand-by",
             path.display()
         );
         return Err(Error::new(ErrorKind::Node, message));

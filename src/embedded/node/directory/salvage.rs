@@ -121,7 +121,8 @@ pub(crate) fn apply(directory: &Path, survey: &Survey, records: &[Damage]) -> Re
         members.extend(owner.clone());
     }
     if survey.lacks_first && members.is_empty() {
-        return Err(refusal(directory, &survey.damage).context("no file tells whose log this is"));
+        return Err(refusal(directory, &survey.damage)
+            .context("no file records which node this log belongs to"));
     }
     let copy = keep_copy(directory)?;
     // The next start writes them again.

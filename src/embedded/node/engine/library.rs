@@ -127,7 +127,7 @@ impl Library {
                 Some(path) if path != library.name => Err(Error::new(
                     ErrorKind::Node,
                     format!(
-                        "cannot open {}: this process already uses libdqlite from {}, and it can use one only",
+                        "cannot open {}: this process already uses libdqlite from {}, and it can load only one",
                         path.display(),
                         library.name.display()
                     ),

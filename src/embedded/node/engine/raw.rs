@@ -115,7 +115,7 @@ impl RawNode {
             return Err(failed(
                 "create the node",
                 code,
-                "libdqlite gives no reason: look at the data directory's files and at the limit of open files",
+                "libdqlite gives no reason: check the data directory's files and the limit of open files",
             ));
         };
         if code != 0 {
@@ -261,7 +261,7 @@ impl RawNode {
         answer.recv_timeout(limit).map_err(|error| {
             let message = match error {
                 RecvTimeoutError::Timeout => format!(
-                    "the node has not stopped within {:?} and is given up: its thread continues until the process ends",
+                    "the node has not stopped within {:?} and is given up: its thread keeps running until the process exits",
                     self.stop_timeout
                 ),
                 RecvTimeoutError::Disconnected => "the thread that stops the node has ended".into(),
@@ -464,14 +464,14 @@ unsafe fn copied(text: *const c_char) -> Option<String> {
 /// Returns a text for libdqlite.
 pub(crate) fn text(text: &str) -> Result<CString> {
     CString::new(text).map_err(|error| {
-        Error::new(ErrorKind::Config, "the text contains a NUL").with_source(error)
+        Error::new(ErrorKind::Config, "the string contains a NUL").with_source(error)
     })
 }
 
 fn failed(what: &str, code: c_int, message: &str) -> Error {
     let message = if message.is_empty() {
         format!(
-            "cannot {what}: libdqlite answered {code} ({})",
+            "cannot {what}: libdqlite returned {code} ({})",
             meaning(code)
         )
     } else {

@@ -45,7 +45,7 @@ fn inside() -> Option<PathBuf> {
     let image = Image::linked()?;
     let warn = |error: &_| {
         Logger::default().warn_anyway(&format!(
-            "cannot use the engine inside this program, so another libdqlite is looked for: {error}"
+            "cannot use the engine inside this program, so quorate looks for another libdqlite: {error}"
         ));
     };
     let known = FILE.lock().clone().filter(|file| file.exists());
@@ -80,7 +80,7 @@ fn in_folder(folder: &Path, own: Option<&Path>) -> Option<PathBuf> {
     let path = match named.canonicalize() {
         Ok(path) => path,
         Err(error) if error.kind() == ErrorKind::PermissionDenied && folder.exists() => {
-            return pass_over("this user may not enter its folder");
+            return pass_over("this user has no permission to access its folder");
         }
         Err(_) => return None,
     };

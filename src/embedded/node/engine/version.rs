@@ -36,8 +36,8 @@ pub(crate) fn check_sqlite(version: Version, sqlite: &str) -> Result<()> {
     Err(Error::new(
         ErrorKind::Node,
         format!(
-            "dqlite {major}.{minor}.{release} cannot write with SQLite {sqlite}, which it gets from the program or the system; \
-             use the dqlite that comes with the packages of quorate, or a SQLite before 3.55"
+            "dqlite {major}.{minor}.{release} cannot write with SQLite {sqlite}, which it gets from the program or the \
+             system; use the dqlite from quorate's packages, or a SQLite before 3.55"
         ),
     ))
 }
@@ -46,10 +46,10 @@ pub(crate) fn check_sqlite(version: Version, sqlite: &str) -> Result<()> {
 pub(crate) fn risk(version: Version, passed_over: Option<String>) -> Option<String> {
     let (major, minor, release) = version;
     (version < (1, 12, 0)).then(|| {
-        let cure = passed_over.unwrap_or_else(|| "use the dqlite that comes with the packages of quorate".to_owned());
+        let cure = passed_over.unwrap_or_else(|| "use the dqlite from quorate's packages".to_owned());
         format!(
-            "{OLD_DQLITE}{major}.{minor}.{release}: a slow statement holds up all clients and replication, and a \
-             leader whose disk is full has to stop, or its cluster loses acknowledged writes; {cure}"
+            "{OLD_DQLITE}{major}.{minor}.{release}: a slow statement blocks all clients and replication, and a leader \
+             whose disk is full has to stop, or its cluster loses acknowledged writes; {cure}"
         )
     })
 }

@@ -272,7 +272,7 @@ impl Sqlite {
                 FLOAT => Value::Real((self.value_double)(value)),
                 TEXT => {
                     let text = str::from_utf8(bytes((self.value_text)(value))?);
-                    Value::Text(text.map_err(|_| "a text is not UTF-8")?.into())
+                    Value::Text(text.map_err(|_| "a TEXT value is not UTF-8")?.into())
                 }
                 BLOB => Value::Blob(bytes((self.value_blob)(value))?.into()),
                 _ => Value::Null,
@@ -295,7 +295,7 @@ impl Sqlite {
         // SAFETY: guaranteed by the caller. SQLite copies the bytes.
         unsafe {
             match answer.unwrap_or_else(|_| {
-                Err("the function has panicked, which is a defect of quorate".into())
+                Err("the function has panicked, which is a bug in quorate".into())
             }) {
                 Ok(None) => {}
                 Ok(Some(Value::Null)) => (self.result_null)(context),

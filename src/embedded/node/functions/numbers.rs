@@ -45,7 +45,8 @@ pub(super) fn uuid_7(_: &[Value<'_>]) -> Answer {
 
 fn random_bytes() -> Answer<[u8; 16]> {
     let mut bytes = [0; 16];
-    (SystemRandom::new().fill(&mut bytes)).map_err(|_| "the system gives no random bytes")?;
+    (SystemRandom::new().fill(&mut bytes))
+        .map_err(|_| "cannot get random bytes from the system")?;
     Ok(bytes)
 }
 

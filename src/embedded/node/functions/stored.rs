@@ -92,7 +92,7 @@ fn check_characters(text: &str) -> Answer<()> {
         .all(|one| matches!(one, b' '..=b'~') && one != b'_')
     {
         true => Ok(()),
-        false => Err("expected a date or a time, found a text with other characters".into()),
+        false => Err("expected a date or a time, found a string with other characters".into()),
     }
 }
 

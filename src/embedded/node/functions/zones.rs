@@ -22,7 +22,7 @@ static ZONES: PerProcess<Zones> = PerProcess::new();
 
 pub(super) fn zone(name: &str) -> Answer<TimeZone> {
     (ZONES.get().0.get(name)).map_err(|_| {
-        format!("the node has no time zone {name:?}; check the name, or update its package tzdata")
+        format!("the node has no time zone {name:?}; check the name, or update its tzdata package")
     })
 }
 

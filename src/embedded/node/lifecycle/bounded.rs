@@ -34,7 +34,7 @@ pub(crate) fn start_within<T: Send + 'static>(
         match (answer.try_recv(), ended) {
             (Ok(started), _) => return started,
             (Err(TryRecvError::Disconnected), _) => {
-                let message = "the thread that starts the node has ended without an answer";
+                let message = "the thread that starts the node has exited without a result";
                 return Err(Error::new(ErrorKind::Internal, message));
             }
             (Err(TryRecvError::Empty), Err(error)) => {

@@ -132,7 +132,7 @@ impl Startup {
         if !node.patches().can_filter() {
             let has_lost = Behind::read(directory)?.is_some_and(|behind| behind.is_certain);
             if has_lost && auto_recovery != Some(true) {
-                let why = "without the patch `messages`, this libdqlite would let it vote before it has them again";
+                let why = "without the patch `messages`, this libdqlite would let it vote before it has caught up";
                 return Err(has_lost_entries(directory, why));
             }
             repair::remove(directory, BEHIND)?;
@@ -198,7 +198,7 @@ impl Startup {
     pub(crate) fn note_address(&mut self, address: &str) {
         if let Err(error) = Address::parse(address) {
             let message = format!(
-                "only those who have a dial function for its address can use this node: {}",
+                "only clients and nodes that have a dial function for its address can use this node: {}",
                 error.message()
             );
             self.messages.push((LogLevel::Warn, message));
@@ -297,7 +297,7 @@ fn prepare_to_lead(directory: &Path, survey: &mut Survey) -> Result<()> {
     /// More starts than a node has had since a copy of its directory was made.
     const STARTS_SINCE_COPY: u64 = 10_000;
     if Behind::read(directory)?.is_some_and(|behind| behind.is_certain) {
-        let why = "with what is left, it would take itself for the only voter";
+        let why = "with what is left, it would consider itself the only voter";
         return Err(has_lost_entries(directory, why));
     }
     repair::remove(directory, BEHIND)?;

@@ -27,12 +27,12 @@ unsafe extern "C" fn tell(failure: *const Failure, cause: *const c_char) {
         .err()
         .filter(|error| matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)));
     failure.fail(match (refused, cause.is_empty()) {
-        (Some(error), _) => format!("raft cannot go on ({error})"),
+        (Some(error), _) => format!("raft cannot continue ({error})"),
         (None, true) => {
-            "raft cannot go on, for want of memory or because its log contradicts the leader's"
+            "raft cannot continue, because it is out of memory or because its log contradicts the leader's"
                 .into()
         }
-        (None, false) => format!("raft cannot go on ({cause})"),
+        (None, false) => format!("raft cannot continue ({cause})"),
     });
 }
 

@@ -134,7 +134,7 @@ impl Recorder {
     fn give_up(&mut self, error: &io::Error) {
         self.file = None;
         let removed = fs::remove_file(&self.path);
-        log::debug!(target: "quorate", "cannot write {}: {error}; its removal: {removed:?}", self.path.display());
+        log::debug!(target: "quorate", "cannot write {}: {error}; the result of removing it: {removed:?}", self.path.display());
     }
 }
 

@@ -25,11 +25,11 @@ pub(crate) fn trim(directory: &Path, survey: &Survey) -> Result<Vec<String>> {
             let kept = unused_name(directory, "quorate-torn");
             // A full disk tears writes too, and must not keep the node from starting.
             let fate = match write(directory, &kept, &tail.torn) {
-                Ok(()) => format!("its bytes are in {kept}"),
+                Ok(()) => format!("its bytes are saved in {kept}"),
                 Err(error) => format!("its bytes are not kept: {}", error.message()),
             };
             messages.push(format!(
-                "the last write to {} is incomplete, as after a loss of power, and is dropped; {fate}",
+                "the last write to {} is incomplete, for example after a power failure, and is dropped; {fate}",
                 path.display()
             ));
         }

@@ -152,7 +152,7 @@ impl Survey {
                 survey.has_lost_term |= METADATA.contains(&&*name);
                 survey
                     .damage
-                    .push(Damage::new(name, "does not begin as a file of a log"));
+                    .push(Damage::new(name, "does not have the header of a log file"));
             }
         }
         Ok(survey)
@@ -381,8 +381,9 @@ impl Survey {
                 ),
                 _ => {
                     let last = self.known_end;
-                    let fault =
-                        format!("is missing: the log has reached entry {last}, says {witness}");
+                    let fault = format!(
+                        "is missing: the log has reached entry {last}, according to {witness}"
+                    );
                     Damage::new(Closed { first, last }.name(), fault)
                 }
             });
@@ -409,7 +410,9 @@ impl Survey {
         for (index, name) in METADATA.into_iter().enumerate() {
             // A crash may leave a short file, and libdqlite then takes the other one.
             let fault = match decoded[index] {
-                None if files[index].len() >= Metadata::SIZE => "is no record of a term",
+                None if files[index].len() >= Metadata::SIZE => {
+                    "is not a valid record of the Raft term"
+                }
                 None if is_wrong => "is missing or cut short",
                 Some(_) if is_wrong && (is_below || !lacks_one) => {
                     "does not have the term of the log"

@@ -56,7 +56,9 @@ impl Transport {
         }
         let refused = |message: &str| Err(Error::new(ErrorKind::Config, message));
         if transport.dial.is_some() {
-            return refused("a node with a dial function has no tls of its own");
+            return refused(
+                "a node with a dial function has no tls of its own: set either dial or tls",
+            );
         }
         let Bindable::Tcp(address) = &transport.outer else {
             return refused("a node with tls listens on host:port, not on an abstract socket");

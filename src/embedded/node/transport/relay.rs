@@ -212,7 +212,7 @@ fn run(shared: &Shared, entrances: &[Entrance], node: &Bindable) {
         links.retain_mut(|link| match link.carry(&mut buffer) {
             Ok(is_open) => is_open,
             Err(error) => {
-                log::debug!(target: "quorate", "a connection of the node has ended: {error}");
+                log::debug!(target: "quorate", "a connection of the node was closed: {error}");
                 false
             }
         });

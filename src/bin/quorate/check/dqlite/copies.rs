@@ -13,8 +13,8 @@ use crate::check::{Options, Report, metrics};
 /// The least time for which a node may send nothing. One that sends its copy to another client does nothing else.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-const ADVICE: &str = "see its messages and its free space, and check that it is a member and can reach the leader; if a restart \
-                      does not help, let it join again from an empty directory";
+const ADVICE: &str = "check its log messages and its free disk space, and check that it is a member and can reach the \
+    leader; if a restart does not help, let it join again from an empty directory";
 
 /// `name` is the database of the connection string, and `others` are the nodes that have copies besides the leader.
 pub(super) fn check(
@@ -30,7 +30,7 @@ pub(super) fn check(
         Ok(found) => found,
         Err(error) => {
             let text = format!(
-                "its databases cannot be listed, so no copies are compared: {}",
+                "its databases cannot be listed, so no replicas are compared: {}",
                 error.message()
             );
             return report.warning("not-compared", leader, text, "check again");
@@ -38,7 +38,7 @@ pub(super) fn check(
     };
     if !is_complete {
         let text = format!(
-            "only {name} is checked: {leader} does not tell its others, because quorate does not run it"
+            "only {name} is checked: {leader} does not list its other databases, because quorate does not run it"
         );
         report.skipped("databases", text);
     }
@@ -49,11 +49,14 @@ pub(super) fn check(
                 return Ok(());
             }
             if let Some(name) = copies.surplus(node, settle)? {
-                let text = format!("it has the database {name}, which the leader has not");
-                let advice = "stop it, save what it has with quorate backup DIR, and let it join from an empty directory";
+                let text = format!("it has the database {name}, which the leader does not have");
+                let advice = "stop it, save its data with quorate backup DIR, and let it join from an empty directory";
                 report.problem("behind", node, text, advice);
             } else if options.no_compare {
-                report.skipped(node, "its copies are not compared, because of --no-compare");
+                report.skipped(
+                    node,
+                    "its replicas are not compared, because of --no-compare",
+                );
             } else if !names.is_empty() {
                 compare(&copies, &names, node, settle, report)?;
             } else if !is_complete {
@@ -62,13 +65,13 @@ pub(super) fn check(
                     "not-compared",
                     node,
                     text,
-                    "name one with data in the connection string",
+                    "in the connection string, name a database that is not empty",
                 );
             }
             Ok::<_, quorate::Error>(())
         };
         if let Err(error) = check() {
-            let text = format!("its copies are not compared: {}", error.message());
+            let text = format!("its replicas are not compared: {}", error.message());
             report.warning("not-compared", node, text, "");
         }
     }
@@ -98,8 +101,9 @@ fn keeps_up(copies: &Copies, node: &str, settle: Duration, report: &mut Report) 
         report.problem(
             "two-clusters",
             node,
-            "its log has another history than the leader's: one of them was recovered or founded anew, and they ignore each other",
-            "stop it, save what it has with quorate backup DIR, and let it join from an empty directory",
+            "its log has a different history from the leader's: one of them was recovered or started a new cluster, and \
+             they ignore each other",
+            "stop it, save its data with quorate backup DIR, and let it join from an empty directory",
         );
         return Ok(false);
     }
@@ -133,14 +137,15 @@ fn compare(
             Comparison::Differs { pages } => {
                 report.measure(metrics::DIFFERING, &labels, pages as f64);
                 let text = format!(
-                    "its copy of the database {name} differs from the leader's in {pages} of its pages, and does not catch up"
+                    "its replica of the database {name} differs from the leader's in {pages} of its pages, and does not \
+                     catch up"
                 );
                 report.problem("behind", node, text, ADVICE);
                 return Ok(());
             }
             Comparison::Late => {
                 let text = format!(
-                    "its copy of the database {name} is not compared, because it is still catching up"
+                    "its replica of the database {name} is not compared, because it is still catching up"
                 );
                 report.warning("not-compared", node, text, "check again later");
                 return Ok(());

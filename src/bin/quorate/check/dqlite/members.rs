@@ -29,12 +29,12 @@ pub(super) fn report_node(
             Some(_) => (
                 "has no log, and is not the member that the cluster has at this address",
                 format!(
-                    "see its messages; with a leader, quorate sql URL \".remove {address}\" lets it join"
+                    "see its log messages; once the cluster has a leader, quorate sql URL \".remove {address}\" lets it join"
                 ),
             ),
             None => (
                 "has not joined a cluster, or is a spare of one that does not respond",
-                "see its messages, and check that it can reach the nodes that it was told to join"
+                "see its log messages, and check that it can reach the nodes that it was told to join"
                     .into(),
             ),
         };
@@ -90,12 +90,12 @@ fn report_second_cluster(
         ),
         true => (
             format!(
-                "it leads another cluster than {leader} does, as after quorate recover on two nodes"
+                "it leads a different cluster than {leader} does, as after quorate recover on two nodes"
             ),
             advice,
         ),
         false => (
-            format!("it follows {other}, which leads another cluster than {leader} does"),
+            format!("it follows {other}, which leads a different cluster than {leader} does"),
             advice,
         ),
     };
@@ -207,7 +207,7 @@ pub(super) fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Re
         let text = match member.role == NodeRole::Voter && !node.follows(&leader.address) {
             true => format!("it does not know the leader, {}", leader.address),
             false => format!(
-                "it lists other members or roles than the leader, {}",
+                "it lists different members or roles than the leader, {}",
                 leader.address
             ),
         };

@@ -27,7 +27,7 @@ pub(super) fn report_status(own: &Pool, one: &Instance, time_limit: Duration, re
         {
             return report.skipped(
                 &subject,
-                "an instance tells its health only from Picodata 26.2 on",
+                "instances report their health only in Picodata 26.2 and later",
             );
         }
         Err(error) => {
@@ -39,13 +39,13 @@ pub(super) fn report_status(own: &Pool, one: &Instance, time_limit: Duration, re
     let issues: Vec<_> = issues.filter_map(Json::as_str).collect();
     let level = status["status"].as_str().unwrap_or("of unknown health");
     let text = match issues.is_empty() {
-        true => format!("it calls itself {level}"),
-        false => format!("it calls itself {level}: {}", issues.join("; ")),
+        true => format!("it reports itself as {level}"),
+        false => format!("it reports itself as {level}: {}", issues.join("; ")),
     };
     match level {
         "healthy" => {}
         "broken" => report.problem("health", &subject, text, "see its log"),
-        _ => report.warning("health", &subject, text, "see its log if this lasts"),
+        _ => report.warning("health", &subject, text, "see its log if this persists"),
     }
 }
 

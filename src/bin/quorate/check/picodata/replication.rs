@@ -13,7 +13,8 @@ use serde_json::Value as Json;
 use crate::check::Report;
 use crate::check::postgres::shortened;
 
-pub(super) const ADVICE: &str = "look for errors of the applier in the logs of the replicas; do not restart or replace a master before that is mended";
+pub(super) const ADVICE: &str = "look for applier errors in the logs of the replicas; do not restart or replace a master \
+    before they are fixed";
 const TABLES: &str = "SELECT name, distribution FROM _pico_table WHERE engine = 'memtx'";
 /// Vinyl would read all rows to count them.
 const UNCOUNTED: &str = "SELECT name FROM _pico_table WHERE engine = 'vinyl'";
@@ -49,7 +50,7 @@ pub(super) fn check(
         let of_tier = || online().filter(|one| *one.tier == **tier);
         let is_whole = of_tier().all(|one| replicas_of(one) > 0);
         if !is_whole && of_tier().any(|one| replicas_of(one) > 0) {
-            let text = format!("the replicas of the tier {tier} are not compared, because one of its replicasets has none");
+            let text = format!("the replicas of the tier {tier} are not compared, because one of its replicasets has no replica");
             report.warning("not-compared", "replicas", text, "");
         }
         is_whole
@@ -77,7 +78,7 @@ pub(super) fn check(
         Ok(tables) if tables.is_empty() => {}
         Ok(tables) => {
             let text = format!(
-                "replicas do not follow their masters: for {} s they have had another number of rows, or no answer, for {}",
+                "replicas do not follow their masters: for {} s they have had a different number of rows, or no answer, for {}",
                 PATIENCE.as_secs(),
                 shortened(tables.join(", "))
             );
@@ -105,7 +106,7 @@ fn report_uncounted(mut counter: Counter, report: &mut Report) -> Result<()> {
             "not-compared",
             "replicas",
             text,
-            "this needs Picodata 26.1, and the right to read the tables",
+            "this needs Picodata 26.1, and the privilege to read the tables",
         );
     }
     let rows = counter.connection.query(UNCOUNTED, ())?;
@@ -114,7 +115,7 @@ fn report_uncounted(mut counter: Counter, report: &mut Report) -> Result<()> {
         let names = shortened(names.join(", "));
         report.skipped(
             "replicas",
-            format!("they are not compared for tables of vinyl: {names}"),
+            format!("they are not compared for vinyl tables: {names}"),
         );
     }
     Ok(())

@@ -56,7 +56,7 @@ fn report_standby(standby: &mut Server, primary: &mut Server, report: &mut Repor
             "it has WAL that {followed} has not written, and so is the standby of another primary"
         );
         let advice =
-            "correct the connection string; if the primary was replaced, make the standby anew";
+            "correct the connection string; if the primary was replaced, rebuild the standby";
         report.problem("two-clusters", subject, text, advice);
         return Ok(());
     }
@@ -75,7 +75,7 @@ fn report_standby(standby: &mut Server, primary: &mut Server, report: &mut Repor
         || primary.query_row::<i64>(FOLLOWERS, ())? == 0
     {
         let text = format!(
-            "it does not stream the WAL of {followed}, so it is not known to get further writes"
+            "it does not stream the WAL of {followed}, so it may not receive further writes"
         );
         report.warning(
             "replication",
@@ -87,7 +87,7 @@ fn report_standby(standby: &mut Server, primary: &mut Server, report: &mut Repor
         report.skipped(
             subject,
             format!(
-                "whether its cluster is that of {followed} cannot be read: {}",
+                "cannot determine whether it belongs to the same cluster as {followed}: {}",
                 error.message()
             ),
         );

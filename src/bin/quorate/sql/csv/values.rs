@@ -267,7 +267,7 @@ fn time(text: &str) -> Result<DateTime<FixedOffset>, String> {
 
 fn no_time(text: &str) -> String {
     format!(
-        "{text:?} cannot be read as a date or time without doubt: write it as 2024-02-29 or 2024-02-29 13:45:00"
+        "{text:?} cannot be read as a date or time unambiguously: write it as 2024-02-29 or 2024-02-29 13:45:00"
     )
 }
 

@@ -112,7 +112,7 @@ impl Layout {
             ));
         }
         Err(format!(
-            "no line near the beginning has only column names. Add one, such as {}; it may omit columns",
+            "no line near the beginning has only column names. Add a header line, such as {}; it may omit columns",
             names.join(",")
         ))
     }

@@ -136,7 +136,7 @@ impl<'a> Rest<'a> {
                     ranges.push((first, last))
                 }
                 _ => {
-                    return Err("a range in a set must lead from a character to a later one".into());
+                    return Err("a range in a character class must be two characters in ascending order, as in [a-z]".into());
                 }
             }
             if self.take("]") {

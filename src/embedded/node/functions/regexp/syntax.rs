@@ -42,7 +42,8 @@ pub(super) fn translate(pattern: &str, for_ascii: bool) -> Answer<Translated> {
     }
     // Engines end such a loop at different points.
     if parser.depends_on_order && parser.has_empty_loop {
-        return Err("a repeated part that may be empty is not supported together with a backreference, an atomic group or a possessive repeat".into());
+        return Err("a repeated part that may be empty is not supported together with a backreference, an atomic group or \
+            a possessive quantifier".into());
     }
     Ok(Translated {
         refuses_empty_text: parser.has_non_boundary && whole.least == 0,
@@ -163,7 +164,7 @@ impl<'a> Parser<'a> {
                 return Ok(all);
             }
             if self.counts()?.is_some() {
-                return Err("a repeat follows nothing that can be repeated".into());
+                return Err("a quantifier follows nothing that can be repeated".into());
             }
             let next = match self.anchor(flags)? {
                 Some(anchor) => Piece::without_width(anchor),
@@ -263,11 +264,11 @@ impl<'a> Parser<'a> {
         let count = |digits: &str, default| match digits {
             "" => Ok(default),
             _ => (digits.parse::<u32>().map(u64::from))
-                .map_err(|_| "the count of a repeat is too large"),
+                .map_err(|_| "the repetition count is too large"),
         };
         match (count(least, 0)?, count(most, UNLIMITED)?) {
             (least, most) if least > most => {
-                Err("the counts of a repeat are in the wrong order".into())
+                Err("the minimum repetition count is greater than the maximum".into())
             }
             counts => Ok(Some(counts)),
         }
@@ -314,7 +315,9 @@ impl<'a> Parser<'a> {
                     .until('>')?
                     .filter(|name| is_name(name) && self.number_of(name).is_none());
                 self.capture(
-                    Some(name.ok_or("a group needs a name of its own, as in (?P<name>…)")?),
+                    Some(
+                        name.ok_or("a named group needs a valid, unique name, as in (?P<name>…)")?,
+                    ),
                     flags,
                 )
             }
@@ -395,7 +398,7 @@ impl<'a> Parser<'a> {
             .checked_sub(1)
             .and_then(|index| self.groups.get(index));
         let (least, most) = (group.and_then(|group| group.width))
-            .ok_or("a backreference names no group before it")?;
+            .ok_or("a backreference does not refer to an earlier group")?;
         if self.looks_behind || (flags.ignores_case && flags.is_ascii) {
             return Err("a backreference is not supported in a look-behind, or with both of the flags a and i".into());
         }

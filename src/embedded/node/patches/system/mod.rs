@@ -47,7 +47,7 @@ const COLUMNS: Patch = Patch {
 const LOG_SIZE: Patch = Patch {
     name: "log size",
     versions: &[KNOWN],
-    fault: "the log does not follow the size of the data",
+    fault: "the size of the log is not adjusted to the size of the data",
 };
 const CLOCK: Patch = Patch {
     name: "clock",
@@ -57,7 +57,7 @@ const CLOCK: Patch = Patch {
 const STATEMENTS: Patch = Patch {
     name: "statements",
     versions: &[KNOWN],
-    fault: "a statement goes on after its client has gone",
+    fault: "a statement keeps running after its client has disconnected",
 };
 const FAILED_WRITES: Patch = Patch {
     name: "failed writes",
