@@ -1,4 +1,4 @@
-// Package dqlite is a database/sql driver for dqlite, which is SQLite replicated with raft. A program written for
+// Package dqlite is a database/sql driver for dqlite, which is SQLite replicated with Raft. A program written for
 // go-dqlite switches to it by changing the import path.
 //
 //	store := dqlite.NewInmemServerStore()
@@ -16,12 +16,12 @@
 //
 // The package differs from go-dqlite on purpose:
 //
-//   - driver.ErrBadConn, which makes database/sql run a statement again, is reported only if nothing of the statement,
-//     and of its transaction, was applied.
-//   - In every error, including a DriverError, errors.As finds a *quorate.Error that tells what became of the
-//     statement.
+//   - driver.ErrBadConn, which makes database/sql retry a statement, is reported only if nothing of the statement, and
+//     of its transaction, was applied.
+//   - In every error, including a DriverError, errors.As finds a *quorate.Error whose Outcome says whether the
+//     statement may have been applied.
 //   - A wrong number of parameters is an error.
-//   - A statement or a transaction that meets another one's lock waits for it, for `busy_timeout` (5 s).
+//   - A statement or a transaction that is blocked by another transaction's lock waits for up to `busy_timeout` (5 s).
 package dqlite
 
 import (
@@ -60,14 +60,14 @@ type Role = capi.Role
 const (
 	// Voter replicates the data and takes part in elections.
 	Voter = capi.Voter
-	// StandBy replicates the data without a vote.
+	// StandBy replicates the data but does not vote.
 	StandBy = capi.StandBy
 	// Spare neither replicates nor votes.
 	Spare = capi.Spare
 )
 
-// DialFunc connects to the server at address. Several goroutines call it at once. The context is that of the call,
-// and ends earlier if the options say so; a dial that several calls share has a context of its own.
+// DialFunc connects to the server at address. Several goroutines call it at once. It receives the caller's context,
+// with an earlier deadline if the options set one. A dial that several calls share has its own context.
 type DialFunc = func(ctx context.Context, address string) (net.Conn, error)
 
 // LogLevel is the severity of a message.

@@ -45,43 +45,43 @@ type driverOptions struct {
 	node cluster.NodeOptions
 }
 
-// DriverOption configures a Driver, or a Node: both have this type because WithDialFunc is an option of both. Each
-// refuses the options of the other.
+// DriverOption configures a Driver, or a Node: both have this type because WithDialFunc is an option of both. NewDriver
+// and New each reject the options that belong to the other.
 type DriverOption func(*driverOptions)
 
 func (o *driverOptions) set(option, value string) {
 	o.values = append(o.values, [2]string{option, value})
 }
 
-// WithOption sets an option of a Driver by the name that it has in a connection string, such as `transaction_mode`.
+// WithOption sets an option of a Driver by its connection string name, such as `transaction_mode`.
 func WithOption(name, value string) DriverOption {
 	return func(o *driverOptions) { o.set(name, value) }
 }
 
-// WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0,
-// only the time limit of the call applies.
+// WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0, only
+// the call's own deadline applies.
 func WithConnectionTimeout(timeout time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("acquire_timeout", timeout.String()) }
 }
 
-// WithAttemptTimeout sets how long one server may take to name the leader. The default is 15 seconds.
+// WithAttemptTimeout sets how long one server may take to report the leader. The default is 15 seconds.
 func WithAttemptTimeout(timeout time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("attempt_timeout", timeout.String()) }
 }
 
-// WithConnectionBackoffFactor sets the first pause between two attempts to find the leader. Each pause is twice as
-// long as the previous one. The default is 50 milliseconds.
+// WithConnectionBackoffFactor sets the initial delay between two attempts to find the leader. The delay doubles after
+// each attempt. The default is 50 milliseconds.
 func WithConnectionBackoffFactor(factor time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("backoff_factor", factor.String()) }
 }
 
-// WithConnectionBackoffCap sets the longest pause between two attempts to find the leader. The default is 250
-// milliseconds: a longer pause delays the first call after an election.
+// WithConnectionBackoffCap sets the maximum delay between two attempts to find the leader. The default is 250
+// milliseconds: a longer delay slows down the first call after an election.
 func WithConnectionBackoffCap(cap time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("backoff_cap", cap.String()) }
 }
 
-// WithRetryLimit sets how often an attempt to find the leader is retried. By default, or if it is 0, it is retried
+// WithRetryLimit sets how many times an attempt to find the leader is retried. By default, or if it is 0, it is retried
 // until the connection timeout.
 func WithRetryLimit(limit uint) DriverOption {
 	return func(o *driverOptions) { o.set("retry_limit", strconv.FormatUint(uint64(limit), 10)) }
@@ -92,7 +92,7 @@ func WithConcurrentLeaderConns(count int64) DriverOption {
 	return func(o *driverOptions) { o.set("probe_limit", strconv.FormatInt(count, 10)) }
 }
 
-// WithContext sets a context that cancels the opening of connections when it ends.
+// WithContext sets a context that cancels connection attempts when it is done.
 func WithContext(ctx context.Context) DriverOption {
 	return func(o *driverOptions) { o.ctx = ctx }
 }
@@ -103,9 +103,9 @@ func WithContextTimeout(timeout time.Duration) DriverOption {
 	return func(o *driverOptions) { o.limit = timeout }
 }
 
-// WithBusyTimeout sets how many milliseconds a write waits for a transaction of another connection. By default, or if it is
-// 0, the statements of a Driver wait for 5 seconds, and a Node refuses the write at once. The option of a Node is for
-// clients that do not wait themselves, and needs libdqlite 1.18.2.
+// WithBusyTimeout sets how many milliseconds a write waits for another connection's transaction. By default, or if it is 0,
+// a Driver waits for 5 seconds, and a Node rejects the write immediately. On a Node, the option is for clients that do not
+// wait themselves, and needs libdqlite 1.18.2.
 func WithBusyTimeout(msecs int64) DriverOption {
 	return func(o *driverOptions) { o.busy = time.Duration(msecs) * time.Millisecond }
 }
@@ -120,7 +120,7 @@ func WithLogFunc(log LogFunc) DriverOption {
 	return func(o *driverOptions) { o.log = log }
 }
 
-// WithTracing logs each statement, with the time that it took, at the given level. LogNone, the default, logs none.
+// WithTracing logs each statement, with its duration, at the given level. LogNone, the default, logs none.
 func WithTracing(level LogLevel) DriverOption {
 	return func(o *driverOptions) { o.tracing = level }
 }
@@ -129,7 +129,8 @@ func WithTracing(level LogLevel) DriverOption {
 const closeTimeout = 5 * time.Second
 
 // NewDriver returns a driver for database/sql. The driver looks for the leader among the servers in store, and keeps
-// store up to date with the servers of the cluster. It only reads a table that has other columns than the address.
+// store up to date with the servers of the cluster. If store is a table with columns other than the address, the driver
+// never writes to it.
 func NewDriver(store ServerStore, options ...DriverOption) (*Driver, error) {
 	native, err := cluster.Native(store)
 	if err != nil {
@@ -240,7 +241,7 @@ func (d *Driver) OpenConnector(name string) (driver.Connector, error) {
 	return d.connector(name, location)
 }
 
-// OpenDatabase is OpenConnector for a name without options: a `?` is a part of the name, as in go-dqlite.
+// OpenDatabase is like OpenConnector, for a name without options: a `?` is a part of the name, as in go-dqlite.
 func (d *Driver) OpenDatabase(name string) (driver.Connector, error) {
 	return d.connector(name, locateFile(name))
 }
@@ -293,9 +294,9 @@ type Connector struct {
 	closed  bool
 }
 
-// Connect opens a connection, which requires a leader. So a ping of sql.DB waits for one if no connection is open
-// yet. Otherwise a ping contacts no server, as in go-dqlite: without a deadline it would wait for as long as the
-// majority is lost.
+// Connect opens a connection, which requires a leader. So sql.DB.Ping waits for a leader if no connection is open yet.
+// Otherwise Ping contacts no server, as in go-dqlite, because without a deadline it would block for as long as the
+// cluster has no quorum.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	pool, err := c.open()
 	if err != nil {

@@ -19,7 +19,7 @@ type DriverError struct {
 	whole error
 }
 
-// Error returns the server's message, followed by the text of driver.ErrBadConn if the error matches that.
+// Error returns the server's message, followed by the message of driver.ErrBadConn if the error matches it.
 func (e DriverError) Error() string {
 	if errors.Is(e.whole, driver.ErrBadConn) {
 		return e.Message + ": " + driver.ErrBadConn.Error()
@@ -27,10 +27,10 @@ func (e DriverError) Error() string {
 	return e.Message
 }
 
-// Unwrap returns the *quorate.Error, which tells what became of the statement and which node was contacted.
+// Unwrap returns the *quorate.Error, which has the statement's outcome and the node that was contacted.
 func (e DriverError) Unwrap() error { return e.whole }
 
-// MarshalJSON also returns the code under the name by which GORM recognizes it.
+// MarshalJSON encodes the error as JSON, and also includes the code under the field name that GORM looks for.
 func (e DriverError) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Code, ExtendedCode int
@@ -38,8 +38,8 @@ func (e DriverError) MarshalJSON() ([]byte, error) {
 	}{e.Code, e.Code, e.Message})
 }
 
-// IsSelect reports whether a text is one SELECT, with or without WITH. It may be run again even if its outcome is unknown: outside
-// of a transaction, the library refuses the few that write.
+// IsSelect reports whether sql is a single SELECT statement, with or without WITH. Such a statement can be retried even if
+// its outcome is unknown: outside a transaction, the library rejects the rare SELECT that writes.
 func IsSelect(sql string) bool {
 	text := capi.ReadSQLite(sql)
 	return text.IsOne && text.Command == "SELECT"

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
-// BootstrapID is the id of the node that starts a cluster. The id 1 does so, too, and a directory that was created
-// with the id 1 can also be opened with BootstrapID.
+// BootstrapID is the id of the node that bootstraps a new cluster. The id 1 also does, and a data directory that was
+// created with the id 1 can also be opened with BootstrapID.
 const BootstrapID = 0x2dc171858c3155be
 
 // NodeInfo is a node of a cluster, as the leader lists it.
@@ -38,25 +38,26 @@ type SnapshotParams struct {
 // Option configures a Node.
 type Option = DriverOption
 
-// WithBindAddress sets the address at which the node listens, if that is not its own: `host:port`, or `@name` for an
-// abstract Unix socket, which only this process can reach. Its own address may then be any text, such as "1".
+// WithBindAddress sets the address at which the node listens, if it differs from its advertised address: `host:port`,
+// or `@name` for an abstract Unix socket, which only this process can reach. The advertised address may then be any
+// string, such as "1".
 func WithBindAddress(address string) Option {
 	return func(o *driverOptions) { o.node.Set("bind_address", address) }
 }
 
-// WithNodeOption sets an option of a Node by the name that it has in the library, such as `moved` or `fast_election`.
-// quorate.h lists them, at quorate_node_config_set.
+// WithNodeOption sets an option of a Node by its name in the C API, such as `moved` or `fast_election`. quorate.h lists
+// them, at quorate_node_config_set.
 func WithNodeOption(name, value string) Option {
 	return func(o *driverOptions) { o.node.Set(name, value) }
 }
 
-// WithNetworkLatency sets the average one-way latency to the other nodes, from 1 ms to 1 hour. The times of
-// heartbeats and elections are derived from it.
+// WithNetworkLatency sets the average one-way latency to the other nodes, from 1 ms to 1 hour. The heartbeat interval
+// and the election timeout are derived from it.
 func WithNetworkLatency(latency time.Duration) Option {
 	return func(o *driverOptions) { o.node.SetNetworkLatency(latency) }
 }
 
-// WithFailureDomain sets the number of the node's failure domain.
+// WithFailureDomain sets the node's failure domain.
 func WithFailureDomain(code uint64) Option {
 	return func(o *driverOptions) { o.node.Set("failure_domain", code) }
 }
@@ -80,9 +81,9 @@ func WithDiskMode(disk bool) Option {
 	return func(o *driverOptions) { o.node.Set("disk_mode", disk) }
 }
 
-// WithAutoRecovery sets whether damaged files of the data directory may be removed at startup. This allows a node to
-// start, and may lose data. It is allowed by default, but only to a node whose cluster has other voters: one with the
-// only copy refuses, and names the file for `quorate salvage`. Forbidding it needs libdqlite 1.16.0.
+// WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This allows a node to
+// start, and may lose data. It is allowed by default, but only if the cluster has other voters. A node with the only
+// replica refuses to start, and names the file to repair with `quorate salvage`. Disabling it needs libdqlite 1.16.0.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *driverOptions) { o.node.SetAutoRecovery(recovery) }
 }
@@ -209,7 +210,7 @@ func (n *Node) Close() error {
 	return n.node.Stop()
 }
 
-// GenerateID returns an id for a node that joins a cluster, made from its address and the clock.
+// GenerateID returns an id for a node that joins a cluster, derived from its address and the current time.
 func GenerateID(address string) uint64 {
 	id, err := capi.GenerateNodeID(address)
 	if err != nil {
@@ -230,20 +231,20 @@ func ReconfigureMembership(dir string, cluster []NodeInfo) error {
 	return ReconfigureMembershipExt(dir, voters)
 }
 
-// ReconfigureMembershipExt forcibly replaces the members of the cluster whose data is in the directory dir. It is for
-// a cluster that has lost the majority of its voters. Data that other nodes have and this one does not is lost.
+// ReconfigureMembershipExt forcibly replaces the members of the cluster whose data is in the directory dir. Use it to
+// recover a cluster that has lost its quorum. Data that other nodes have and this one does not is lost.
 //
 //  1. Stop all nodes of the cluster.
 //  2. Find the directory with the newest log: for every other one,
 //     ReadLastEntryInfo(other).Before(ReadLastEntryInfo(dir)) is true, or the two are equal.
-//  3. Call this function once, on that directory, with the nodes that shall remain.
-//  4. Copy the directory to each of the other nodes, in place of their own. An app keeps its own info.yaml.
+//  3. Call this function once, on that directory, with the nodes that should remain.
+//  4. Copy the directory to each of the other nodes, replacing their data directories. An app keeps its own info.yaml.
 //  5. Start these nodes.
 func ReconfigureMembershipExt(dir string, cluster []NodeInfo) error {
 	return capi.ReconfigureNode(dir, cluster)
 }
 
-// LastEntryInfo identifies the last entry of a node's log. No log has an entry of zeros.
+// LastEntryInfo identifies the last entry of a node's log. The zero value means that there is no log.
 type LastEntryInfo struct {
 	Term, Index uint64
 }
@@ -256,8 +257,8 @@ func (i LastEntryInfo) Before(other LastEntryInfo) bool {
 	return i.Index < other.Index
 }
 
-// ReadLastEntryInfo returns the last log entry in the directory dir, whose node must not be running. It is all
-// zeros if there is no log.
+// ReadLastEntryInfo returns the last log entry in the directory dir, whose node must not be running. It is the zero
+// value if there is no log.
 func ReadLastEntryInfo(dir string) (LastEntryInfo, error) {
 	term, index, err := capi.LastEntry(dir)
 	return LastEntryInfo{Term: term, Index: index}, err

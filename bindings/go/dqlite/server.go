@@ -79,7 +79,7 @@ type Server struct {
 	done     chan struct{}
 }
 
-// NewServer returns a server with its id, the address at which others reach it, and the directory of its data.
+// NewServer returns a server with its id, the address at which others reach it, and its data directory.
 func NewServer(info ServerInfo, dir string, options ...ServerOption) (*Server, error) {
 	if info.ID == 0 {
 		return nil, capi.Errorf(capi.KindMisuse, "the id of a server is 0; the first of a cluster has BootstrapID")
@@ -94,8 +94,8 @@ func NewServer(info ServerInfo, dir string, options ...ServerOption) (*Server, e
 	return s, nil
 }
 
-// Bootstrap makes the server create a cluster of servers when it starts. All of these must be given the same list,
-// which contains one whose id is BootstrapID or 1. The cluster has a leader when the majority of its voters has
+// Bootstrap makes the server create a cluster of servers when it starts. All of them must be given the same list, which
+// must include a server whose id is BootstrapID or 1. The cluster has a leader when the majority of its voters has
 // started. Servers that are not in the list join later.
 //
 // Bootstrap returns ErrServerCantBootstrap if the server's directory has data, or if the server is not in the list.

@@ -1,11 +1,11 @@
-// Package otelquorate makes an OpenTelemetry span of each statement:
+// Package otelquorate creates an OpenTelemetry span for each statement:
 //
 //	connector, err := quorate.NewConnector(url)
 //	err = connector.SetStatementHook(otelquorate.Hook())
 //	db := sql.OpenDB(connector)
 //
-// The packages picodata, dqlite and dqlite/app take the hook by their option WithStatementHook. Each span has the kind client and the
-// standard attributes of databases, and is a child of the span in the context of its call.
+// The packages picodata, dqlite and dqlite/app accept the hook through their WithStatementHook option. Each span is a client
+// span with the standard database attributes, and is a child of the span in the call's context.
 package otelquorate
 
 import (
@@ -29,7 +29,7 @@ type options struct {
 	attributes []attribute.KeyValue
 }
 
-// WithTracerProvider sets the provider. The default, and the meaning of nil, is the global one.
+// WithTracerProvider sets the tracer provider. By default, or if it is nil, the global provider is used.
 func WithTracerProvider(provider trace.TracerProvider) Option {
 	return func(o *options) { o.provider = provider }
 }
@@ -39,7 +39,7 @@ func WithAttributes(attributes ...attribute.KeyValue) Option {
 	return func(o *options) { o.attributes = append(o.attributes, attributes...) }
 }
 
-// Hook returns a statement hook that makes spans.
+// Hook returns a statement hook that creates spans.
 func Hook(opts ...Option) quorate.StatementHook {
 	var o options
 	for _, opt := range opts {

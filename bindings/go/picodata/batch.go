@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
-// Batch is a list of statements that are sent at once. Only one goroutine at a time may use it, and it can be sent
+// Batch is a list of statements that are sent together. Only one goroutine at a time may use it, and it can be sent
 // only once.
 type Batch struct {
 	QueuedQueries []*QueuedQuery
@@ -68,7 +68,7 @@ func (q *QueuedQuery) QueryRow(fn func(row Row) error) {
 type BatchResults interface {
 	// Exec returns the command tag of the next statement.
 	Exec() (CommandTag, error)
-	// Query returns the rows of the next statement. They end when the next result is requested.
+	// Query returns the rows of the next statement. They are closed when the next result is requested.
 	Query() (Rows, error)
 	// QueryRow returns the first row of the next statement.
 	QueryRow() Row

@@ -131,9 +131,9 @@ func RowToAddrOfStructByPos[T any](row CollectableRow) (*T, error) {
 	return address(row, RowToStructByPos[T])
 }
 
-// RowToStructByName returns a row as a struct. Each column is stored in the exported field that has its name, or
-// whose tag `db:"name"` has it. Case is ignored, and so are underscores if there is no tag. There must be a field for
-// each column, and a column for each field.
+// RowToStructByName returns a row as a struct. Each column is stored in the exported field that has its name, or a
+// matching `db:"name"` tag. Case is ignored, and so are underscores if there is no tag. There must be a field for each
+// column, and a column for each field.
 func RowToStructByName[T any](row CollectableRow) (T, error) { return byName[T](row, false) }
 
 // RowToAddrOfStructByName returns a pointer to the struct that RowToStructByName returns.
@@ -141,7 +141,7 @@ func RowToAddrOfStructByName[T any](row CollectableRow) (*T, error) {
 	return address(row, RowToStructByName[T])
 }
 
-// RowToStructByNameLax is RowToStructByName, except that there may be fields without a column.
+// RowToStructByNameLax is like RowToStructByName, except that there may be fields without a column.
 func RowToStructByNameLax[T any](row CollectableRow) (T, error) { return byName[T](row, true) }
 
 // RowToAddrOfStructByNameLax returns a pointer to the struct that RowToStructByNameLax returns.

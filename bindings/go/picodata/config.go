@@ -17,8 +17,8 @@ type Config struct {
 	MinConns int32
 	// MaxConnLifetime is the age at which a connection is closed; 0 means no limit.
 	MaxConnLifetime time.Duration
-	// MaxConnLifetimeJitter limits a random time that is added to MaxConnLifetime, so that not all connections end at
-	// once.
+	// MaxConnLifetimeJitter is the maximum random duration that is added to MaxConnLifetime, so that connections are
+	// not all closed at the same time.
 	MaxConnLifetimeJitter time.Duration
 	// MaxConnIdleTime is how long a connection may be idle before it is closed; 0 means no limit.
 	MaxConnIdleTime time.Duration
@@ -29,17 +29,17 @@ type Config struct {
 	options    *capi.Config
 }
 
-// ConnConfig is the login of a new connection; see WithBeforeConnect.
+// ConnConfig holds the credentials for a new connection; see WithBeforeConnect.
 type ConnConfig = capi.ConnConfig
 
-// ParseConfig parses a connection string: a URL, or pairs of keyword and value. It does not connect.
+// ParseConfig parses a connection string: a URL, or keyword=value pairs. It does not connect.
 //
 //	postgres://app:secret@10.0.0.1:4327?sslmode=disable&pool_max_conns=10
 //	host=10.0.0.1 port=4327 user=app password=secret
 //
 // picodata:// is the same as postgres://. Settings that are missing in the string are taken from the environment
-// (PGHOST, PGUSER, PGPASSWORD and so on), as in libpq. The options are those of the library; see quorate_config_set
-// in quorate.h. An unknown one is an error.
+// (PGHOST, PGUSER, PGPASSWORD and so on), as in libpq. The options are those of the library; see quorate_config_set in
+// quorate.h. An unknown option is an error.
 func ParseConfig(connString string) (*Config, error) {
 	options, err := capi.NewConfig(connString)
 	if err != nil {

@@ -64,7 +64,7 @@ func (e ScanArgError) Error() string {
 // Unwrap returns the reason why the value does not fit.
 func (e ScanArgError) Unwrap() error { return e.Err }
 
-// As fills a pgx.ScanArgError.
+// As lets errors.As convert the error to a pgx.ScanArgError.
 func (e ScanArgError) As(target any) bool {
 	place := reflect.ValueOf(target).Elem()
 	if !isOfPgx(place.Type()) || place.Type().Name() != "ScanArgError" {

@@ -21,8 +21,8 @@ type poolOpts struct {
 	login    capi.BeforeConnectFunc
 }
 
-// WithBalanceStrategy sets the strategy that chooses the instance for a call. By default the instances take turns,
-// unless the option `balance` of the connection string says otherwise.
+// WithBalanceStrategy sets the strategy that chooses the instance for a call. The default is round-robin, unless the
+// option `balance` of the connection string says otherwise.
 func WithBalanceStrategy(strategy strategies.BalanceStrategy) PoolOption {
 	return func(o *poolOpts) error {
 		if strategy == nil {
@@ -44,8 +44,8 @@ func WithLogger(customLogger logger.Logger) PoolOption {
 	}
 }
 
-// WithLogLevel sets which messages of this pool are wanted. The pool's logger is told the level, whatever the order
-// of the options.
+// WithLogLevel sets the log level of this pool. It is applied to the pool's logger regardless of the order of the
+// options.
 func WithLogLevel(level logger.LogLevel) PoolOption {
 	return func(o *poolOpts) error {
 		if _, err := level.String(); err != nil {
@@ -86,9 +86,9 @@ func WithServiceConnString(addr string) PoolOption {
 	}
 }
 
-// WithBeforeConnect sets the function that supplies the password of each new connection, and another user if it likes. It
-// is called by several goroutines at once, and must not use the pool. Its context has the deadline of the connection. If it
-// fails, so does the call that needs the connection, with the text of its error.
+// WithBeforeConnect sets the function that supplies the password of each new connection, and optionally the user. It is
+// called by several goroutines at once, and must not use the pool. Its context has the deadline of the connection. If it
+// fails, so does the call that needs the connection, with the function's error message.
 func WithBeforeConnect(supply func(context.Context, *ConnConfig) error) PoolOption {
 	return func(o *poolOpts) error {
 		if supply == nil {

@@ -49,15 +49,16 @@ func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (CommandTag, e
 }
 
 // Query runs a statement and returns its rows, which hold a connection until they are closed or have been read to the
-// end. The context also bounds the reading of the rows. After an error, the rows return the same error, so that it
-// can be checked there.
+// end. The context also applies to reading the rows. After an error, the rows return the same error, so that it can be
+// checked there.
 func (p *Pool) Query(ctx context.Context, sql string, args ...any) (Rows, error) {
 	return queryOn(ctx, place{on: p.native}, sql, args)
 }
 
-// Scan reads any number of rows of a table, which Query refuses above 5,000. sql is SELECT … FROM one table, with or
-// without WHERE. The rows come in the order of the primary key, page by page, and go on after a failover. A row that exists
-// for the whole time is returned once; one that is inserted or deleted meanwhile, once or not at all.
+// Scan reads any number of rows from a table, where Query fails above 5,000 rows. sql must be a SELECT … FROM on one table,
+// with or without WHERE. Rows are read page by page in primary key order, and the scan continues after a failover. A row
+// that exists throughout the scan is returned exactly once. A row that is inserted or deleted during the scan is returned
+// at most once.
 func (p *Pool) Scan(ctx context.Context, sql string, args ...any) (Rows, error) {
 	sql, params, err := bind(ctx, sql, args)
 	if err != nil {
@@ -76,13 +77,14 @@ func (p *Pool) QueryRow(ctx context.Context, sql string, args ...any) Row {
 	return queryRowOn(ctx, place{on: p.native}, sql, args)
 }
 
-// SendBatch sends all statements of a batch at once, on one connection, which is in use until the results are closed.
+// SendBatch sends all statements of a batch together, on one connection, which is in use until the results are closed.
 // If the statements could not be sent, each result returns that error.
 func (p *Pool) SendBatch(ctx context.Context, b *Batch) BatchResults {
 	return sendBatchOn(ctx, place{on: p.native}, b)
 }
 
-// Acquire checks out a connection, until it is released. The pool chooses the instance, as for a statement.
+// Acquire checks out a connection, which must be returned with Release. The pool chooses the instance, as for a
+// statement.
 func (p *Pool) Acquire(ctx context.Context) (*Conn, error) {
 	native, err := p.native.Acquire(ctx)
 	if err != nil {
@@ -94,8 +96,8 @@ func (p *Pool) Acquire(ctx context.Context) (*Conn, error) {
 // Transaction runs body in a transaction on a connection of the pool. It commits if body returns nil, and rolls back
 // otherwise. It is for PostgreSQL: Picodata has no transactions, and the error there is of kind KindUnsupported.
 //
-// Like quorate.Transaction, it repeats the whole transaction if nothing of it was applied: body may run several
-// times, and must return the errors of its statements.
+// Like quorate.Transaction, it retries the whole transaction if nothing of it was applied: body may run several times,
+// and must return the errors of its statements.
 func (p *Pool) Transaction(ctx context.Context, body func(conn *Conn) error) error {
 	return retry.Run(ctx, mayRepeat, func(ctx context.Context) error {
 		conn, err := p.Acquire(ctx)
@@ -123,13 +125,14 @@ func mayRepeat(err error) bool {
 // Ping checks that each instance replies, and returns the first error.
 func (p *Pool) Ping(ctx context.Context) error { return p.native.Ping(ctx) }
 
-// Settle reports whether the write to PostgreSQL was applied whose error had this token; see quorate.Settle.
+// Settle reports whether a PostgreSQL write with an unknown outcome was applied, given the Token of its error; see
+// quorate.Settle.
 func (p *Pool) Settle(ctx context.Context, token string) (bool, error) {
 	return p.native.Settle(ctx, token)
 }
 
-// WaitBalanced waits until the cluster has stopped moving rows: its instances have agreed for 15 seconds on where
-// each bucket is, and the buckets are distributed evenly. With PostgreSQL it returns immediately.
+// WaitBalanced waits until the cluster has finished rebalancing: its instances have agreed for 15 seconds on where each
+// bucket is, and the buckets are distributed evenly. With PostgreSQL it returns immediately.
 //
 // While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by its
 // key does not find it, whichever driver writes it.

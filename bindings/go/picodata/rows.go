@@ -10,8 +10,8 @@ import (
 
 // Rows is the result set of a query. Only one goroutine at a time may use it.
 type Rows interface {
-	// Close ends the reading and returns the connection to the pool. It may be called more than once.
-	// A statement may fail after its last row, so check Err afterwards.
+	// Close stops reading and returns the connection to the pool. It may be called more than once. A statement may fail
+	// after its last row, so check Err afterwards.
 	Close()
 	// Err returns the error that ended the rows early. Check it after Next has returned false.
 	Err() error
@@ -41,7 +41,7 @@ type Row interface {
 	Scan(dest ...any) error
 }
 
-// RowScanner reads a row itself.
+// RowScanner is a Scan destination that scans a whole row itself.
 type RowScanner interface {
 	ScanRow(rows Rows) error
 }

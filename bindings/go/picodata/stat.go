@@ -13,10 +13,10 @@ type Stat struct {
 	fixed *capi.Figures
 }
 
-// Stat returns the statistics of the pool. They continue to change; see Snapshot.
+// Stat returns a live view of the pool's statistics. For fixed values, see Snapshot.
 func (p *Pool) Stat() *Stat { return &Stat{pool: p.native} }
 
-// Snapshot returns the current statistics, which no longer change, as those of pgxpool do not.
+// Snapshot returns a copy of the current statistics that does not change, like pgxpool's Stat.
 func (s *Stat) Snapshot() *Stat {
 	figures := s.figures()
 	return &Stat{fixed: &figures}
@@ -50,18 +50,18 @@ func (s *Stat) ConstructingConns() int32 { return s.figures().Constructing }
 // AcquireCount returns how often a connection was checked out.
 func (s *Stat) AcquireCount() int64 { return s.figures().Acquires }
 
-// AcquireDuration returns the total time that these checkouts took. Taking an idle connection is not timed, so it equals
-// EmptyAcquireWaitTime.
+// AcquireDuration returns the total time that the checkouts counted by AcquireCount took. Taking an idle connection is
+// not timed, so it equals EmptyAcquireWaitTime.
 func (s *Stat) AcquireDuration() time.Duration { return s.figures().EmptyAcquireTime }
 
 // EmptyAcquireCount returns how many checkouts found no idle connection, and got one after they had waited for it or
 // opened it.
 func (s *Stat) EmptyAcquireCount() int64 { return s.figures().EmptyAcquires }
 
-// EmptyAcquireWaitTime returns the total time that these checkouts took.
+// EmptyAcquireWaitTime returns the total time that the checkouts counted by EmptyAcquireCount took.
 func (s *Stat) EmptyAcquireWaitTime() time.Duration { return s.figures().EmptyAcquireTime }
 
-// CanceledAcquireCount returns how many checkouts were cancelled or ran out of time.
+// CanceledAcquireCount returns how many checkouts were cancelled or timed out.
 func (s *Stat) CanceledAcquireCount() int64 { return s.figures().CanceledAcquires }
 
 // NewConnsCount returns how many connections have been opened.
@@ -80,6 +80,6 @@ func (s *Stat) MultiplexedCount() int64 { return s.figures().Multiplexed }
 // EndpointStats holds a pool's statistics for one instance.
 type EndpointStats = capi.EndpointStats
 
-// EndpointStats returns the current statistics of each instance that calls go to, in the order of their
-// addresses. It returns nil after the pool was closed.
+// EndpointStats returns the current statistics of each instance that the pool sends calls to, sorted by address. It
+// returns nil after the pool was closed.
 func (p *Pool) EndpointStats() []EndpointStats { return p.native.Endpoints() }

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
 )
 
-// Identifier is a name of PostgreSQL in its parts, such as a schema and a table. Each is taken as it is.
+// Identifier is a PostgreSQL name split into its parts, such as a schema and a table. Each part is used verbatim.
 type Identifier []string
 
-// Sanitize returns the name as it is written in SQL.
+// Sanitize returns the name quoted for use in SQL.
 func (name Identifier) Sanitize() string { return quoted(name, ".") }
 
 func quoted(names []string, separator string) string {
@@ -24,17 +24,18 @@ func quoted(names []string, separator string) string {
 	return strings.Join(parts, separator)
 }
 
-// CopyFromSource has the rows of CopyFrom. Its methods are those of pgx's: Next, Values and Err.
+// CopyFromSource supplies the rows for CopyFrom. It has the same methods as in pgx: Next, Values and Err.
 type CopyFromSource = capi.RowSource
 
-// CopyFrom adds rows to a table of PostgreSQL by COPY, as pgx's does, and returns their number. It is the fastest way to
-// write many rows. Their values are converted like parameters of the columns' types. Without columns, a row has all.
+// CopyFrom inserts rows into a PostgreSQL table with COPY, like pgx's CopyFrom, and returns the number of rows. It is the
+// fastest way to write many rows. Their values are converted like parameters of the columns' types. If columns is empty, each
+// row must have a value for every column.
 //
 //	count, err := quorate.CopyFrom(ctx, db, quorate.Identifier{"fruit"}, []string{"name", "n"},
 //		quorate.CopyFromRows([][]any{{"apple", 3}, {"pear", 5}}))
 //
-// All rows are applied or none. An error of source is returned as it is, and applies none. If ctx has no deadline, the option
-// timeout limits each wait for the server. dqlite and Picodata have no COPY: use ExecMany.
+// All rows are applied or none. If source fails, no rows are applied and its error is returned unwrapped. If ctx has no
+// deadline, the option timeout limits each wait for the server. dqlite and Picodata have no COPY: use ExecMany.
 func CopyFrom[T Target](ctx context.Context, on T, table Identifier, columns []string, source CopyFromSource) (count int64, err error) {
 	target := table.Sanitize()
 	if len(columns) > 0 {
@@ -47,8 +48,8 @@ func CopyFrom[T Target](ctx context.Context, on T, table Identifier, columns []s
 	return count, err
 }
 
-// CopyIn runs a COPY … FROM STDIN with the data of r, which is in the format that the statement names, and returns the number
-// of rows. Otherwise it is like CopyFrom. ctx does not interrupt a call of r.
+// CopyIn runs a COPY … FROM STDIN with data read from r, which is in the format that the statement names, and returns the
+// number of rows. Otherwise it is like CopyFrom. ctx does not interrupt a read from r.
 func CopyIn[T Target](ctx context.Context, on T, r io.Reader, statement string) (count int64, err error) {
 	err = withTarget(ctx, on, func(own *sqldriver.Conn) error {
 		count, err = own.Native().CopyIn(ctx, r, statement)
@@ -57,8 +58,8 @@ func CopyIn[T Target](ctx context.Context, on T, r io.Reader, statement string) 
 	return count, err
 }
 
-// CopyOut runs a COPY … TO STDOUT, writes its data to w, and returns the number of rows. An error of w cancels the statement,
-// and is returned as it is.
+// CopyOut runs a COPY … TO STDOUT, writes its data to w, and returns the number of rows. If w fails, the statement is
+// cancelled and the error is returned unwrapped.
 func CopyOut[T Target](ctx context.Context, on T, w io.Writer, statement string) (count int64, err error) {
 	err = withTarget(ctx, on, func(own *sqldriver.Conn) error {
 		count, err = own.Native().CopyOut(ctx, w, statement)
@@ -84,7 +85,7 @@ func CopyFromSlice(length int, row func(int) ([]any, error)) CopyFromSource {
 	}}
 }
 
-// CopyFromFunc returns a source whose rows are those that next returns before nil.
+// CopyFromFunc returns a source that calls next for each row, until it returns nil.
 func CopyFromFunc(next func() ([]any, error)) CopyFromSource {
 	return &funcSource{next: func() ([]any, bool, error) {
 		values, err := next()

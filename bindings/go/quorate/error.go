@@ -10,20 +10,20 @@ import (
 // Error describes a failure: its kind, the outcome of the statement, and the node that reported it. Use errors.As to
 // get it from a returned error.
 //
-// errors.Is(err, context.Canceled) and errors.Is(err, context.DeadlineExceeded) report whether the context ended the
-// call. errors.Is(err, driver.ErrBadConn) reports whether the connection is no longer usable and the statement was
-// not sent. In the packages for dqlite, it also does for a transaction that has lost its leader before anything was applied.
+// errors.Is(err, context.Canceled) and errors.Is(err, context.DeadlineExceeded) report whether the context ended the call.
+// errors.Is(err, driver.ErrBadConn) reports whether the connection is no longer usable and the statement was not sent. In
+// the packages for dqlite, it is also true for a transaction that lost its leader before anything was applied.
 //
-// Programs written for other drivers find the server's error too: errors.As fills a *pgconn.PgError, a *pq.Error, a
-// sqlite3.Error, and any interface with a method SQLState. pgconn.Timeout and pgconn.SafeToRetry work.
+// Error handling written for other drivers also works: errors.As fills a *pgconn.PgError, a *pq.Error, a sqlite3.Error, and
+// any interface with a method SQLState. pgconn.Timeout and pgconn.SafeToRetry work.
 type Error struct {
 	Kind    Kind
 	Outcome Outcome
-	// Code is the server's number for the error. With dqlite it is SQLite's extended result code, such as 2067 for a
+	// Code is the server's numeric error code. With dqlite it is SQLite's extended result code, such as 2067 for a
 	// duplicate key. HasCode reports whether there is one.
 	Code    int32
 	HasCode bool
-	// SQLState has five characters. It is empty if the server sent none.
+	// SQLState is the five-character SQLSTATE code. It is empty if the server sent none.
 	SQLState string
 	// Node is the address of the node that was contacted.
 	Node string
@@ -39,11 +39,11 @@ type Error struct {
 	Hint   string
 	// Severity is ERROR, FATAL or PANIC.
 	Severity string
-	// Position is the position of the error in the statement: the number of a character in the program's text,
-	// counted from 1.
+	// Position is the position of the error in the statement: a 1-based character index into the SQL string that the
+	// application passed.
 	Position int32
-	// InternalQuery is a statement that the server ran by itself, such as one inside a function. InternalPosition is
-	// the position of the error in it.
+	// InternalQuery is an internally generated statement, such as one inside a function. InternalPosition is the
+	// position of the error in it.
 	InternalPosition int32
 	InternalQuery    string
 	// Where describes what the server was doing, innermost first, one entry per line.
@@ -60,14 +60,14 @@ type Error struct {
 
 	// Causes are the errors of the individual nodes, if several were tried.
 	Causes []Cause
-	// Retryable reports whether the same call may be repeated: the statement cannot be applied twice, and the next
-	// attempt may succeed.
+	// Retryable reports whether the same call can safely be retried: the statement cannot be applied twice, and the
+	// next attempt may succeed.
 	Retryable bool
-	// Token is set with the option exactly_once if the outcome of a write is Unknown. It can be stored, and Settle tells
-	// by it whether the write was applied.
+	// Token is set for a write whose outcome is Unknown, if the option exactly_once is on. You can store it, and pass it
+	// to Settle to find out whether the write was applied.
 	Token string `json:",omitempty"`
-	// RowOutcomes tells, after ExecMany on Picodata, which rows are written, which are not and which are unknown. It is
-	// nil if Outcome is that of all rows.
+	// RowOutcomes says, after ExecMany on Picodata, which rows were written, which were not, and which may have been.
+	// It is nil if Outcome applies to all rows.
 	RowOutcomes RowOutcomes `json:",omitempty"`
 
 	text        string
@@ -141,11 +141,11 @@ func (e *Error) CodeMessage() string {
 	return e.codeMessage
 }
 
-// Unwrap returns the error of the context, if that ended the call.
+// Unwrap returns the context's error, if the call failed because its context was done.
 func (e *Error) Unwrap() error { return e.ended }
 
-// Is reports whether the error matches target. It matches driver.ErrBadConn, which makes database/sql run the
-// statement again on another connection, only if the statement cannot be applied twice that way.
+// Is reports whether the error matches target. It matches driver.ErrBadConn, which makes database/sql retry the
+// statement on another connection, only if the statement cannot be applied twice that way.
 func (e *Error) Is(target error) bool {
 	switch target {
 	case driver.ErrBadConn:
@@ -158,8 +158,8 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// MarshalJSON returns the fields under their names, and those by which GORM recognizes an error: Code is the SQLSTATE
-// if there is one, and otherwise ExtendedCode is SQLite's code.
+// MarshalJSON encodes the error's fields as JSON, along with the fields that GORM looks for: Code is the SQLSTATE if
+// there is one, and otherwise ExtendedCode is SQLite's code.
 func (e *Error) MarshalJSON() ([]byte, error) {
 	type fields Error
 	if e.SQLState != "" {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// As fills target if it is the error type of another driver. These types are recognized by their names, so their
+// As lets errors.As convert the error to another driver's error type. These types are recognized by name, so their
 // packages are not imported.
 func (e *Error) As(target interface{}) bool {
 	place := reflect.ValueOf(target).Elem()

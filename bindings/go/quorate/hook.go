@@ -2,19 +2,19 @@ package quorate
 
 import "github.com/quorate/quorate/bindings/go/internal/capi"
 
-// StatementHook receives the Report of a statement that has ended, and the context of the call that sent it. It is called
-// before the call in which the statement ends returns, by several goroutines at once, and must not use the database. A
-// panic in it is logged.
+// StatementHook receives the Report of a finished statement, and the context of the call that sent it. It runs
+// synchronously, within the call that finishes the statement. Several goroutines may call it at once, and it must not use
+// the database. A panic in it is logged.
 //
-// The module github.com/quorate/quorate/bindings/go/otelquorate has one for OpenTelemetry.
+// The module github.com/quorate/quorate/bindings/go/otelquorate provides a hook for OpenTelemetry.
 type StatementHook = capi.StatementHook
 
-// Report describes a statement that has ended: its SQL, Args, Sets, Started, Duration, Wait, Node, Retries, RowsReturned,
+// Report describes a finished statement: its SQL, Args, Sets, Started, Duration, Wait, Node, Retries, RowsReturned,
 // RowsChanged and Err, whether it was Grouped or Settled, and its System and Database. Its method Span describes it for a
 // tracer.
 type Report = capi.Report
 
-// Span is what an OpenTelemetry span says about a statement: its Name, Attributes, Error and Events.
+// Span holds the data for an OpenTelemetry span that describes a statement: its Name, Attributes, Error and Events.
 type Span = capi.Span
 
 // SpanEvent is something that happened during a Span, with its Name, Time and Attributes.

@@ -2,7 +2,7 @@ package quorate
 
 import "github.com/quorate/quorate/bindings/go/internal/capi"
 
-// Kind is the kind of a failure.
+// Kind is the category of an error. It says why a call failed.
 type Kind int32
 
 // The kinds of errors.
@@ -35,7 +35,7 @@ const (
 // String returns the name of the kind.
 func (k Kind) String() string { return capi.Kind(k).String() }
 
-// Outcome tells what became of the statement that failed.
+// Outcome says whether a failed statement may have been applied.
 type Outcome int32
 
 const (
@@ -44,8 +44,7 @@ const (
 	NotSent = Outcome(capi.NotSent)
 	// Rejected means that a server reported that it did not apply the statement.
 	Rejected = Outcome(capi.Rejected)
-	// Unknown means that the statement may have been applied. Running it again may apply
-	// it twice.
+	// Unknown means that the statement may have been applied. Retrying may apply it twice.
 	Unknown = Outcome(capi.Unknown)
 )
 

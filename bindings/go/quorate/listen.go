@@ -8,13 +8,14 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
 )
 
-// Notification is a message of PostgreSQL's NOTIFY, with the fields PID, Channel and Payload, as in pgx.
+// Notification is a notification sent with PostgreSQL's NOTIFY, with the fields PID, Channel and Payload, as in pgx.
 type Notification = capi.Notification
 
-// Listen has a connection listen to a channel of PostgreSQL, whose name is taken as it is, as by pg_notify. It lasts until
-// the statement UNLISTEN, or until the connection is closed, which ends its session.
+// Listen makes a connection listen on a PostgreSQL channel. The name is used verbatim, as in pg_notify. The connection
+// listens until you run UNLISTEN or close it, which also closes its server session.
 //
-// The statement LISTEN is refused, because sql.DB would run it on a connection on which no caller waits.
+// The LISTEN statement is rejected, because sql.DB would run it on a pooled connection on which nobody waits for
+// notifications.
 func Listen(ctx context.Context, conn *sql.Conn, channel string) error {
 	return withConn(conn, func(own *sqldriver.Conn) error {
 		own.Taint()
@@ -22,11 +23,11 @@ func Listen(ctx context.Context, conn *sql.Conn, channel string) error {
 	})
 }
 
-// WaitForNotification returns the next notification of a connection. It waits until ctx ends, which keeps the session; the
-// option timeout does not apply. Notifications that arrive during other calls are kept for this one.
+// WaitForNotification returns the next notification of a connection. It waits until ctx is done, which does not close the
+// session; the timeout option does not apply. Notifications that arrive during other calls are queued for this one.
 //
-// An error of KindDisconnected means that the connection was lost, and that notifications may have been missed. Call
-// Listen again, which reconnects, and then read what has changed.
+// An error of kind KindDisconnected means that the connection was lost, and that notifications may have been missed. Call
+// Listen again, which reconnects, and then query for what has changed.
 func WaitForNotification(ctx context.Context, conn *sql.Conn) (next *Notification, err error) {
 	err = withConn(conn, func(own *sqldriver.Conn) error {
 		next, err = own.Native().WaitForNotification(ctx)

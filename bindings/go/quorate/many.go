@@ -9,8 +9,8 @@ import (
 )
 
 // ExecMany runs a statement once for each row of arguments, several hundred in one round trip. It is the fast way to
-// write many rows. next returns the arguments of a row, and io.EOF after the last one, as a csv.Reader does.
-// It may use the same slices again for the next row.
+// write many rows. next returns the arguments of a row, and io.EOF after the last one, as a csv.Reader does. It may
+// reuse the same slices for the next row.
 //
 //	written, err := quorate.ExecMany(ctx, db, "INSERT INTO fruit VALUES (?, ?)", func() ([]any, error) {
 //		record, err := reader.Read()
@@ -24,9 +24,9 @@ import (
 // of rows changed; an error names the row that caused it. It does not retry, because next returns each row only once.
 // To retry, call it from Retry, which supplies the rows again.
 //
-// Picodata has no transactions: the rows written before an error stay, and are counted, as are up to 255 after it (one
-// less than the option rows_in_flight). If there are any, the outcome of the error is Unknown, and Retry does not write
-// them again. Error.RowOutcomes tells which they are.
+// Picodata has no transactions: the rows before a failed row remain written and are counted, as are up to 255 rows
+// after it (one less than the option rows_in_flight). If there are any, the outcome of the error is Unknown, and Retry
+// does not write them again. Error.RowOutcomes says which rows were written.
 func ExecMany(ctx context.Context, db *sql.DB, query string, next func() ([]interface{}, error)) (int64, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -2,13 +2,13 @@ package quorate
 
 import "github.com/quorate/quorate/bindings/go/internal/capi"
 
-// Notice is a message of PostgreSQL or Picodata that is no error, such as that of RAISE NOTICE. It has the fields of pgx's
-// Notice, among them Severity, Code, Message, Detail and Hint, and the Level of a log message.
+// Notice is an informational or warning message from PostgreSQL or Picodata, such as one from RAISE NOTICE. It has the
+// fields of pgx's Notice, among them Severity, Code, Message, Detail and Hint, and the Level of a log message.
 type Notice = capi.Notice
 
-// SetNotice sets the function that receives the server's notices and warnings, which otherwise go to that of SetLog. It
-// must be called before the first connection is made. f is called during the statement that causes the notice, by several
-// goroutines at once, and must not use the database.
+// SetNotice sets the function that receives the server's notices and warnings, which otherwise go to the function set by
+// SetLog. It must be called before the first connection is made. f is called during the statement that causes the notice,
+// by several goroutines at once, and must not use the database.
 func (c *Connector) SetNotice(f func(*Notice)) error {
 	if f == nil {
 		return capi.Errorf(capi.KindMisuse, "the function for notices is nil")

@@ -1,20 +1,19 @@
-// Package quorate is a database/sql driver for dqlite and Picodata, SQL databases that replicate their data with
-// raft:
+// Package quorate is a database/sql driver for dqlite and Picodata, SQL databases that replicate their data with Raft:
 //
 //	db, err := sql.Open("quorate", "dqlite://10.0.0.1:9001,10.0.0.2:9001/app")
 //	db, err := sql.Open("quorate", "picodata://app:secret@10.0.0.1:4327/app")
 //
-// A dqlite connection string has the addresses of one or more nodes and the name of the database. The driver learns
-// the other addresses, finds the leader, and finds it again when it changes. With Picodata, statements are spread
-// over the instances of the cluster. The options of a connection string are those of the library; see
-// quorate_config_set in quorate.h.
+// A dqlite connection string has the addresses of one or more nodes and the name of the database. The driver discovers
+// the other addresses, finds the leader, and finds it again when it changes. With Picodata, statements are spread over
+// the instances of the cluster. The options of a connection string are those of the library; see quorate_config_set in
+// quorate.h.
 //
-// Every error of a statement is an *Error. Its Outcome tells what became of the statement: it may have been applied
-// only if the outcome is Unknown. driver.ErrBadConn, which makes database/sql run a statement again, is reported only
-// if the statement was not sent.
+// Every error of a statement is an *Error. Its Outcome says whether the statement may have been applied, which is only
+// the case for Unknown. driver.ErrBadConn, which makes database/sql retry a statement, is reported only if the
+// statement was not sent.
 //
-// The context bounds every call, whatever the server does. If it has no deadline, the call has the timeout of the
-// option `timeout`, 30 seconds unless set.
+// Every call honors its context, even if the server does not respond. If the context has no deadline, the `timeout`
+// option applies, which is 30 seconds unless set.
 package quorate
 
 import (
@@ -132,8 +131,8 @@ func (c *Connector) open() (*capi.Pool, error) {
 // EndpointStats holds a pool's statistics for one node or instance.
 type EndpointStats = capi.EndpointStats
 
-// EndpointStats returns the current statistics of each node or instance that the calls of sql.DB go to,
-// in the order of their addresses. It returns nil before the first connection and after the pool was closed.
+// EndpointStats returns the current statistics of each node or instance that sql.DB sends calls to, sorted by address.
+// It returns nil before the first connection and after the pool was closed.
 func (c *Connector) EndpointStats() []EndpointStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,13 +142,14 @@ func (c *Connector) EndpointStats() []EndpointStats {
 	return c.pool.Endpoints()
 }
 
-// GroupStats tells how writes to dqlite have shared their commits; see the option group_commit.
+// GroupStats holds statistics of group commit on dqlite; see the option group_commit.
 type GroupStats struct {
-	// Groups is the number of commits of a group, Writes that of the writes in them, and Largest the most in one.
+	// Groups is the number of group commits, Writes the total number of writes in them, and Largest the most writes in
+	// one.
 	Groups, Writes, Largest uint64
 }
 
-// GroupStats returns the figures since the first connection, or zeros after the pool was closed.
+// GroupStats returns the statistics since the first connection, or zeros after the pool was closed.
 func (c *Connector) GroupStats() GroupStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,8 +26,8 @@ func withConn(conn *sql.Conn, f func(*sqldriver.Conn) error) error {
 	return failed
 }
 
-// Target is where a call runs: on any connection of a *sql.DB, or on a *sql.Conn, and then in the transaction that was
-// begun on it.
+// Target is where a call runs: a *sql.DB, to use any of its connections, or a *sql.Conn. On a *sql.Conn with an open
+// transaction, the call runs in that transaction.
 type Target interface{ *sql.DB | *sql.Conn }
 
 // withTarget is withConn for a Target.

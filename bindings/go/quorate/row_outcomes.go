@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
-// RowOutcome tells what has become of one of many rows.
+// RowOutcome says whether one row of a failed ExecMany was written.
 type RowOutcome int32
 
 const (
@@ -15,7 +15,7 @@ const (
 	RowNotWritten = RowOutcome(capi.RowNotWritten)
 	// RowWritten means that it was applied. With ON CONFLICT DO NOTHING, that may have changed nothing.
 	RowWritten = RowOutcome(capi.RowWritten)
-	// RowUnknown means that it may have been applied, or may still be.
+	// RowUnknown means that it may have been applied, or may still be applied later.
 	RowUnknown = RowOutcome(capi.RowUnknown)
 )
 
@@ -30,14 +30,14 @@ func (o RowOutcome) String() string {
 	return "unknown"
 }
 
-// RowRange is consecutive rows with the same outcome, from First to Last. Rows are counted from 1.
+// RowRange is a range of consecutive rows with the same outcome, from First to Last. Rows are counted from 1.
 type RowRange struct {
 	First, Last int64
 	Outcome     RowOutcome
 }
 
-// RowOutcomes has the outcome of each row of an ExecMany that has failed on Picodata: the rows from the first one on,
-// without a gap. Later rows are not written.
+// RowOutcomes holds the outcome of each row of an ExecMany that failed on Picodata, as contiguous ranges that start at
+// row 1. Rows after the last range were not written.
 type RowOutcomes []RowRange
 
 // Of returns the outcome of a row, counted from 1.

@@ -7,11 +7,12 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
-// Settle reports whether the write was applied whose error had this Token. If it was not, it never will be, and can be
-// made again. Any process can ask, with any sql.DB of this driver for the same database, as often as it likes.
+// Settle reports whether a write with an unknown outcome was applied, given the Token of its error. If it was not
+// applied, it never will be, so you can retry it. You can call Settle any number of times, from any process, with any
+// sql.DB that uses this driver for the same database.
 //
-// After an error the outcome is still unknown. KindNoRows means that the receipt has expired, after a week, or is in
-// another database.
+// If Settle fails, the outcome is still unknown. KindNoRows means that the receipt has expired, which happens after a
+// week, or is in another database.
 func Settle(ctx context.Context, db *sql.DB, token string) (applied bool, err error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -24,13 +24,13 @@ type Beginner interface {
 //		return err
 //	})
 //
-// Transaction repeats the whole transaction, after a pause, if the database was busy, if a serializable transaction
+// Transaction retries the whole transaction, after a delay, if the database was busy, if a serializable transaction
 // conflicted with another one, or if the leader or the connection was lost before the commit was sent. Nothing was
 // applied in these cases. So body may run several times: it must return the errors of its statements, wrapped or not,
 // and should have no effect outside the database that must not happen twice. A commit whose outcome is unknown is not
-// repeated.
+// retried.
 //
-// Transaction retries until ctx ends, or for 30 seconds if ctx has no deadline.
+// Transaction retries until ctx is done, or for 30 seconds if ctx has no deadline.
 func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body func(tx *sql.Tx) error) error {
 	// If the deadline passes just before an attempt, database/sql returns the error of the context without a call of the driver.
 	var isTooLate bool
@@ -50,8 +50,8 @@ func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body fun
 	})
 }
 
-// Retry calls attempt, and calls it again after a pause if its error says that nothing was applied and that the cause
-// is transient: the database was busy, or the leader or the connection was lost.
+// Retry calls attempt, and retries it after a delay if its error says that nothing was applied and that the cause is
+// transient: the database was busy, or the leader or the connection was lost.
 //
 //	err := quorate.Retry(ctx, func(ctx context.Context) error {
 //		file, err := os.Open(path)
@@ -63,8 +63,8 @@ func Transaction(ctx context.Context, db Beginner, opts *sql.TxOptions, body fun
 //		return err
 //	})
 //
-// attempt should therefore write in one transaction or with one statement, and return the error of that, wrapped or
-// not. Retry retries until ctx ends, or for 30 seconds if ctx has no deadline.
+// attempt should therefore write in one transaction or with one statement, and return the resulting error, wrapped or
+// not. Retry retries until ctx is done, or for 30 seconds if ctx has no deadline.
 func Retry(ctx context.Context, attempt func(ctx context.Context) error) error {
 	return retry.Run(ctx, isRetryable, attempt)
 }

@@ -1,16 +1,16 @@
-// Package app runs a dqlite node that manages itself, with the names of go-dqlite's package app: the node joins its
-// cluster and gets a role, and the cluster replaces it when it is gone.
+// Package app runs a dqlite node that joins its cluster and gets a role automatically. If the node goes offline,
+// another node takes over its role. The API follows go-dqlite's package app.
 //
 //	node, err := app.New("/var/lib/app", app.WithAddress("10.0.0.1:9001"))
 //	db, err := node.Open(ctx, "app")
 //	_, err = db.Exec("CREATE TABLE IF NOT EXISTS item (id INTEGER PRIMARY KEY, name TEXT)")
 //
-// The other nodes add app.WithCluster([]string{"10.0.0.1:9001"}). Before the program ends, call node.Handover(ctx)
+// The other nodes add app.WithCluster([]string{"10.0.0.1:9001"}). Before your program exits, call node.Handover(ctx)
 // and then node.Close().
 //
-// A directory of go-dqlite's app can be opened with this package and vice versa, and both may be in one cluster. The
-// library libdqlite.so.0 is loaded when the first node starts (quorate's own, the system's, or the file
-// that the environment variable QUORATE_LIBDQLITE names).
+// This package can open a data directory of go-dqlite's app and vice versa, and a cluster may mix both. The library
+// libdqlite.so.0 is loaded when the first node starts (quorate's own, the system's, or the file that the environment
+// variable QUORATE_LIBDQLITE names).
 package app
 
 import (
@@ -54,10 +54,10 @@ type App struct {
 }
 
 // New starts a node that stores its data in the directory dir, which is created if it is missing. It blocks until the
-// node accepts connections, which includes reading its log. Ready waits for the rest.
+// node accepts connections, which includes reading its log. Ready waits until it has also joined the cluster.
 //
-// An option that contradicts the records in the directory is an error. A node that is alone in its cluster may be
-// given another address, and moves there with its data.
+// An option that conflicts with what is recorded in the data directory is an error. A node that is alone in its cluster
+// may be given a new address, and keeps its data.
 func New(dir string, list ...Option) (*App, error) {
 	o := newOptions()
 	for _, option := range list {
@@ -152,12 +152,11 @@ func (a *App) Address() string { return a.address }
 // LocalAddress returns the address at which this process reaches the node without TLS.
 func (a *App) LocalAddress() string { return a.local }
 
-// Driver returns the name of the driver for sql.Open, whose data source name is then the name of a database of the
-// cluster.
+// Driver returns the driver name to pass to sql.Open. The data source name is the name of a database in the cluster.
 func (a *App) Driver() string { return a.driver }
 
-// Ready waits until the node is a member of its cluster and has its role. If ctx ends first, Ready returns its error
-// unchanged. If its deadline has passed, the log function receives the reason why the node is not ready.
+// Ready waits until the node is a member of its cluster and has its role. If ctx is done first, Ready returns ctx.Err()
+// unwrapped. If its deadline has passed, the log function receives the reason why the node is not ready.
 func (a *App) Ready(ctx context.Context) error {
 	err := a.native.Ready(ctx)
 	if err == nil {
@@ -204,13 +203,14 @@ func (a *App) Leader(ctx context.Context, options ...client.Option) (*client.Cli
 // FindLeader finds the leader and returns a client that administers the cluster.
 func (a *App) FindLeader(ctx context.Context) (*client.Client, error) { return a.Leader(ctx) }
 
-// Client returns a client of this node: see client.New.
+// Client returns a client for this node; see client.New.
 func (a *App) Client(ctx context.Context) (*client.Client, error) {
 	return client.New(ctx, a.local, a.clientOptions()...)
 }
 
-// Handover transfers the node's duties before it is closed: its role to a node with a lesser one, and the leadership
-// to another voter. The app may be closed even after an error. If ctx has no deadline, the timeout is 30 seconds.
+// Handover prepares for a graceful shutdown: it transfers the node's role to a node with a lower role, and the
+// leadership to another voter. You can close the app even if it fails. If ctx has no deadline, the timeout is 30
+// seconds.
 func (a *App) Handover(ctx context.Context) error { return a.native.Handover(ctx) }
 
 // Close stops the node. Its data is on disk when Close returns. Databases that were opened keep working while other

@@ -52,24 +52,25 @@ func set(name string, value interface{}) Option {
 	return func(o *options) { o.node.Set(name, value) }
 }
 
-// WithOption sets an option of the app or its node by the name that it has in the library, such as `early_standby`. quorate.h
-// lists them, at quorate_app_config_set.
+// WithOption sets an option of the app or its node by its name in the C API, such as `early_standby`. quorate.h lists them,
+// at quorate_app_config_set.
 func WithOption(name, value string) Option { return set(name, value) }
 
-// WithUpgradeProtocol sets the name in the header Upgrade, which connections from WithExternalConn receive. The default is
-// dqlite.
+// WithUpgradeProtocol sets the value of the HTTP Upgrade header that is sent on connections from WithExternalConn. The
+// default is dqlite.
 func WithUpgradeProtocol(name string) Option {
 	return func(o *options) { o.protocol = name }
 }
 
-// WithContext makes New return when ctx ends. ctx does not bound the app itself. A node that is still reading its log
-// then is stopped as soon as it has finished, and uses its directory until then.
+// WithContext makes New return when ctx is done. ctx does not limit the lifetime of the app. If the node is still
+// reading its log at that point, it is stopped as soon as it has finished, and its data directory stays in use until
+// then.
 func WithContext(ctx context.Context) Option {
 	return func(o *options) { o.ctx = ctx }
 }
 
 // WithAddress sets the address, `host:port`, at which clients and the other nodes reach the node. The default is the
-// one recorded in the directory; for a new directory it is that of the network interface, with port 9000.
+// one recorded in the directory; for a new directory it is the network interface's address, with port 9000.
 func WithAddress(address string) Option {
 	if address == "" {
 		return func(*options) {}
@@ -88,10 +89,10 @@ func WithTLS(listen *tls.Config, dial *tls.Config) Option {
 	return func(o *options) { o.listen, o.dialTLS = listen, dial }
 }
 
-// WithExternalConn leaves the network to the program: dial connects to the other nodes, and accepted delivers the
-// connections of others to this one. Addresses may be any text that dial understands. A TCP or TLS connection is
-// first sent the head of an HTTP response, `101 Switching Protocols`, which dial must read. The app accepts
-// connections until it or the channel is closed.
+// WithExternalConn lets your application handle the networking: dial connects to the other nodes, and accepted delivers
+// incoming connections. An address may be any string that dial understands. On a TCP or TLS connection, the app first
+// sends the HTTP response header `101 Switching Protocols`, which dial must read. The app accepts connections until it
+// or the channel is closed.
 func WithExternalConn(dial client.DialFunc, accepted chan net.Conn) Option {
 	return func(o *options) { o.external, o.accepted = dial, accepted }
 }
@@ -116,8 +117,8 @@ func WithRolesAdjustmentFrequency(frequency time.Duration) Option {
 	return set("roles_interval", frequency)
 }
 
-// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each check of the roles. Its
-// error is logged. The app waits for the function, which must not close the app.
+// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each role check. Its error is
+// logged. The app waits for the function, which must not close the app.
 func WithRolesAdjustmentHook(hook func(leader client.NodeInfo, cluster []client.NodeInfo) error) Option {
 	return func(o *options) { o.roles = hook }
 }
@@ -132,7 +133,7 @@ func WithLogFunc(log client.LogFunc) Option {
 	}
 }
 
-// WithTracing logs each statement, with the time that it took, at the given level.
+// WithTracing logs each statement, with its duration, at the given level.
 func WithTracing(level client.LogLevel) Option {
 	return func(o *options) { o.tracing = level }
 }
@@ -142,18 +143,17 @@ func WithStatementHook(hook quorate.StatementHook) Option {
 	return func(o *options) { o.hook = hook }
 }
 
-// WithFailureDomain sets the number of the node's failure domain. Voters are spread over the domains. The default is
-// 0.
+// WithFailureDomain sets the node's failure domain. Voters are spread over the domains. The default is 0.
 func WithFailureDomain(code uint64) Option { return set("failure_domain", code) }
 
-// WithNetworkLatency sets the average one-way latency to the other nodes, from 1 ms to 1 hour. The times of
-// heartbeats and elections are derived from it.
+// WithNetworkLatency sets the average one-way latency to the other nodes, from 1 ms to 1 hour. The heartbeat interval
+// and the election timeout are derived from it.
 func WithNetworkLatency(latency time.Duration) Option {
 	return func(o *options) { o.node.SetNetworkLatency(latency) }
 }
 
-// WithConcurrentLeaderConns sets how many nodes are asked for the leader at once. The default is 10. The number is
-// read when a client is created, and for the driver by New.
+// WithConcurrentLeaderConns sets how many nodes are asked for the leader at once. The default is 10. The value is read
+// each time a client is created, and once by New for the driver.
 func WithConcurrentLeaderConns(maxConns *int64) Option {
 	return func(o *options) { o.leaderConns = maxConns }
 }
@@ -170,8 +170,8 @@ func WithBlockSize(size uint) Option {
 	return func(o *options) { o.node.SetBlockSize(size) }
 }
 
-// WithBusyTimeout sets how long a write to a database that was opened with the app's driver waits for a transaction of
-// another connection. By default, or if it is 0, it waits for 5 seconds.
+// WithBusyTimeout sets how long a write to a database that was opened with the app's driver waits for another
+// connection's transaction. By default, or if it is 0, it waits for 5 seconds.
 func WithBusyTimeout(timeout time.Duration) Option {
 	return func(o *options) { o.busy = timeout }
 }
@@ -179,9 +179,9 @@ func WithBusyTimeout(timeout time.Duration) Option {
 // WithDiskMode stores the databases in files instead of in memory, if libdqlite supports it; see dqlite.WithDiskMode.
 func WithDiskMode(disk bool) Option { return set("disk_mode", disk) }
 
-// WithAutoRecovery sets whether damaged files of the data directory may be removed at startup. This allows a node to
-// start, and may lose data. It is allowed by default, but only to a node whose cluster has other voters: one with the
-// only copy refuses, and names the file for `quorate salvage`. Forbidding it needs libdqlite 1.16.0.
+// WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This allows a node to
+// start, and may lose data. It is allowed by default, but only if the cluster has other voters. A node with the only
+// replica refuses to start, and names the file to repair with `quorate salvage`. Disabling it needs libdqlite 1.16.0.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *options) { o.node.SetAutoRecovery(recovery) }
 }

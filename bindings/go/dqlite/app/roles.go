@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
 )
 
-// MinVoters is the minimum size of a cluster with several voters: two are no safer than one, and stop when either does.
+// MinVoters is the minimum size of a cluster with several voters: two voters are no safer than one, because the cluster
+// is unavailable if either fails.
 const MinVoters = 3
 
 // noRole means that no role has to change.
@@ -19,7 +20,7 @@ type RolesConfig struct {
 	StandBys int
 }
 
-// RolesChanges determines which nodes of a cluster should change their roles. An App does that by itself; this type
+// RolesChanges determines which nodes of a cluster should change their roles. An App does that automatically; this type
 // is for programs that run nodes without one. The rules are the same.
 type RolesChanges struct {
 	Config RolesConfig
@@ -41,8 +42,8 @@ func (c *RolesChanges) Assume(id uint64) client.NodeRole {
 	return noRole
 }
 
-// Handover returns the role of the node id, which is about to stop, and the nodes that could take it over, the best
-// first. The role is -1 if there is none.
+// Handover returns the role of the node id, which is about to stop, and the candidates to take it over, best first. The
+// role is -1 if there is none.
 func (c *RolesChanges) Handover(id uint64) (client.NodeRole, []client.NodeInfo) {
 	own := c.Get(id)
 	if own == nil || own.Role == client.Spare {
@@ -55,8 +56,8 @@ func (c *RolesChanges) Handover(id uint64) (client.NodeRole, []client.NodeInfo) 
 	return change(own.Role, c.byPreference(candidates, c.FailureDomains(without(c.online(own.Role), id))))
 }
 
-// Adjust returns the next change that the leader should make, whose id is leader: a role, and the nodes of which one
-// should be given it, the best first. The role is -1 if no change is needed.
+// Adjust returns the next role change that the leader should make: a role, and the candidates for it, best first.
+// leader is the leader's id. The role is -1 if no change is needed.
 func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo) {
 	voters, standbys, spares := c.online(client.Voter), c.online(client.StandBy), c.online(client.Spare)
 	lostVoters, lostStandbys := c.offline(client.Voter), c.offline(client.StandBy)
@@ -113,7 +114,7 @@ func without(nodes []client.NodeInfo, id uint64) []client.NodeInfo {
 // Size returns the number of nodes.
 func (c *RolesChanges) Size() int { return len(c.State) }
 
-// Get returns the node id, or nil if the cluster has none.
+// Get returns the node with the given id, or nil if the cluster has none.
 func (c *RolesChanges) Get(id uint64) *client.NodeInfo {
 	for node := range c.State {
 		if node.ID == id {
@@ -131,8 +132,8 @@ func (c *RolesChanges) offline(role client.NodeRole) []client.NodeInfo {
 	return c.List(role, false, nil)
 }
 
-// List returns the nodes with a role that are online, or those that are not, in the order of their ids. Unless domains is nil,
-// it returns only those that are known to be in one of these failure domains.
+// List returns the nodes that have the given role and online state, sorted by id. Unless domains is nil, it returns only
+// those that are known to be in one of these failure domains.
 func (c *RolesChanges) List(role client.NodeRole, online bool, domains map[uint64]bool) []client.NodeInfo {
 	nodes := []client.NodeInfo{}
 	for node, metadata := range c.State {
@@ -149,7 +150,7 @@ func (c *RolesChanges) isIn(node client.NodeInfo, domains map[uint64]bool) bool 
 	return metadata != nil && domains[metadata.FailureDomain]
 }
 
-// FailureDomains returns the failure domains of those of nodes that are online.
+// FailureDomains returns the failure domains of the given nodes that are online.
 func (c *RolesChanges) FailureDomains(nodes []client.NodeInfo) map[uint64]bool {
 	domains := make(map[uint64]bool)
 	for _, node := range nodes {
@@ -169,7 +170,7 @@ func (c *RolesChanges) AllFailureDomains() map[uint64]bool {
 	return c.FailureDomains(all)
 }
 
-// DomainsSubtract returns the entries of from whose keys subtract does not have.
+// DomainsSubtract returns the entries of from whose keys are not in subtract.
 func (c *RolesChanges) DomainsSubtract(from map[uint64]bool, subtract map[uint64]bool) map[uint64]bool {
 	rest := make(map[uint64]bool, len(from))
 	for domain, value := range from {
@@ -204,8 +205,8 @@ func (c *RolesChanges) byPreference(nodes []client.NodeInfo, covered map[uint64]
 	return nodes
 }
 
-// SortVoterCandidatesToDemote returns a sorted copy of candidates: those of the failure domain with most of them first, then
-// those with the greatest weight.
+// SortVoterCandidatesToDemote returns a sorted copy of candidates: first those in the failure domain with the most
+// candidates, then those with the greatest weight.
 func (c *RolesChanges) SortVoterCandidatesToDemote(candidates []client.NodeInfo) []client.NodeInfo {
 	nodes := append([]client.NodeInfo{}, candidates...)
 	neighbours := make(map[uint64]int)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// SimpleTLSConfig returns the two configurations for WithTLS, to listen and to dial with. The nodes and clients of
+// SimpleTLSConfig returns the two configurations for WithTLS, for listening and for dialing. The nodes and clients of
 // the cluster need certificates that pool trusts:
 //
 //	cert, err := tls.LoadX509KeyPair("cluster.crt", "cluster.key")
@@ -20,8 +20,7 @@ func SimpleTLSConfig(cert tls.Certificate, pool *x509.CertPool) (*tls.Config, *t
 	return SimpleListenTLSConfig(cert, pool), SimpleDialTLSConfig(cert, pool)
 }
 
-// SimpleListenTLSConfig returns a configuration for a server that requires a certificate that pool trusts from its
-// clients.
+// SimpleListenTLSConfig returns a server configuration that requires client certificates signed by a CA in pool.
 func SimpleListenTLSConfig(cert tls.Certificate, pool *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS12,

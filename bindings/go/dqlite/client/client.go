@@ -1,5 +1,5 @@
-// Package client administers a dqlite cluster, with the names of go-dqlite's package client. It finds the leader,
-// lists the nodes and their roles, adds and removes nodes, transfers the leadership, and copies databases.
+// Package client administers a dqlite cluster, with the API of go-dqlite's package client. It finds the leader, lists
+// the nodes and their roles, adds and removes nodes, transfers the leadership, and dumps databases.
 //
 //	store, err := client.DefaultNodeStore("/var/lib/app/cluster.yaml")
 //	leader, err := client.FindLeader(ctx, store)
@@ -9,9 +9,8 @@
 // Every error is a *quorate.Error. A call whose context has no deadline has a timeout of 30 seconds.
 //
 // The package differs from go-dqlite on purpose: a client is not bound to the node that it first contacted, unless it
-// comes from NewOnly. Changes are sent to the current leader, and are retried there if they were refused because the
-// leadership had moved. A change whose outcome is unknown is not retried. The calls of several goroutines do not wait
-// for each other.
+// comes from NewOnly. Changes are sent to the current leader, and are retried there if they were rejected because the
+// leader had changed. A change whose outcome is unknown is not retried. Concurrent calls do not block each other.
 package client
 
 import (
@@ -40,7 +39,7 @@ type NodeRole = capi.Role
 const (
 	// Voter replicates the data and takes part in elections.
 	Voter = capi.Voter
-	// StandBy replicates the data without a vote.
+	// StandBy replicates the data but does not vote.
 	StandBy = capi.StandBy
 	// Spare neither replicates nor votes.
 	Spare = capi.Spare
@@ -91,19 +90,20 @@ func WithConcurrentLeaderConns(count int64) Option {
 	}
 }
 
-// WithMaxMessage sets the maximum size of a reply in bytes, which limits what Dump can copy. The default is 64 MiB.
+// WithMaxMessage sets the maximum size of a reply in bytes, which limits the size of a database for Dump. The default
+// is 64 MiB.
 func WithMaxMessage(size uint32) Option {
 	return func(o *options) {
 		o.values = append(o.values, [2]string{"max_message", strconv.FormatUint(uint64(size), 10)})
 	}
 }
 
-// WithOption sets an option by the name that it has in a connection string, such as `timeout`.
+// WithOption sets an option by its connection string name, such as `timeout`.
 func WithOption(name, value string) Option {
 	return func(o *options) { o.values = append(o.values, [2]string{name, value}) }
 }
 
-// FindLeader looks for the leader among the nodes in store until it is found or ctx ends. The client that it returns
+// FindLeader looks for the leader among the nodes in store until it is found or ctx is done. The client that it returns
 // contacts the current leader; Describe and Weight contact the node that was the leader when it was found.
 func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Client, error) {
 	native, err := cluster.Native(cluster.ReadOnly(store))
@@ -124,9 +124,10 @@ func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Clien
 	return c, nil
 }
 
-// New returns a client of the node at address, which must reply. Leader, Cluster, Describe, Weight and Dump contact only that
-// node. A change is sent to it, too, and then to the leader that it names if it does not lead itself. Once that has made
-// a change, Leader and Cluster ask the leader, because the node may not know of the change yet.
+// New returns a client for the node at address, which must be reachable. Leader, Cluster, Describe, Weight and Dump contact
+// only that node. A change is sent to that node first and, if it is not the leader, to the leader that it reports. Once the
+// leader has made a change for this client, Leader and Cluster ask the leader, because the node may not have seen the change
+// yet.
 func New(ctx context.Context, address string, options ...Option) (*Client, error) {
 	c, err := newOfNode(address, options)
 	if err != nil {
@@ -140,7 +141,7 @@ func New(ctx context.Context, address string, options ...Option) (*Client, error
 }
 
 // NewOnly returns a client that contacts no node but the one at address, except in Restore. A change fails with
-// quorate.KindNotLeader unless that node leads. The first call connects.
+// quorate.KindNotLeader unless that node is the leader. The first call connects.
 func NewOnly(address string, options ...Option) (*Client, error) {
 	c, err := newOfNode(address, options)
 	if err != nil {
@@ -183,8 +184,8 @@ func newCluster(store *capi.Store, list []Option) (*capi.Cluster, error) {
 // Address returns the address of the client's node: the one that was given, or the leader that FindLeader found.
 func (c *Client) Address() string { return c.address }
 
-// Leader returns the leader. A client from FindLeader waits until there is one. Any other client returns at once the one
-// that its node names, or a NodeInfo of zeros if that knows none. A spare never knows it.
+// Leader returns the leader. A client from FindLeader waits until there is one. Any other client immediately returns the
+// leader that its node reports, or a zero NodeInfo if the node knows of none. A spare never knows the leader.
 func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
 	leader := c.leader.Load()
 	if leader == nil {
@@ -262,19 +263,19 @@ func (c *Client) Remove(ctx context.Context, id uint64) error {
 }
 
 // Dump returns a copy of the database name: its file, and the write-ahead log in a file whose name ends in -wal. A
-// client from FindLeader copies it from the leader, and any other one from its node, which may lag behind and have an
-// older state. The whole copy is held in memory.
+// client from FindLeader copies it from the leader, and any other one from its node, which may lag behind and return
+// stale data. The whole copy is held in memory.
 func (c *Client) Dump(ctx context.Context, name string) ([]File, error) {
 	return c.first.Dump(ctx, name)
 }
 
-// Restore writes the SQLite database in the file path to the database name, which must be new or empty. It writes all
-// of it or nothing, and returns the number of rows.
+// Restore loads the SQLite file at path into the database name, which must be new or empty, and returns the number of
+// rows. The load is atomic.
 func (c *Client) Restore(ctx context.Context, path, name string) (uint64, error) {
 	return c.first.Restore(ctx, path, name)
 }
 
-// Describe returns what the client's node reports about itself.
+// Describe returns the failure domain and the weight of the client's node.
 func (c *Client) Describe(ctx context.Context) (*NodeMetadata, error) {
 	metadata, err := c.first.Describe(ctx, c.address)
 	if err != nil {

@@ -33,7 +33,7 @@ const (
 func DefaultLogFunc(LogLevel, string, ...interface{}) {}
 
 // DefaultDialFunc connects to a TCP address, or to a Unix socket if the address begins with @. Without WithDialFunc,
-// the library connects to both by itself.
+// the library connects to both directly.
 func DefaultDialFunc(ctx context.Context, address string) (net.Conn, error) {
 	network := "tcp"
 	if strings.HasPrefix(address, "@") {

@@ -10,7 +10,7 @@ import (
 // NodeStore holds the nodes among which a client looks for the leader. It must be safe for concurrent use.
 type NodeStore = capi.NodeStore
 
-// InmemNodeStore is a list of nodes that ends with the process.
+// InmemNodeStore is an in-memory list of nodes.
 type InmemNodeStore = cluster.MemoryStore
 
 // NewInmemNodeStore creates a store that keeps its nodes in memory.
@@ -52,8 +52,9 @@ func WithNodeStoreWhereClause(where string) NodeStoreOption {
 	return func(o *nodeStoreOptions) { o.where = where }
 }
 
-// NewNodeStore returns a store in a column of a table in the program's own database. The column holds addresses; ids
-// and roles are not stored. Clients and driver.New only read the table; the program writes it, with Set or otherwise.
+// NewNodeStore returns a store in a column of a table in your application's own database. The column holds addresses;
+// ids and roles are not stored. Clients and driver.New only read the table; your application writes it, with Set or
+// otherwise.
 func NewNodeStore(db *sql.DB, schema, table, column string, options ...NodeStoreOption) *DatabaseNodeStore {
 	var o nodeStoreOptions
 	for _, option := range options {

@@ -1,5 +1,5 @@
-// Package driver is a database/sql driver for dqlite, with the names of go-dqlite's package driver. All of it comes
-// from package dqlite, whose documentation lists the differences from go-dqlite.
+// Package driver is a database/sql driver for dqlite, with the API of go-dqlite's package driver. All of it comes from
+// package dqlite, whose documentation lists the differences from go-dqlite.
 //
 //	store, err := client.DefaultNodeStore("/var/lib/app/cluster.yaml")
 //	d, err := driver.New(store)
@@ -72,26 +72,26 @@ func WithLogFunc(log client.LogFunc) Option { return dqlite.WithLogFunc(log) }
 // WithDialFunc sets the function that opens connections.
 func WithDialFunc(dial DialFunc) Option { return dqlite.WithDialFunc(dial) }
 
-// WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0,
-// only the time limit of the call applies.
+// WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0, only
+// the call's own deadline applies.
 func WithConnectionTimeout(timeout time.Duration) Option {
 	return dqlite.WithConnectionTimeout(timeout)
 }
 
-// WithConnectionBackoffFactor sets the first pause between two attempts to find the leader. Each pause is twice as
-// long as the previous one. The default is 50 milliseconds.
+// WithConnectionBackoffFactor sets the initial delay between two attempts to find the leader. The delay doubles after
+// each attempt. The default is 50 milliseconds.
 func WithConnectionBackoffFactor(factor time.Duration) Option {
 	return dqlite.WithConnectionBackoffFactor(factor)
 }
 
-// WithConnectionBackoffCap sets the longest pause between two attempts to find the leader. The default is 250
+// WithConnectionBackoffCap sets the maximum delay between two attempts to find the leader. The default is 250
 // milliseconds.
 func WithConnectionBackoffCap(cap time.Duration) Option { return dqlite.WithConnectionBackoffCap(cap) }
 
-// WithAttemptTimeout sets how long one node may take to name the leader. The default is 15 seconds.
+// WithAttemptTimeout sets how long one node may take to report the leader. The default is 15 seconds.
 func WithAttemptTimeout(timeout time.Duration) Option { return dqlite.WithAttemptTimeout(timeout) }
 
-// WithRetryLimit sets how often an attempt to find the leader is retried. By default, or if it is 0, it is retried
+// WithRetryLimit sets how many times an attempt to find the leader is retried. By default, or if it is 0, it is retried
 // until the connection timeout.
 func WithRetryLimit(limit uint) Option { return dqlite.WithRetryLimit(limit) }
 
@@ -99,21 +99,20 @@ func WithRetryLimit(limit uint) Option { return dqlite.WithRetryLimit(limit) }
 // read immediately: later changes have no effect.
 func WithConcurrentLeaderConns(count *int64) Option { return dqlite.WithConcurrentLeaderConns(*count) }
 
-// WithContext sets a context that cancels the opening of connections when it ends.
+// WithContext sets a context that cancels connection attempts when it is done.
 func WithContext(ctx context.Context) Option { return dqlite.WithContext(ctx) }
 
 // WithContextTimeout sets the timeout of calls whose context has no deadline. By default, or if it is 0, they have
 // none.
 func WithContextTimeout(timeout time.Duration) Option { return dqlite.WithContextTimeout(timeout) }
 
-// WithTracing logs each statement, with the time that it took, at the given level. client.LogNone, the default, logs
-// none.
+// WithTracing logs each statement, with its duration, at the given level. client.LogNone, the default, logs none.
 func WithTracing(level client.LogLevel) Option { return dqlite.WithTracing(level) }
 
 // New returns a driver for database/sql. The driver looks for the leader among the nodes in store.
 //
-// It only reads a table of the program (client.NewNodeStore) and a NodeStore that the program implements, as go-dqlite
-// does, and keeps the nodes that the leader lists in memory. It writes them to a store in memory or in a file.
+// As in go-dqlite, the driver never writes to your own table (client.NewNodeStore) or to your own NodeStore
+// implementation; it keeps the leader's list of nodes in memory instead. It does update the in-memory and file stores.
 func New(store NodeStore, options ...Option) (*Driver, error) {
 	return dqlite.NewDriver(cluster.ReadOnly(store), options...)
 }

@@ -1,4 +1,4 @@
-// Package logging contains log functions for the dqlite packages, with the names of go-dqlite's package logging.
+// Package logging contains log functions for the dqlite packages, with the API of go-dqlite's package logging.
 package logging
 
 import (

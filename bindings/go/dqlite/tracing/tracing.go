@@ -1,4 +1,4 @@
-// Package tracing lets a program measure the statements of the dqlite packages, with the names of go-dqlite's package
+// Package tracing lets a program measure the statements of the dqlite packages, with the API of go-dqlite's package
 // tracing. With a context from WithTracer, each statement that is prepared or run is one span.
 package tracing
 

@@ -15,14 +15,15 @@ import (
 	"unsafe"
 )
 
-// ConnConfig is the login of a new connection.
+// ConnConfig holds the credentials for a new connection.
 type ConnConfig struct {
-	// Host and Port are the server, and cannot be changed. The host of a Unix socket is its directory.
+	// Host and Port identify the server, and cannot be changed. The host of a Unix socket is its directory.
 	Host string
 	Port uint16
-	// User is that of the connection string until it is changed.
+	// User is initially the user from the connection string.
 	User string
-	// Password is empty at first. If it stays so, that of the connection string or of the passfile is used.
+	// Password is initially empty. If it is left empty, the password from the connection string or the passfile is
+	// used.
 	Password string
 }
 

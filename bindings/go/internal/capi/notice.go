@@ -7,7 +7,7 @@ import "C"
 
 import "runtime/cgo"
 
-// Notice is a message of the server that is no error, such as that of RAISE NOTICE.
+// Notice is an informational or warning message from the server, such as one from RAISE NOTICE.
 type Notice struct {
 	// Level is 2 for a warning, 4 for the severities LOG and DEBUG, and otherwise 3, as in log messages.
 	Level int

@@ -9,7 +9,7 @@ import "C"
 
 import "context"
 
-// Notification is a message of PostgreSQL's NOTIFY.
+// Notification is a notification sent with PostgreSQL's NOTIFY.
 type Notification struct {
 	// PID is the pg_backend_pid() of the session that has sent it.
 	PID     uint32

@@ -11,35 +11,35 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
 
-// Report describes a statement that has ended. It may be kept, but Span works only while the hook runs.
+// Report describes a finished statement. You may keep it, but Span works only while the hook runs.
 type Report struct {
-	// SQL is the text, as the program has passed it.
+	// SQL is the SQL string, as the application passed it.
 	SQL string
-	// Args are the parameters, with the option report_values. There are none for many rows.
+	// Args are the parameters, if the option report_values is on. They are not reported for ExecMany.
 	Args []NamedValue
 	// Sets is the number of sets of parameters: 1, or the rows in one round trip of ExecMany.
 	Sets int64
 	// Started is when the call began.
 	Started time.Time
-	// Duration is the time until the statement had ended, which for a query is when its rows were received or closed.
+	// Duration is how long the statement took. A query finishes when its rows have been received or closed.
 	Duration time.Duration
-	// Wait is the part of Duration that it took to get a connection: to wait for one, to find the leader, to connect.
-	// database/sql gets its connections before a statement begins.
+	// Wait is the part of Duration spent getting a connection: waiting for a free one, finding the leader and
+	// connecting. database/sql gets its connections before a statement begins.
 	Wait time.Duration
 	// Node is the address of the node or instance of the last attempt. It is empty if that got no connection.
 	Node string
-	// Retries tells how often the statement was retried.
+	// Retries is the number of times that the statement was retried.
 	Retries int
 	// RowsReturned is the number of rows that were received.
 	RowsReturned int64
-	// RowsChanged is the number of rows that were inserted, changed or deleted. It is -1 after an error, and if the rows
-	// or the result that would tell were not read.
+	// RowsChanged is the number of rows inserted, updated or deleted. It is -1 after an error, or if the rows or the
+	// result were not read far enough to get the count.
 	RowsChanged int64
 	// Err is a *quorate.Error, with the outcome of the statement, or nil after success.
 	Err error
-	// Grouped reports whether the write ran in a group, which shares a commit.
+	// Grouped reports whether the write was part of a group commit.
 	Grouped bool
-	// Settled reports whether the answer to the write was lost, and its receipt has shown that it was applied.
+	// Settled reports whether the response to the write was lost, and its receipt showed that it was applied.
 	Settled bool
 	// System is dqlite, picodata or postgresql.
 	System string
@@ -57,16 +57,17 @@ type NamedValue struct {
 	Value any
 }
 
-// Span is what an OpenTelemetry span of the kind client says about a statement. Its times are those of the Report.
+// Span holds the data for an OpenTelemetry client span that describes a statement. Its start time and duration are in
+// the Report.
 type Span struct {
 	// Name is the command and the first table, such as "INSERT fruit".
 	Name string
-	// Attributes are the standard ones, and those that begin with "quorate.". Each is a bool, an int64, a float64 or a
-	// string.
+	// Attributes are OpenTelemetry's standard attributes, and quorate's own, whose names begin with "quorate.". Each is
+	// a bool, an int64, a float64 or a string.
 	Attributes []NamedValue
-	// Error is the description of the status error. It is empty after success.
+	// Error is the description for the span's error status. It is empty after success.
 	Error string
-	// Events has one for each of the first attempts that were retried.
+	// Events has one event for each retried attempt. Only the first attempts are recorded.
 	Events []SpanEvent
 }
 
@@ -105,8 +106,8 @@ func newReport(ctx context.Context, native *C.quorate_report) *Report {
 	return report
 }
 
-// Span describes the statement as a span. It has no literal, parameter or message of the server, unless the option
-// report_values is on. Only the hook itself may call it: afterwards it returns nil.
+// Span describes the statement as a span. The span contains no SQL literals, parameters or server messages, unless the
+// option report_values is on. Only the hook itself may call it: afterwards it returns nil.
 func (r *Report) Span() *Span {
 	native := C.quorate_report_span(r.native)
 	if native == nil {

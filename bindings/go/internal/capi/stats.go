@@ -51,10 +51,9 @@ type EndpointStats struct {
 	InUse       uint32
 	// Waiting is the number of callers that wait for a connection within the library.
 	Waiting uint32
-	// Latency is a moving average of the response time. It is negative if it is not measured: only a balance strategy
-	// that uses it causes that.
+	// Latency is a moving average of the response time. It is negative unless the balance strategy uses latency.
 	Latency time.Duration
-	// LeftOut reports whether calls avoid the endpoint for now, because several have failed there.
+	// LeftOut reports whether the pool temporarily avoids this endpoint because several calls to it have failed.
 	LeftOut bool
 }
 

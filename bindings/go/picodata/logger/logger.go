@@ -9,9 +9,9 @@ import (
 
 // Logger receives the messages of a pool. Several goroutines call it at once; it must not use the pool.
 type Logger interface {
-	// Log receives a message; fields are the arguments of msg, a format of package fmt.
+	// Log receives a message; msg is a fmt format string, and fields are its arguments.
 	Log(level LogLevel, msg string, fields ...any)
-	// SetLevel sets which messages are wanted: those of level, and more severe ones.
+	// SetLevel sets the minimum severity of the messages to log.
 	SetLevel(level LogLevel) error
 }
 
@@ -21,13 +21,13 @@ type LogLevel int
 const (
 	// LevelNone disables messages.
 	LevelNone LogLevel = iota
-	// LevelError is for problems that do not end by themselves.
+	// LevelError is for problems that do not resolve by themselves.
 	LevelError
 	// LevelWarn is for transient problems.
 	LevelWarn
-	// LevelInfo is for changes: instances that join and leave, another leader.
+	// LevelInfo is for changes, such as an instance that joins or leaves, or a new leader.
 	LevelInfo
-	// LevelDebug is for messages that help to find a fault.
+	// LevelDebug is for debugging messages.
 	LevelDebug
 )
 

@@ -1,7 +1,7 @@
 // Package strategies contains the strategies that spread calls over the instances of a Picodata cluster, and the
-// interfaces for a program's own; see picodata.WithBalanceStrategy.
+// interfaces for custom strategies; see picodata.WithBalanceStrategy.
 //
-// All of them choose among the instances that are online, without those that failed a moment ago if there are others.
+// All of them choose among the instances that are online, and skip those that failed recently if others are available.
 // If no connection to the chosen instance is available, the call uses another.
 package strategies
 
@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
-// BalanceStrategy chooses the next instance, by its number. Several goroutines call it at once. It should return
-// within microseconds, and must not use the pool.
+// BalanceStrategy chooses the next instance, by its index. Several goroutines call it at once. It should return within
+// microseconds, and must not use the pool.
 type BalanceStrategy interface {
 	// Next returns a number below poolSize, which is at least 2. current belongs to the strategy: it starts at 0 and
 	// is changed with package sync/atomic.
@@ -25,8 +25,8 @@ type BalanceStrategy interface {
 // Chooser is a strategy that needs to know its candidates: a pool calls Choose instead of Next.
 type Chooser interface {
 	BalanceStrategy
-	// Choose returns the index of one of the candidates. There are at least two, in the order of their uuids. They
-	// are valid during the call.
+	// Choose returns the index of one of the candidates. There are at least two, sorted by UUID. They are valid only
+	// during the call.
 	Choose(candidates []Candidate) int
 }
 
@@ -59,11 +59,11 @@ func (Random) Next(_ *uint64, poolSize uint64) uint64 {
 // Type returns "Random".
 func (Random) Type() string { return "Random" }
 
-// LeastBusy chooses the instance with the fewest connections of this pool in use, at random among equals.
+// LeastBusy chooses the instance with the fewest connections of this pool in use, and breaks ties at random.
 type LeastBusy struct{}
 
 // NewLeastBusyStrategy returns a strategy that chooses the instance with the fewest connections of this pool in use,
-// at random among equals.
+// and breaks ties at random.
 func NewLeastBusyStrategy() LeastBusy { return LeastBusy{} }
 
 // Next returns each number in turn, because only the pool knows how busy the instances are.

@@ -1,6 +1,6 @@
-// Package wire is a pool for Picodata and PostgreSQL whose rows are the bytes that the server has sent. It is for a
-// package that decodes them with a library of its own, as the module replace/picodata-go does with pgx. Programs use
-// package picodata.
+// Package wire is a pool for Picodata and PostgreSQL that returns rows as the raw bytes sent by the server. It is for a
+// package that decodes them with a library of its own, as the module replace/picodata-go does with pgx. Applications
+// should use package picodata.
 //
 // Errors are of type *quorate.Error. A batch stops at its first error.
 package wire
@@ -30,14 +30,14 @@ const (
 	UUID      = value.UUID      // UUID
 )
 
-// Statement is an SQL text with its parameters.
+// Statement is an SQL string with its parameters.
 type Statement = capi.Statement
 
-// Column is what the server has said about a column.
+// Column is the server's description of a column.
 type Column = capi.RawColumn
 
-// Command returns PostgreSQL's name for what a text does, such as INSERT or CREATE TABLE. It is empty unless the text is
-// exactly one statement.
+// Command returns PostgreSQL's command name for an SQL string, such as INSERT or CREATE TABLE. It is empty unless the
+// string is exactly one statement.
 func Command(sql string) string {
 	if text := capi.ReadSQL(sql); text.IsOne {
 		return text.Command
@@ -62,11 +62,12 @@ func (c Config) SetDial(dial func(ctx context.Context, address string) (net.Conn
 	return c.native.SetDial(dial)
 }
 
-// SetBinaryTypes sets the OIDs of the types whose binary form the caller knows. PostgreSQL sends the others as text.
+// SetBinaryTypes sets the OIDs of the types whose binary format the caller can decode. PostgreSQL sends the others as
+// text.
 func (c Config) SetBinaryTypes(oids []uint32) error { return c.native.SetBinaryTypes(oids) }
 
-// SetTLSVerifier sets a function that has to accept the certificates of each server. It gets them in DER, the server's own
-// first. Several goroutines call it at once.
+// SetTLSVerifier sets a function that verifies each server's certificates. It receives them in DER format, the server's
+// own first. Several goroutines call it at once.
 func (c Config) SetTLSVerifier(accepts func(chain [][]byte) bool) error {
 	return c.native.SetTLSVerifier(accepts)
 }
@@ -74,7 +75,7 @@ func (c Config) SetTLSVerifier(accepts func(chain [][]byte) bool) error {
 // SetTLSIdentity sets the client's certificates and its key, both in PEM.
 func (c Config) SetTLSIdentity(chain, key string) error { return c.native.SetTLSIdentity(chain, key) }
 
-// Login is the login of a new connection.
+// Login holds the credentials for a new connection.
 type Login = capi.ConnConfig
 
 // SetBeforeConnect sets the function that supplies the user and the password of each new connection, before it is dialled.
@@ -85,7 +86,7 @@ func (c Config) SetBeforeConnect(supply func(context.Context, *Login) error) err
 // SetLog sets the function that receives messages, with a level from 1 for errors to 4 for debug messages.
 func (c Config) SetLog(log func(level int, message string)) error { return c.native.SetLog(log) }
 
-// Notice is a message of the server that is no error.
+// Notice is an informational or warning message from the server.
 type Notice = capi.Notice
 
 // SetNotice sets the function that receives notices. Several goroutines call it at once.
@@ -105,19 +106,19 @@ func Open(config Config) (Pool, error) {
 	return Pool{native}, err
 }
 
-// Query runs one statement. Its rows hold a connection until they have ended or are closed.
+// Query runs one statement. Its rows hold a connection until they have all been read or are closed.
 func (p Pool) Query(ctx context.Context, sql string, args []Value) (Rows, error) {
 	native, err := p.native.Query(ctx, sql, args)
 	return Rows{native}, err
 }
 
-// SendBatch sends all statements at once. The results hold a connection until they are closed.
+// SendBatch sends all statements together. The results hold a connection until they are closed.
 func (p Pool) SendBatch(ctx context.Context, statements []Statement) (Results, error) {
 	native, err := p.native.SendBatch(ctx, statements)
 	return Results{native}, err
 }
 
-// Acquire checks out a connection, until it is released.
+// Acquire checks out a connection, which must be returned with Release.
 func (p Pool) Acquire(ctx context.Context) (Conn, error) {
 	native, err := p.native.Acquire(ctx)
 	return Conn{native}, err
@@ -129,7 +130,8 @@ func (p Pool) Ping(ctx context.Context) error { return p.native.Ping(ctx) }
 // Reset closes idle connections at once, and those in use when they are returned.
 func (p Pool) Reset() error { return p.native.Reset() }
 
-// Close turns away all waiters, and waits until the connections in use are returned or ctx ends.
+// Close fails all calls that are waiting for a connection, and waits until the connections in use are returned or ctx
+// is done.
 func (p Pool) Close(ctx context.Context) error { return p.native.Close(ctx) }
 
 // Conn is a connection of a pool. Its rows and results must be closed before it is used again.
@@ -151,7 +153,7 @@ func (c Conn) Query(ctx context.Context, sql string, args []Value) (Rows, error)
 	return Rows{native}, err
 }
 
-// SendBatch sends all statements at once.
+// SendBatch sends all statements together.
 func (c Conn) SendBatch(ctx context.Context, statements []Statement) (Results, error) {
 	native, err := c.native.SendBatch(ctx, statements)
 	return Results{native}, err
@@ -188,11 +190,11 @@ func (r Rows) Next() bool { return r.native.Next() }
 // Cell is a value of a row. Its method Raw returns the bytes, or nil for NULL.
 type Cell = capi.Cell
 
-// Cells returns the current row. The cells and their bytes are memory of the library, and must not be used after the next
+// Cells returns the current row. The cells and their bytes are owned by the library, and must not be used after the next
 // call of Next or Close.
 func (r Rows) Cells() []Cell { return r.native.Cells() }
 
-// Close ends the reading, and returns the command tag or the error of the statement.
+// Close stops reading, and returns the command tag or the error of the statement.
 func (r Rows) Close() (string, error) {
 	err := r.native.Err()
 	if closed := r.native.Close(); err == nil {

@@ -12,7 +12,7 @@ import (
 	core "github.com/quorate/quorate/bindings/go/dqlite"
 )
 
-// BootstrapID is the id of the node that starts a cluster. The id 1 does so, too.
+// BootstrapID is the id of the node that bootstraps a new cluster. The id 1 also does.
 const BootstrapID = core.BootstrapID
 
 // NodeInfo is a node of a cluster.
@@ -31,7 +31,7 @@ const (
 // SnapshotParams determine when a node takes a snapshot of its databases, and how much of its log it then keeps.
 type SnapshotParams = core.SnapshotParams
 
-// LastEntryInfo identifies the last entry of a node's log. No log has an entry of zeros.
+// LastEntryInfo identifies the last entry of a node's log. The zero value means that there is no log.
 type LastEntryInfo = core.LastEntryInfo
 
 // options holds one option of quorate's package for each name, so that a later one replaces an earlier one.
@@ -64,7 +64,7 @@ func WithNetworkLatency(latency time.Duration) Option {
 	return set("latency", true, core.WithNetworkLatency(latency))
 }
 
-// WithFailureDomain sets the number of the node's failure domain.
+// WithFailureDomain sets the node's failure domain.
 func WithFailureDomain(code uint64) Option { return set("domain", true, core.WithFailureDomain(code)) }
 
 // WithSnapshotParams sets when snapshots are taken.
@@ -78,13 +78,13 @@ func WithBlockSize(size uint) Option { return set("block", true, core.WithBlockS
 // WithDiskMode stores the databases in files instead of in memory, with libdqlite 1.13.0 to 1.18.2.
 func WithDiskMode(disk bool) Option { return set("disk", true, core.WithDiskMode(disk)) }
 
-// WithAutoRecovery sets whether damaged files of the data directory may be removed at startup. They may by default, unless
-// the node has the only copy of the data.
+// WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This is allowed by default,
+// unless the node has the only replica of the data.
 func WithAutoRecovery(recovery bool) Option {
 	return set("recovery", true, core.WithAutoRecovery(recovery))
 }
 
-// WithBusyTimeout sets how many milliseconds a write waits for a transaction of another connection. By default it fails at
+// WithBusyTimeout sets how many milliseconds a write waits for another connection's transaction. By default it fails at
 // once. The option needs libdqlite 1.18.2.
 func WithBusyTimeout(msecs int64) Option { return set("busy", true, core.WithBusyTimeout(msecs)) }
 
@@ -93,8 +93,8 @@ type Node struct {
 	node *core.Node
 }
 
-// New returns the node id, which others know by address, and which stores its data in the directory dir. Nothing is opened
-// before Start.
+// New returns a node with the given id and advertised address, which stores its data in the directory dir. Nothing is
+// opened before Start.
 func New(id uint64, address string, dir string, list ...Option) (*Node, error) {
 	given := make(options)
 	for _, option := range list {
@@ -131,7 +131,7 @@ func (n *Node) Recover(cluster []NodeInfo) error {
 // Close stops the node. Its data is on disk when Close returns.
 func (n *Node) Close() error { return n.node.Close() }
 
-// GenerateID returns an id for a node that joins a cluster, made from its address and the clock.
+// GenerateID returns an id for a node that joins a cluster, derived from its address and the current time.
 func GenerateID(address string) uint64 { return core.GenerateID(address) }
 
 // ReconfigureMembership is ReconfigureMembershipExt with all nodes as voters.
@@ -141,13 +141,13 @@ func ReconfigureMembership(dir string, cluster []NodeInfo) error {
 	return core.ReconfigureMembership(dir, adapt.CoreNodes(cluster))
 }
 
-// ReconfigureMembershipExt forcibly replaces the members of the cluster whose data is in the directory dir. It is for a cluster
-// that has lost the majority of its voters. Data that other nodes have and this one does not is lost.
+// ReconfigureMembershipExt forcibly replaces the members of the cluster whose data is in the directory dir. Use it to recover
+// a cluster that has lost its quorum. Data that other nodes have and this one does not is lost.
 //
 //  1. Stop all nodes of the cluster.
 //  2. Find the directory with the newest log, by ReadLastEntryInfo.
-//  3. Call this function once, on that directory, with the nodes that shall remain.
-//  4. Copy the directory to each of the other nodes, in place of their own. An app keeps its own info.yaml.
+//  3. Call this function once, on that directory, with the nodes that should remain.
+//  4. Copy the directory to each of the other nodes, replacing their data directories. An app keeps its own info.yaml.
 //  5. Start these nodes.
 func ReconfigureMembershipExt(dir string, cluster []NodeInfo) error {
 	return core.ReconfigureMembershipExt(dir, adapt.CoreNodes(cluster))
@@ -156,5 +156,5 @@ func ReconfigureMembershipExt(dir string, cluster []NodeInfo) error {
 // ReadLastEntryInfo returns the last log entry in the directory dir, whose node must not be running.
 func ReadLastEntryInfo(dir string) (LastEntryInfo, error) { return core.ReadLastEntryInfo(dir) }
 
-// ConfigMultiThread does nothing and returns nil: this module never turns off SQLite's locks.
+// ConfigMultiThread does nothing and returns nil: this module never turns off SQLite's mutexes.
 func ConfigMultiThread() error { return core.ConfigMultiThread() }

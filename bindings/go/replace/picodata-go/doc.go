@@ -1,6 +1,6 @@
 // Package picodata is quorate's replacement for picodata-go 1.1. It is a part of the project quorate, and is neither
-// written nor endorsed by the authors of picodata-go. It has their module's path so that a program moves over by a
-// `replace` directive in its go.mod.
+// written nor endorsed by the authors of picodata-go. It uses their module path so that you can migrate with a `replace`
+// directive in your go.mod.
 //
 // The types, the errors and the conversion of values are those of pgx, in the version that the program uses. Connections,
 // the topology and the protocol are those of the library quorate.

@@ -28,8 +28,8 @@ type poolOpts struct {
 	hasTLSOfPgx bool
 }
 
-// WithBalanceStrategy sets the strategy that chooses the instance for each call. Without one, the instances take turns,
-// and a statement about one row goes to the instance that stores it, if the server tells which that is.
+// WithBalanceStrategy sets the strategy that chooses the instance for each call. The default is round-robin, and a
+// statement about one row goes to the instance that stores it, if the server reports which instance that is.
 func WithBalanceStrategy(strategy strategies.BalanceStrategy) PoolOption {
 	return func(o *poolOpts) error {
 		if strategy == nil {
@@ -59,8 +59,8 @@ func WithLogLevel(level logger.LogLevel) PoolOption {
 	}
 }
 
-// WithDisableTopologyManaging stops the pool from asking the cluster for its instances twice a second. It asks at its
-// start, and after an instance has failed.
+// WithDisableTopologyManaging stops the pool from asking the cluster for its instances twice a second. It still asks at
+// startup, and after an instance has failed.
 func WithDisableTopologyManaging() PoolOption {
 	return func(o *poolOpts) error {
 		o.isFixed = true
@@ -79,8 +79,8 @@ func WithServiceConnString(addr string) PoolOption {
 	}
 }
 
-// WithMaxConnPerInstance sets the maximum number of connections to one instance. 0 leaves it to the MaxConns of the
-// configuration.
+// WithMaxConnPerInstance sets the maximum number of connections to one instance. If it is 0, the configuration's
+// MaxConns applies.
 func WithMaxConnPerInstance(maxConns int32) PoolOption {
 	return func(o *poolOpts) error {
 		if maxConns < 0 {

@@ -35,7 +35,7 @@ func New(ctx context.Context, connString string, opts ...PoolOption) (*Pool, err
 }
 
 // NewWithConfig returns a pool with a configuration from ParseConfig, after it has asked the cluster for its instances. A
-// field of the configuration that cannot be honoured is an error, which names it.
+// field of the configuration that cannot be honoured causes an error that names the field.
 func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOption) (*Pool, error) {
 	var options poolOpts
 	for i, opt := range opts {
@@ -176,7 +176,8 @@ func (p *Pool) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 	return (*row)(r)
 }
 
-// SendBatch sends all statements of a batch at once. The server runs none after one that fails. The results must be closed.
+// SendBatch sends all statements of a batch together. The server runs none after one that fails. The results must be
+// closed.
 func (p *Pool) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	results := &batchResults{call: call{pool: p}, ctx: ctx, queries: b.QueuedQueries}
 	if results.err = results.send(b); results.err != nil {

@@ -8,10 +8,11 @@
         for name, number in connection.execute("SELECT name, n FROM fruit"):
             print(name, number)
 
-The node of this database runs in this process; `dqlite://10.0.0.1:9001,10.0.0.2:9001/app` is a database of a cluster.
+This example opens an embedded database, which needs no server to set up. To connect to a cluster, list its nodes:
+`dqlite://10.0.0.1:9001,10.0.0.2:9001/app`.
 
-Every error tells what became of the statement (`outcome`). While a call waits for a server, other threads run, and
-Ctrl-C interrupts the call.
+Every error has an `outcome`, which says whether the failed statement may have been applied. While a call waits for a
+server, other threads can run, and Ctrl-C interrupts the call.
 """
 
 from __future__ import annotations
@@ -181,8 +182,8 @@ __all__ = [
 
 apilevel: Final = "2.0"
 threadsafety: Final = 2
-"""Threads may share the module, pools and connections; a cursor belongs to one thread. On a connection, a thread
-waits until the call of another thread has ended, at most for the connection's timeout."""
+"""Threads may share the module, pools and connections, but not cursors. Calls on one connection run one at a time: a
+thread waits for another thread's call to finish, for at most the connection's timeout."""
 paramstyle: Final = "qmark"
 
 _number = _shared.quorate_version()
@@ -222,20 +223,22 @@ def connect(
 ) -> Connection:
     """Open a connection: `dqlite://host:port,host:port/database?option=value` or `picodata://user:password@host/`.
 
-    `dqlite:///directory/database` needs no server: the node of the directory runs for as long as it is open; see Pool.
-    `dqlite://./directory/database` is relative, and `:memory:` is a throwaway database of this connection.
+    `dqlite:///directory/database` opens an embedded database, which needs no server: its node runs for as long as the
+    database is open; see Pool. `dqlite://./directory/database` is a relative path, and `:memory:` is a temporary
+    database for this connection.
 
-    One address is enough, the others are learned. Options of the connection string may be passed as keyword
-    arguments; None leaves one unset. For PostgreSQL, keywords alone will do: `connect(host="db", user="app")`.
+    One address is enough, because the driver discovers the others. Options of the connection string may be passed as
+    keyword arguments; None leaves one unset. For PostgreSQL, the connection string can be omitted:
+    `connect(host="db", user="app")`.
 
-    `timeout` is the number of seconds that each call may take (30 unless set), or a duration in the form
-    of the option (`"5s"`). Connections with the same string and options share one pool. It closes after the last of
-    them, and opens as many connections as are requested, unless `pool_max_conns` says otherwise.
+    `timeout` is the number of seconds that each call may take (30 unless set), or a duration string (`"5s"`).
+    Connections with the same string and options share one pool. The pool closes when the last of them is closed. It
+    opens connections on demand, up to `pool_max_conns`, which defaults to 1000 here.
 
-    A password that the server has refused is not sent again for a minute: the error is raised immediately.
+    A password that the server has rejected is not sent again for a minute: the error is raised immediately.
 
-    `detect_types` is sqlite3's, for dqlite: values are returned as they are stored, or as their converters make them.
-    `isolation_level` sets the attribute of that name.
+    `detect_types` works as in sqlite3, and only with dqlite: values are returned as they are stored, unless a
+    registered converter applies. `isolation_level` sets `Connection.isolation_level`.
     """
     known = ConnectKeywords.__annotations__
     options: dict[str, Any] = {name: value for name, value in keywords.items() if value is not None or name not in known}

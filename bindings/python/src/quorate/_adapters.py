@@ -15,34 +15,34 @@ from quorate._library import shown
 T = TypeVar("T")
 
 PARSE_DECLTYPES: Final = 1
-"""For `detect_types`: the declared type of a column chooses its converter."""
+"""Flag for `detect_types`: select a column's converter by its declared type."""
 PARSE_COLNAMES: Final = 2
-"""For `detect_types`: a column that is named `"name [type]"` chooses its converter."""
+"""Flag for `detect_types`: select a column's converter by the type in its name, as in `AS "name [type]"`."""
 
 
 class PrepareProtocol:
-    """What the method `__conform__` of a parameter is called with. It returns the value to send."""
+    """The protocol argument passed to a parameter's `__conform__` method, which returns the value to send."""
 
 
 adapters: dict[tuple[type, type], Callable[[Any], Any]] = {}
-"""The registered adapters, by their type and PrepareProtocol."""
+"""The registered adapters, keyed by `(type, PrepareProtocol)`."""
 converters: dict[str, Callable[[bytes], Any]] = {}
-"""The registered converters, by their names in upper case."""
+"""The registered converters, keyed by upper-case type name."""
 
 SQLITE_ADAPTERS: dict[type, Callable[[Any], Any]] = {datetime.datetime: lambda value: value.isoformat(" ")}
 """Where sqlite3 stores a value in another form than this driver: it adds no offset to a naive time."""
 
 
 def register_adapter(kind: type[T], adapter: Callable[[T], Any], /) -> None:
-    """Send each parameter of exactly this type as what `adapter` returns for it, on all connections and databases."""
+    """Register `adapter` to convert parameters of exactly this type before they are sent, on all connections and databases."""
     if not isinstance(kind, type) or not callable(adapter):
         raise TypeError(f"register_adapter takes a type and a function, not {shown(kind)} and {shown(adapter)}")
     adapters[kind, PrepareProtocol] = adapter
 
 
 def register_converter(name: str, converter: Callable[[bytes], Any], /) -> None:
-    """Have `converter` make the values of the type `name` from their bytes, on connections with `detect_types`. Letter
-    case does not matter."""
+    """Register `converter` to convert values of the SQL type `name` from bytes to Python objects, on connections with
+    `detect_types`. The name is case-insensitive."""
     if not isinstance(name, str) or not callable(converter):
         raise TypeError(f"register_converter takes a name and a function, not {shown(name)} and {shown(converter)}")
     converters[name.upper()] = converter
@@ -65,7 +65,8 @@ def _ask(asked: object, method: str, argument: object) -> Any:
 
 
 def adapt(value: Any, protocol: Any = PrepareProtocol, alternative: Any = ..., /) -> Any:
-    """Return a value as its adapter, the protocol's `__adapt__` or its own `__conform__` gives it, or else `alternative`."""
+    """Adapt a value with its registered adapter, the protocol's `__adapt__` or its own `__conform__`. If none of them
+    applies, return `alternative`."""
     if (adapter := adapters.get((type(value), protocol))) is not None:
         return adapter(value)
     for asked, method, argument in ((protocol, "__adapt__", value), (value, "__conform__", protocol)):

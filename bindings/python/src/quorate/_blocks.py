@@ -29,10 +29,12 @@ class TransactionBlocks:
 
     @contextmanager
     def transaction(self, *, force_rollback: bool = False) -> Iterator[None]:
-        """Begin a transaction, and commit it after the block. An exception that leaves the block rolls it back, and so does
-        `force_rollback`. Within the block, `commit` and `rollback` raise ProgrammingError.
+        """Return a context manager that begins a transaction and commits it at the end of the block. It rolls back instead
+        if the block raises an exception or `force_rollback` is true. Within the block, `commit` and `rollback` raise
+        ProgrammingError.
 
-        If a transaction is open already, the block is a savepoint in it, and commits nothing. NotSupportedError on Picodata.
+        If a transaction is already open, the block uses a savepoint and does not commit. Raise NotSupportedError on
+        Picodata.
         """
         savepoint = f"quorate_block_{self._blocks}" if self.in_transaction else None
         if savepoint:

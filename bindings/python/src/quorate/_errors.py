@@ -15,17 +15,17 @@ from quorate._sqlite_codes import NAMES
 
 
 class Outcome(enum.IntEnum):
-    """The outcome of a failed statement."""
+    """Whether a failed statement may have been applied."""
 
     NOT_SENT = c.OUTCOME_NOT_SENT
-    """It was never sent completely, so no server can have run it."""
+    """The statement was not applied: it was never sent completely, so no server can have run it."""
     REJECTED = c.OUTCOME_REJECTED
-    """A server reported that it did not apply it."""
+    """A server reported that it did not apply the statement."""
     UNKNOWN = c.OUTCOME_UNKNOWN
-    """It may or may not have been applied. Running it again may apply it twice."""
+    """The statement may or may not have been applied. Retrying may apply it twice."""
 
     def __str__(self) -> str:
-        """Return the outcome in words, as in the messages of errors."""
+        """Return the outcome as it is worded in error messages."""
         return self.name.lower().replace("_", " ")
 
 
@@ -34,7 +34,7 @@ class Warning(Exception):
 
 
 class UncommittedWarning(UserWarning):
-    """A connection was closed without `commit` or `rollback`, and what it had written was lost."""
+    """A connection was closed without `commit` or `rollback`, so its uncommitted writes were rolled back."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,23 +43,23 @@ class Diagnostic:
     not send it.
 
     PostgreSQL sends all of them. Picodata sends the severity, the SQLSTATE and the message: `message_primary` is the
-    innermost sentence of the message, and `message_detail` the whole. dqlite sends only the message.
+    innermost error in that message, and `message_detail` is the full message. dqlite sends only the message.
     """
 
     severity: str | None = None
-    """`ERROR`, `FATAL` or `PANIC`; of a notice, `WARNING`, `NOTICE`, `INFO`, `LOG` or `DEBUG`. It is not translated."""
+    """`ERROR`, `FATAL` or `PANIC`; for a notice, `WARNING`, `NOTICE`, `INFO`, `LOG` or `DEBUG`. It is never localized."""
     sqlstate: str | None = None
     message_primary: str | None = None
-    """The message, without what precedes it in the text of the error."""
+    """The primary message, without the prefix that it has in `str(error)`."""
     message_detail: str | None = None
-    """It may contain values from rows."""
+    """Further detail about the error. It may contain values from rows."""
     message_hint: str | None = None
     statement_position: str | None = None
-    """The position of the error in the statement: the number of a character in the executed text, counted from 1."""
+    """The position of the error in the statement: a 1-based character index into the SQL that was executed."""
     internal_position: str | None = None
     """The position of the error in `internal_query`, counted in the same way."""
     internal_query: str | None = None
-    """A statement that the server ran by itself, such as one inside a function. It may contain values from rows."""
+    """An internally generated statement, such as one inside a function. It may contain values from rows."""
     context: str | None = None
     """What the server was doing, innermost first, one entry per line."""
     schema_name: str | None = None
@@ -67,14 +67,14 @@ class Diagnostic:
     column_name: str | None = None
     datatype_name: str | None = None
     constraint_name: str | None = None
-    """The constraint that refused the statement. A unique index is also a constraint."""
+    """The name of the violated constraint. A unique index also counts as a constraint."""
     source_file: str | None = None
     source_line: str | None = None
     source_function: str | None = None
 
     @property
     def severity_nonlocalized(self) -> str | None:
-        """The severity."""
+        """The same as `severity`, which is never localized."""
         return self.severity
 
 
@@ -98,35 +98,35 @@ _FIELDS = {
 class Error(Exception):
     """The base class of all errors of this package.
 
-    An error from the library has the following attributes besides its text. An error that this package itself raises
-    has their default values, except for the outcome if a statement has run before.
+    Errors from the native library set the attributes below. Errors raised by the Python package itself leave them at
+    their defaults, except that `outcome` is set if a statement had already run.
     """
 
     kind: str = "misuse"
-    """The kind of the error, named like the C interface's statuses: `busy`, `timeout`, `no_leader`, `constraint`,
-    …"""
+    """The error's category, named after the status codes of the C API, such as `busy`, `timeout`, `no_leader` or
+    `constraint`."""
     outcome: Outcome = Outcome.NOT_SENT
-    """What became of the statement."""
+    """Whether the failed statement may have been applied."""
     token: str | None = None
-    """With the option `exactly_once`, for a write whose outcome is unknown: a text that can be stored, and with which
-    `Pool.settle` tells in any process whether it was applied."""
+    """Set for a write whose outcome is unknown, if the option `exactly_once` is on. You can store this string and pass
+    it to `Pool.settle`, in any process, to find out whether the write was applied."""
     is_retryable: bool = False
-    """Whether the same call may be repeated: nothing was applied, and the cause is transient."""
+    """Whether the same call can safely be retried: nothing was applied, and the cause is transient."""
     code: int | None = None
-    """The server's number for the error (dqlite: SQLite's extended result code)."""
+    """The server's numeric error code (dqlite: SQLite's extended result code)."""
     _code_message: str | None = None
     sqlstate: str | None = None
-    """The five characters of the SQLSTATE, if the server sent one."""
+    """The five-character SQLSTATE code, if the server sent one."""
     diag: Diagnostic = Diagnostic()
     """The server's description of the error, field by field: the constraint, the table, the position in the
     statement."""
     node: str | None = None
     """The address of the node that was contacted."""
     rows_written: int | None = None
-    """For an `executemany` that was not part of a transaction of the program: how many rows it has written despite
-    the error. 0 if everything was undone, and None if this does not apply."""
+    """For an `executemany` outside an application's transaction: the number of rows written despite the error. It is 0
+    if everything was rolled back, and None for other errors."""
     row_outcomes: RowOutcomes | None = None
-    """For an `executemany` on Picodata: which rows are written, which are not, and which are unknown."""
+    """For an `executemany` on Picodata: which rows were written, which were not, and which may have been."""
     causes: list[tuple[str, Error]]
     """The error of each node, if several were tried."""
 
@@ -136,12 +136,13 @@ class Error(Exception):
 
     @property
     def sqlite_errorcode(self) -> int | None:
-        """sqlite3's name for `code`."""
+        """The same as `code`, under the name that sqlite3 uses."""
         return self.code
 
     @property
     def sqlite_errorname(self) -> str | None:
-        """SQLite's name for `code`, such as `SQLITE_CONSTRAINT_UNIQUE`. A rare extended code has that of its primary one."""
+        """SQLite's name for `code`, such as `SQLITE_CONSTRAINT_UNIQUE`. For a rare extended code, it is the name of the
+        primary code."""
         return None if self.code is None else NAMES.get(self.code) or NAMES.get(self.code & 0xFF)
 
 
@@ -150,23 +151,23 @@ class InterfaceError(Error):
 
 
 class DatabaseError(Error):
-    """An error of the database, and the base class of the following ones."""
+    """A database error. This is the base class of DataError, OperationalError and the other specific errors of PEP 249."""
 
 
 class DataError(DatabaseError):
-    """A value does not fit its type."""
+    """A value is invalid or out of range for its type."""
 
 
 class OperationalError(DatabaseError):
-    """A problem that is not the program's fault: no leader, a broken connection, a lock, a deadline that passed."""
+    """A failure outside the application's control, such as no leader, a broken connection, a locked database or a timeout."""
 
 
 class IntegrityError(DatabaseError):
-    """A constraint of a table refused the statement."""
+    """The statement violated a constraint."""
 
 
 class InternalError(DatabaseError):
-    """A defect of the library, or of the server."""
+    """A bug in the library or in the server."""
 
 
 class ProgrammingError(DatabaseError):

@@ -13,14 +13,14 @@ from quorate._library import library
 
 
 class RowOutcome(enum.IntEnum):
-    """What has become of a row."""
+    """Whether one row of a failed `executemany` was written."""
 
     NOT_WRITTEN = c.ROW_OUTCOME_NOT_WRITTEN
-    """Its statement was not applied, and will not be."""
+    """The row's statement was not applied, and will not be."""
     WRITTEN = c.ROW_OUTCOME_WRITTEN
-    """Its statement was applied. With ON CONFLICT DO NOTHING, that may have changed nothing."""
+    """The row's statement was applied. With ON CONFLICT DO NOTHING, that may have changed nothing."""
     UNKNOWN = c.ROW_OUTCOME_UNKNOWN
-    """Its statement may have been applied, or may still be."""
+    """The row's statement may have been applied, or may still be applied later."""
 
 
 class RowRange(NamedTuple):
@@ -36,7 +36,7 @@ class RowOutcomes:
     """The outcome of each row of an `executemany` that has failed on Picodata."""
 
     ranges: tuple[RowRange, ...]
-    """The rows from the first one on, without a gap. Later rows are not written."""
+    """Contiguous ranges that start at row 1. Rows after the last range were not written."""
 
     def of(self, row: int) -> RowOutcome:
         """Return the outcome of a row, counted from 1."""
@@ -44,7 +44,7 @@ class RowOutcomes:
         return self.ranges[index].outcome if index >= 0 and row <= self.ranges[index].last else RowOutcome.NOT_WRITTEN
 
     def count(self, outcome: RowOutcome) -> int:
-        """Return how many rows of the ranges have this outcome."""
+        """Return how many rows in `ranges` have this outcome."""
         return sum(one.last - one.first + 1 for one in self.ranges if one.outcome == outcome)
 
 

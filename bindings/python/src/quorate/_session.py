@@ -63,7 +63,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self.row_factory = row_factory
         self.transaction_mode = transaction_mode
         self.timeout = timeout
-        """The seconds that a call may take; None means the pool's timeout."""
+        """The timeout for each call, in seconds; None means the pool's timeout."""
         # The time by which all calls have to end, by the monotonic clock.
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
@@ -106,12 +106,12 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
             return self._has_transaction()
 
     def begin(self, mode: str | None = None) -> None:
-        """Begin a transaction now: `deferred`, `immediate` or `exclusive` (SQLite, "BEGIN TRANSACTION").
+        """Begin a transaction now. `mode` is `deferred`, `immediate` or `exclusive`, as in SQLite's BEGIN TRANSACTION.
 
-        With `immediate`, a connection that meets another one's write waits for it, for at most `busy_timeout`.
+        With `immediate`, wait up to `busy_timeout` if another connection is writing.
 
-        An open transaction that has written nothing continues as this one, with its settings and locks.
-        ProgrammingError: it may have written something.
+        If a transaction is already open and has written nothing, it is reused, with its settings and locks. Raise
+        ProgrammingError if it may have written something.
         """
         self._check()
         if not self.pool.has_transactions:
@@ -139,7 +139,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
     def commit(self) -> None:
         """Commit the transaction. Do nothing if none is open.
 
-        After an error whose outcome is UNKNOWN, everything may have been applied, or nothing.
+        If the error's outcome is UNKNOWN, the transaction was either committed completely or not at all.
         """
         self._written = False
         self._end("COMMIT", library.quorate_transaction_commit)
@@ -176,7 +176,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         return False
 
     def rollback(self) -> None:
-        """Roll back the transaction. Do nothing if none is open. NotSupportedError on Picodata, which has no
+        """Roll back the transaction. Do nothing if none is open. Raise NotSupportedError on Picodata, which has no
         transactions."""
         self._check()
         if not self.pool.has_transactions:
@@ -214,10 +214,12 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
                 self._free_transaction()
 
     def cancel(self) -> None:
-        """End the call that runs on the connection in another thread, or, from a signal handler, in this one. That
-        call raises OperationalError of kind `cancelled`, whose outcome tells what became of the statement. If no call
-        is running, but rows are being read, the next call that fetches more of them raises this error. Otherwise do
-        nothing. This method never blocks, and any thread may call it.
+        """Cancel the call that is running on this connection in another thread, or in this thread if called from a
+        signal handler.
+
+        The cancelled call raises OperationalError of kind `cancelled`, whose outcome says whether the statement may
+        have been applied. If no call is running but a result is still being read, the next call that fetches more rows
+        raises this error. Otherwise nothing happens. This method never blocks, and any thread may call it.
         """
         self._check()
         if not self._turn.cancel() and (opened := self._open) is not None:

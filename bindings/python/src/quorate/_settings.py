@@ -21,7 +21,7 @@ _LEGACY_TRANSACTION_CONTROL = -1
 
 
 class IsolationLevel(enum.IntEnum):
-    """The isolation levels of PostgreSQL, with psycopg's numbers."""
+    """The isolation levels of PostgreSQL, with the same values as in psycopg."""
 
     READ_UNCOMMITTED = 1
     READ_COMMITTED = 2
@@ -93,7 +93,7 @@ class Settings:
 
     @property
     def autocommit(self) -> bool:
-        """Whether each statement is a transaction of its own. Turning it on commits an open transaction."""
+        """Whether each statement runs in its own transaction. Turning it on commits an open transaction."""
         return self._autocommit
 
     @autocommit.setter
@@ -109,9 +109,12 @@ class Settings:
 
     @property
     def isolation_level(self) -> IsolationLevel | str | None:
-        """On dqlite as in sqlite3: None is autocommit, and `DEFERRED`, `IMMEDIATE` or `EXCLUSIVE` is the mode of the
-        transactions that statements begin. On PostgreSQL as in psycopg: the IsolationLevel of later transactions, or
-        None for the server's default. On Picodata it is None."""
+        """The transaction mode (dqlite) or isolation level (PostgreSQL).
+
+        On dqlite it works as in sqlite3: None means autocommit, and `DEFERRED`, `IMMEDIATE` or `EXCLUSIVE` is the mode
+        of implicit transactions. On PostgreSQL it works as in psycopg: it is the IsolationLevel of subsequent
+        transactions, or None for the server's default. On Picodata it is always None.
+        """
         if self.pool._is_dqlite:
             return None if self._autocommit else self.transaction_mode.upper()
         return self._isolation_level
@@ -138,7 +141,7 @@ class Settings:
 
     @property
     def read_only(self) -> bool | None:
-        """Whether later transactions of PostgreSQL refuse to write; None is the server's default. As in psycopg, it
+        """Whether subsequent PostgreSQL transactions are read-only; None is the server's default. As in psycopg, it
         does not apply to the statements that autocommit runs outside of a transaction."""
         return self._read_only
 
@@ -148,8 +151,9 @@ class Settings:
 
     @property
     def deferrable(self) -> bool | None:
-        """Whether later transactions of PostgreSQL that are serializable and read only wait for a snapshot that cannot
-        fail; None is the server's default."""
+        """Whether subsequent PostgreSQL transactions are DEFERRABLE; None is the server's default. If such a
+        transaction is also serializable and read-only, it waits for a snapshot that cannot cause a serialization
+        failure."""
         return self._deferrable
 
     @deferrable.setter
@@ -158,7 +162,7 @@ class Settings:
 
     @property
     def text_factory(self) -> type[str]:
-        """Texts are returned as `str`. Nothing else can be set."""
+        """Always `str`, the type of returned TEXT values. No other value can be set."""
         return str
 
     @text_factory.setter

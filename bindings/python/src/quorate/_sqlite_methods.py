@@ -49,13 +49,15 @@ class SqliteMethods(Session):
     setconfig = _refused("setconfig", "set the pragma of the setting, such as PRAGMA foreign_keys")
 
     def interrupt(self) -> None:
-        """sqlite3's name for `cancel`."""
+        """The same as `cancel`, under the name that sqlite3 uses."""
         self.cancel()
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
-        """Return the statements that create this database of dqlite, or its objects whose names are LIKE `filter`.
+        """Return the SQL statements that recreate this dqlite database, or only the objects whose names are LIKE
+        `filter`.
 
-        They show one moment: that of the open transaction, or else of one on a second connection of the pool.
+        The dump is a consistent snapshot. It is read in the open transaction if there is one, and otherwise in a
+        transaction on a second connection from the pool.
         """
         self._check_dqlite("iterdump")
         return self._dump(filter)
@@ -80,10 +82,10 @@ class SqliteMethods(Session):
         name: str = "main",
         sleep: float = 0.25,
     ) -> None:
-        """Copy what is committed in this database of dqlite, as it is at one moment, through a temporary file.
+        """Copy a consistent snapshot of this dqlite database's committed data to `target`, through a temporary file.
 
-        `target` is a connection of sqlite3, whose database is replaced; the other arguments are those of its `backup`.
-        Or it is a connection to an empty database of dqlite, which gets all of the copy or nothing, in one step.
+        If `target` is a sqlite3 connection, its database is replaced, and the other arguments work as in sqlite3's
+        `backup`. It may also be a connection to an empty dqlite database, which is then loaded atomically, in one step.
         """
         from quorate._standard import sqlite3
 
@@ -106,13 +108,13 @@ class SqliteMethods(Session):
                 progress(101, 0, copy.execute("PRAGMA page_count").fetchone()[0])
 
     def serialize(self, *, name: str = "main") -> bytes:
-        """Return what is committed in this database of dqlite, as the bytes of an SQLite file."""
+        """Return the committed contents of this dqlite database as the bytes of an SQLite file."""
         self._check_dqlite("serialize", name)
         with self._copy() as path:
             return path.read_bytes()
 
     def deserialize(self, data: bytes | bytearray | memoryview, /, *, name: str = "main") -> None:
-        """Write the bytes of an SQLite file to this database of dqlite, which must be empty: all of it, or nothing."""
+        """Load the bytes of an SQLite file into this dqlite database, which must be empty. The load is atomic."""
         self._check_target("deserialize", name)
         with tempfile.TemporaryDirectory(prefix="quorate-") as directory:
             path = Path(directory, "copy")

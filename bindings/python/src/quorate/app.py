@@ -1,4 +1,4 @@
-"""A node that manages itself."""
+"""A dqlite node that joins its cluster and manages roles automatically."""
 
 from __future__ import annotations
 
@@ -44,7 +44,8 @@ class AppHandle(Handle):
 
 
 class App(Owner, Closing):
-    """A dqlite node in this process that joins its cluster and gets a role. The cluster replaces it when it is gone.
+    """An in-process dqlite node that joins its cluster and gets a role automatically. If it goes offline, another node
+    takes over its role.
 
         with App("/var/lib/app", address="10.0.0.2:9001", cluster=["10.0.0.1:9001"]) as app:
             app.ready()
@@ -52,30 +53,29 @@ class App(Owner, Closing):
                 connection.execute("INSERT INTO fruit VALUES (?, ?)", ("apple", 3))
 
     `directory` is created if it is missing. The constructor returns when the node accepts connections, after reading
-    its log; `ready` waits for the rest. ProgrammingError: an option is wrong, or contradicts the records in the
-    directory.
+    its log; `ready` waits until it has also joined the cluster. Raise ProgrammingError if an option is invalid or
+    conflicts with what is recorded in the data directory.
 
     - `address`: `host:port`, at which the other nodes and clients reach the node. The default is the address recorded
-      in the directory; for a new directory it is that of the network interface, with port 9000.
-    - `cluster`: addresses of voters or stand-bys of the cluster to join. Without any, the node starts a cluster. They
-      only matter at the first start.
+      in the directory; for a new directory it is the network interface's address, with port 9000.
+    - `cluster`: addresses of voters or stand-bys of the cluster to join. Without any, the node starts a new cluster.
+      They only matter at the first start.
     - `voters`, `standbys`: how many of them the cluster should have. The default is 3 of each. All apps of a cluster
       must use the same numbers.
-    - `failure_domain`: the number of the node's failure domain. Voters are spread over the domains.
+    - `failure_domain`: the node's failure domain, as a number. Voters are spread over the domains.
     - `weight`: of several candidates for a role, the one with the lowest weight gets it.
-    - `sslcert`, `sslkey`, `sslrootcert`: files with the node's certificate, its key and the cluster's CA. They turn
-      on TLS between the nodes and with clients, and are read again when they change.
-    - `on_roles`: a function that receives the id of the leader and the nodes of the cluster each time the leader, if
-      it is this node, has checked the roles. It is called on a thread of the app, and must not close the app.
-    - `log`: a function that receives a level of the module `logging` and a message.
-    - `dial`: as for a Pool, for all connections to other nodes. The node then listens only at `local_address`, and
-      the program relays the connections of others there.
-    - Further options are those of the C interface (`quorate_app_config_set`), such as `roles_interval`,
-      `bind_address` and `snapshot_params`; a float is a number of seconds.
+    - `sslcert`, `sslkey`, `sslrootcert`: files with the node's certificate, its key and the cluster's CA. They turn on
+      TLS between the nodes and with clients, and are reloaded when they change.
+    - `on_roles`: a callback that receives the leader's id and the cluster's nodes after each role check, while this
+      node is the leader. It is called on a thread of the app, and must not close the app.
+    - `log`: a callback that receives a `logging` level and a message.
+    - `dial`: as for a Pool, for all connections to other nodes. The node then listens only at `local_address`, and your
+      application must forward incoming connections to that address.
+    - Further options are those of the C API (`quorate_app_config_set`), such as `roles_interval`, `bind_address` and
+      `snapshot_params`; a float is a number of seconds.
 
-    Several threads may use an app at once. It needs libdqlite, like a Node. If the program does not close it, it is
-    closed when the interpreter ends. After a fork it continues only in the parent: in a child, calls raise
-    InterfaceError.
+    Several threads may use an app at once. It needs libdqlite, like a Node. If you do not close it, it is closed when
+    the interpreter exits. After a fork it keeps running only in the parent: in a child, calls raise InterfaceError.
     """
 
     def __init__(
@@ -142,7 +142,7 @@ class App(Owner, Closing):
 
     @property
     def id(self) -> int:
-        """The raft id of the node."""
+        """The node's Raft id."""
         return int(library.quorate_app_id(self._handle))
 
     @property
@@ -157,26 +157,27 @@ class App(Owner, Closing):
 
     @property
     def local_address(self) -> str:
-        """The address at which this process, and no other, reaches the node in plain text: `@name` for an abstract
-        Unix socket, or `host:port`."""
+        """The address at which only this process can reach the node, without TLS: `@name` for an abstract Unix socket,
+        or `host:port`."""
         return text_of(library.quorate_app_local_address, self._handle)
 
     def ready(self, *, timeout: float | None = None) -> None:
         """Wait until the node is a member of its cluster and has its role, for at most `timeout` seconds (default
         30).
 
-        OperationalError of kind `timeout`: its message tells why the node is not ready.
+        Raise OperationalError of kind `timeout` if it is not ready in time. The message says why.
         """
         self._call(library.quorate_app_ready, timeout)
 
     def handover(self, *, timeout: float | None = None) -> None:
-        """Transfer the node's duties before it is closed: its role to a node with a lesser one, and the leadership to
-        another voter. `timeout` is as for `ready`. The app may be closed even after an error."""
+        """Prepare for a graceful shutdown: transfer the node's role to a node with a lower role, and the leadership to
+        another voter. `timeout` is as for `ready`. You can close the app even if this fails."""
         self._call(library.quorate_app_handover, timeout)
 
     def leave(self, *, timeout: float | None = None) -> None:
-        """Hand over, and have the cluster remove the node. Close the app afterwards. If its directory is started
-        again, the node joins again. `timeout` is as for `ready`. ProgrammingError: the node is the only one."""
+        """Run `handover`, then remove the node from the cluster. Close the app afterwards. If an app is later started
+        on the same data directory, the node rejoins. `timeout` is as for `ready`. Raise ProgrammingError if this is the
+        only node."""
         self._call(library.quorate_app_leave, timeout)
 
     def _call(self, function: Any, timeout: float | None) -> None:
@@ -195,8 +196,8 @@ class App(Owner, Closing):
         return Pool(self._url(name), **options)
 
     def cluster(self, **options: Unpack[ClusterArguments]) -> Cluster:
-        """Return an object that administers the cluster: its leader, its nodes, copies of its databases. `options`
-        are those of a Cluster."""
+        """Return a Cluster, for administration: finding the leader, managing nodes and dumping databases. `options` are
+        passed to the Cluster."""
         return Cluster(self._url("main"), **options)
 
     def connect(self, name: str, **options: Unpack[CheckoutArguments]) -> Connection:
@@ -220,10 +221,10 @@ class App(Owner, Closing):
         return url
 
     def close(self) -> None:
-        """Stop the node. Its data is on disk afterwards, and connections from `connect` end. Closing again does
+        """Stop the node. Its data is on disk afterwards, and connections from `connect` are closed. Closing again does
         nothing. In a forked child, closing does nothing either, because the app belongs to the parent.
 
-        The other nodes notice that the node is gone; after a `handover` they continue at once.
+        The other nodes detect that the node is offline. Call `handover` first so that they continue without a delay.
         """
         if self._process != os.getpid():
             return

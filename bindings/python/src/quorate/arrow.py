@@ -1,4 +1,4 @@
-"""Rows as Arrow: the stream that pyarrow, pandas, polars and others read without copying each cell.
+"""Query results as Arrow streams, which pyarrow, pandas, polars and others read without copying each value.
 
 The stream is created in the library, passed on in a capsule as defined by the Arrow PyCapsule interface
 (https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html), and read by its consumer.
@@ -46,8 +46,8 @@ class ArrowRows:
     arrow_batch_rows: int = 1 << 16
     """The maximum number of rows in one record batch."""
     arrow_types: Mapping[str, str] = {}
-    """The types as which columns are read, by their names: `int64`, `double`, `text`, `blob`, `bool`, `timestamp`,
-    `date`, `uuid`, `decimal` or `json`. The type of any other column is chosen by the values of the first batch."""
+    """Explicit column types, keyed by column name: `int64`, `double`, `text`, `blob`, `bool`, `timestamp`, `date`,
+    `uuid`, `decimal` or `json`. The type of any other column is inferred from the values in the first batch."""
 
     # The rows, between the requests for their schema and for themselves: a capsule, and the address of the stream in
     # it.
@@ -69,9 +69,9 @@ class ArrowRows:
         """Return the rows of the last statement as a capsule with an Arrow stream. None of them may have been fetched
         yet.
 
-        The stream is read within the timeout of the statement, by one thread at a time. It ends with an error if the
-        connection is used for something else meanwhile, or if a value does not fit the type that its column had in
-        the first batch (see `arrow_types`). A requested schema is ignored, as the interface allows.
+        The stream is read within the timeout of the statement, by one thread at a time. It fails if the connection is
+        used for something else meanwhile, or if a value does not fit the type that its column had in the first batch
+        (see `arrow_types`). A requested schema is ignored, as the interface allows.
         """
         asked, self._stream = self._stream, None
         return (asked or self._open_stream())[0]
@@ -79,7 +79,7 @@ class ArrowRows:
     def __arrow_c_schema__(self) -> Any:
         """Return the types of the columns as a capsule with an Arrow schema. The rows can then only be read as Arrow.
 
-        This reads the first batch to choose the types. The stream that is requested next begins with it.
+        This reads the first batch to infer the types. The next stream that you request starts with that batch.
         """
         if self._stream is None:
             self._stream = self._open_stream()

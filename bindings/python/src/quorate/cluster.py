@@ -1,4 +1,4 @@
-"""Administration of a dqlite cluster: its nodes, their roles, its leader, copies of its databases."""
+"""Administration of a dqlite cluster: membership, roles, leadership, and database dumps."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ class NodeRole(enum.IntEnum):
     VOTER = c.NODE_ROLE_VOTER
     """Replicates the data and takes part in elections: only a voter can be the leader."""
     STAND_BY = c.NODE_ROLE_STAND_BY
-    """Replicates the data without a vote."""
+    """Replicates the data but does not vote."""
     SPARE = c.NODE_ROLE_SPARE
     """Neither replicates nor votes."""
 
     def __str__(self) -> str:
-        """Return the role in words, as in the messages of errors."""
+        """Return the role as it is worded in error messages."""
         return self.name.lower().replace("_", "-")
 
 
@@ -41,7 +41,7 @@ class NodeInfo(NamedTuple):
     """A node of a cluster, as its leader lists it."""
 
     id: int
-    """The raft id."""
+    """The node's Raft id."""
     address: str
     """`host:port`, or `@name` for an abstract Unix socket."""
     role: NodeRole
@@ -51,7 +51,7 @@ class NodeMetadata(NamedTuple):
     """The metadata that a node reports about itself."""
 
     failure_domain: int
-    """The number of the node's failure domain. Nodes of one domain may fail together."""
+    """The node's failure domain, as a number. Nodes in the same domain may fail together."""
     weight: int
     """The weight of the node when roles are assigned. Lower ones are preferred."""
 
@@ -60,7 +60,7 @@ class NodeView(NamedTuple):
     """One node's view of its cluster."""
 
     leader: NodeInfo | None
-    """None if the node knows no leader. It may name one that has died until another one is elected."""
+    """None if the node knows of no leader. Until a new leader is elected, this may still be one that has failed."""
     nodes: list[NodeInfo]
     """The nodes of the cluster, according to the node's own log."""
 
@@ -72,15 +72,15 @@ class Cluster(Owner, Closing):
             cluster.add(4, "10.0.0.4:9001")
             cluster.assign(4, NodeRole.VOTER)
 
-    Options of the connection string may be passed as keyword arguments; `log` and `dial` are those of a Pool. The
-    constructor does not connect, except to the node of a directory, as with a Pool. NotSupportedError: the connection
-    string is for Picodata.
+    Options of the connection string may be passed as keyword arguments; `log` and `dial` work as for a Pool. The
+    constructor does not connect, except to an embedded database, as with a Pool. Raise NotSupportedError if the
+    connection string is for Picodata.
 
-    Each method except `close` finds the leader, or connects to the node that is named, and uses a connection of its
-    own. It blocks for at most `timeout` seconds; None means the option `timeout`. A change that a node refused
-    because it is not the leader is retried on the leader; a change whose outcome is unknown is not retried.
-    OperationalError of kind `no_leader`: its `causes` contain the error of each node. A forked child needs a Cluster
-    of its own: there, calls on this one raise InterfaceError.
+    Each method except `close` finds the leader, or connects to the specified node, and uses a connection of its own. It
+    blocks for at most `timeout` seconds; None means the `timeout` option. A change that a node rejected because it is
+    not the leader is retried on the leader; a change whose outcome is unknown is not retried. If no leader is found, it
+    raises OperationalError of kind `no_leader`, whose `causes` has each node's error. A forked child needs a Cluster of
+    its own: there, calls on this one raise InterfaceError.
     """
 
     def __init__(
@@ -116,7 +116,7 @@ class Cluster(Owner, Closing):
         return nodes_of(nodes)
 
     def view(self, address: str, *, timeout: float | None = None) -> NodeView:
-        """Return the leader and the nodes, as the node at `address` knows them. Only this node is asked, and it answers
+        """Return the leader and the nodes, as the node at `address` sees them. Only this node is asked, and it answers
         even if there is no leader."""
         text, number, buffer, nodes, length = address.encode(), c_uint64(), BufferHandle(), NodesHandle(), c_size_t()
         self._call(library.quorate_cluster_view, (text, len(text)), timeout, byref(number), byref(buffer), byref(nodes))
@@ -124,11 +124,11 @@ class Cluster(Owner, Closing):
         return NodeView(NodeInfo(number.value, leader, NodeRole.VOTER) if leader else None, nodes_of(nodes))
 
     def only(self, address: str) -> Cluster:
-        """Return a Cluster that sends the requests for the leader to the node at `address`, once. This is for a node that
-        others know by an address that this process cannot use, such as one behind a proxy.
+        """Return a Cluster that sends each request directly to the node at `address`, in a single attempt, instead of to
+        the leader. Use it when this process cannot reach the node at its advertised address, for example behind a proxy.
 
-        `leader`, `nodes` and `dump` return what that node knows. A change raises an OperationalError of kind `not_leader`
-        unless it leads. Only `restore` still looks for the leader.
+        `leader`, `nodes` and `dump` return that node's own view. A change raises an OperationalError of kind `not_leader`
+        unless that node is the leader. Only `restore` still looks for the leader.
         """
         text, one = address.encode(), object.__new__(Cluster)
         one._handle, one._process, one.url = ClusterHandle(), self._process, self.url
@@ -137,10 +137,10 @@ class Cluster(Owner, Closing):
         return one
 
     def add(self, id: int, address: str, *, timeout: float | None = None) -> None:
-        """Add a node as a spare: it holds no data until it is given another role.
+        """Add a node as a spare: it stores no data until it is given another role.
 
-        DatabaseError: its id or its address is already in use. OperationalError of kind `busy`: another change is in
-        progress.
+        Raise DatabaseError if the id or the address is already in use, and OperationalError of kind `busy` if another
+        membership change is in progress.
         """
         text = address.encode()
         self._call(library.quorate_cluster_add, (unsigned("id", id), text, len(text)), timeout)
@@ -148,8 +148,8 @@ class Cluster(Owner, Closing):
     def assign(self, id: int, role: NodeRole, *, timeout: float | None = None) -> None:
         """Assign a role to a node. If the new role is VOTER, wait until the node has caught up.
 
-        DatabaseError: there is no such node, or it already has that role. OperationalError of kind `busy`: another
-        change is in progress.
+        Raise DatabaseError if there is no such node or it already has that role, and OperationalError of kind `busy` if
+        another membership change is in progress.
         """
         if role not in tuple(NodeRole):
             raise ProgrammingError(f"{role!r} is not a NodeRole")
@@ -158,19 +158,20 @@ class Cluster(Owner, Closing):
     def remove(self, id: int, *, timeout: float | None = None) -> None:
         """Remove a node. The node itself is not notified; it should be stopped.
 
-        DatabaseError: there is no such node. OperationalError of kind `busy`: another change is in progress.
+        Raise DatabaseError if there is no such node, and OperationalError of kind `busy` if another membership change
+        is in progress.
         """
         self._call(library.quorate_cluster_remove, (unsigned("id", id),), timeout)
 
     def transfer(self, id: int = 0, *, timeout: float | None = None) -> None:
         """Transfer the leadership to the voter `id`, or to any voter if it is 0.
 
-        DatabaseError: the node is not a voter, or did not take over in time.
+        Raise DatabaseError if the node is not a voter, or did not take over in time.
         """
         self._call(library.quorate_cluster_transfer, (unsigned("id", id),), timeout)
 
     def describe(self, address: str, *, timeout: float | None = None) -> NodeMetadata:
-        """Return what the node at `address` reports about itself."""
+        """Return the failure domain and the weight of the node at `address`."""
         text, failure_domain, weight = address.encode(), c_uint64(), c_uint64()
         describe = library.quorate_cluster_describe
         self._call(describe, (text, len(text)), timeout, byref(failure_domain), byref(weight))
@@ -183,15 +184,15 @@ class Cluster(Owner, Closing):
         self._call(library.quorate_cluster_set_weight, (text, len(text), number), timeout)
 
     def dump(self, name: str, *, address: str | None = None, timeout: float | None = None) -> dict[str, bytes]:
-        """Return the files of the database `name`, by their names: the database, and its write-ahead log, whose name
-        ends in `-wal`. They are copied from the leader, or from the node at `address`, whether or not that is the
-        leader: a node that lags behind has an older state.
+        """Return the files of the database `name`, keyed by file name: the database, and its write-ahead log, whose
+        name ends in `-wal`. They are copied from the leader, or from the node at `address`, whether or not that is the
+        leader: a node that lags behind returns stale data.
 
-        Written to one directory, they are an SQLite database as it was at one moment: a backup, while the cluster
-        continues. `restore` writes such a file to a cluster.
+        Saved in one directory, the files form an SQLite database: a consistent snapshot, taken while the cluster keeps
+        running. `restore` loads such a database into a cluster.
 
-        The whole copy is held in memory; a database larger than the option `max_message` is refused. Newer servers
-        refuse an unknown name, older ones return empty files.
+        The whole copy is held in memory; a database larger than the option `max_message` is rejected. Newer servers
+        reject an unknown name; older ones return empty files.
         """
         dump, text = DumpHandle(), name.encode()
         if address is None:
@@ -202,14 +203,14 @@ class Cluster(Owner, Closing):
         return dict(_file(dump, index) for index in range(library.quorate_dump_len(dump)))
 
     def restore(self, path: str | os.PathLike[str], name: str, *, timeout: float | None = None) -> int:
-        """Write the SQLite database in a file to the database `name`, which must be new or empty: all of it, or
-        nothing. Return the number of rows. The timeout is that of the whole operation."""
+        """Load an SQLite file into the database `name`, which must be new or empty, and return the number of rows. The
+        load is atomic. The timeout applies to the whole operation."""
         file, text, rows = os.fsencode(path), name.encode(), c_uint64()
         self._call(library.quorate_cluster_restore, (file, len(file), text, len(text)), timeout, byref(rows))
         return rows.value
 
     def close(self) -> None:
-        """End the use of the cluster. Calls in progress continue. Closing again does nothing."""
+        """Close this client. Calls in progress continue. Closing again does nothing."""
         # A call holds the handle while it runs. The handle is freed when it is no longer referenced.
         self._handle = None
 

@@ -1,4 +1,4 @@
-"""The connection of PEP 249."""
+"""The DB-API (PEP 249) Connection class."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ _UNCOMMITTED = "a connection was closed with uncommitted writes, which were roll
 
 
 class Connection(SqliteMethods):
-    """A connection that was checked out of a pool, until it is closed.
+    """A connection checked out of a pool. Closing it returns it to the pool.
 
-    Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for
-    its turn, at most for the connection's timeout. What the threads write is one transaction.
+    Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for its
+    turn, at most for the connection's timeout. All threads share the connection's transaction.
 
-    If the database has transactions and `autocommit` is false, a statement begins one, which lasts until `commit` or
-    `rollback`. On PostgreSQL every statement does so, even one that reads. A statement that PostgreSQL runs only
-    outside of a transaction, such as VACUUM, runs outside if none is open. On dqlite an INSERT, UPDATE, DELETE or
+    If the database has transactions and `autocommit` is false, a statement implicitly begins one, which lasts until
+    `commit` or `rollback`. On PostgreSQL every statement does so, even one that reads. A statement that PostgreSQL runs
+    only outside of a transaction, such as VACUUM, runs outside if none is open. On dqlite an INSERT, UPDATE, DELETE or
     REPLACE begins one, as with Python's sqlite3, and earlier reads and DDL run outside. Picodata has no transactions:
     there `autocommit` is true, `commit` does nothing, and `rollback` raises NotSupportedError.
 
-    As a context manager, it commits, or rolls back if an exception leaves the block, and is then closed.
+    As a context manager, it commits, or rolls back if the block raises an exception, and is then closed.
     """
 
     pool: Pool
@@ -60,7 +60,7 @@ class Connection(SqliteMethods):
 
     @property
     def node(self) -> str:
-        """The address of the node at the other end of the connection; empty after a failure."""
+        """The address of the connected node; empty after a failure."""
         self._check()
         buffer, length = c_void_p(), c_size_t()
         with self._inside():
@@ -70,7 +70,7 @@ class Connection(SqliteMethods):
         return address
 
     def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
-        """Return a new cursor. Its rows are created by `row_factory`, or by that of the connection."""
+        """Return a new cursor. Its rows are created by `row_factory`, or by the connection's row factory."""
         self._check()
         return Cursor(self, row_factory)
 
@@ -101,7 +101,8 @@ class Connection(SqliteMethods):
 
     def close(self) -> None:
         """Return the connection to its pool. An open transaction is rolled back, with an UncommittedWarning if it has
-        written. A statement outside of a transaction whose rows are unread runs to its end first, and its error is raised.
+        written. If a statement outside a transaction still has unread rows, it first runs to completion, and any error
+        from it is raised.
 
         Closing again does nothing. In a forked child, closing does nothing either, because the connection belongs to
         the parent.

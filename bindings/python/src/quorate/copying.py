@@ -1,4 +1,4 @@
-"""PostgreSQL's COPY from and to the program, with the calls of psycopg."""
+"""PostgreSQL's COPY FROM STDIN and COPY TO STDOUT, with psycopg's API."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _ESCAPED = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 
 
 class Copy:
-    """A COPY that runs; see `Cursor.copy`. Each call has the timeout of the connection."""
+    """A COPY operation in progress; see `Cursor.copy`. The connection's timeout applies to each call."""
 
     def __init__(self, connection: Session, operation: str) -> None:
         self.connection = connection
@@ -65,14 +65,14 @@ class Copy:
         self._error: Error | None = None
 
     def write(self, buffer: bytes | bytearray | memoryview | str) -> None:
-        """Write data in the format of the COPY. It need not end with a row."""
+        """Write raw data in the COPY statement's format. The data need not end at a row boundary."""
         data = buffer.encode() if isinstance(buffer, str) else buffer if type(buffer) is bytes else bytes(memoryview(buffer))
         self._flush()
         self._call(library.quorate_connection_copy_write, data, len(data))
 
     def write_row(self, row: Sequence[Any]) -> None:
         """Write a row, whose values are converted like parameters of the columns' types. The format must be `binary`, or
-        `text` without options. The error of a row may come from a later call, or from the end of the block."""
+        `text` without options. An error in a row may be raised by a later call, or at the end of the `with` block."""
         if type(row) is not tuple:
             if isinstance(row, (str, bytes, Mapping)):
                 raise ProgrammingError(f"a row must be a tuple or a list, not {shown(row)}")
@@ -97,8 +97,8 @@ class Copy:
             self._write_values(row)
 
     def set_types(self, types: Sequence[int | str]) -> None:
-        """Set the types as which `read_row` returns the columns, by PostgreSQL's names or numbers. A COPY FROM does not need
-        them: its values are converted to the types that their columns have."""
+        """Set the column types for `read_row`, as PostgreSQL type names or OIDs. A COPY FROM does not need them: its values
+        are converted to the types that their columns have."""
         if len(types) != self._columns:
             raise ProgrammingError(f"{len(types)} types were given, but the COPY has {self._columns} columns")
         if not self._writes:
@@ -115,8 +115,8 @@ class Copy:
             yield block
 
     def read_row(self) -> tuple[Any, ...] | None:
-        """Return the next row, or None at the end. Its values are texts, unless `set_types` was called. The format must be
-        `text` without options."""
+        """Return the next row, or None at the end. Its values are strings, unless `set_types` was called. The format must
+        be `text` without options."""
         while (line := next(self._lines, None)) is None:
             if not _DEFAULT_TEXT.search(self._operation) or self._is_binary:
                 raise NotSupportedError("rows are read from the format text, without options; use `read`, or run the query")
@@ -203,13 +203,14 @@ class Copying:
 
     @contextmanager
     def copy(self, statement: str) -> Iterator[Copy]:
-        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the length of a `with` block.
+        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the duration of a `with` block.
 
             with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
                 copy.write_row((1, "brick"))
 
-        The end of the block applies all rows and sets `rowcount`. An exception that leaves it applies none, and fails an
-        open transaction. Meanwhile the connection runs nothing else. NotSupportedError on dqlite and Picodata.
+        When the block exits normally, all rows are applied and `rowcount` is set. If it raises an exception, no rows are
+        applied, and an open transaction is aborted. The connection cannot run other statements during the block. Raise
+        NotSupportedError on dqlite and Picodata.
         """
         self._check()
         if not isinstance(statement, str):

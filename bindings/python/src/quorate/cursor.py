@@ -1,4 +1,4 @@
-"""The cursor of PEP 249."""
+"""The DB-API (PEP 249) Cursor class."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _OF_SEVERAL: dict[type, TypeObject] = {decimal.Decimal: NUMBER, datetime.datetim
 
 
 class Description(NamedTuple):
-    """A column of a result, with the names of PEP 249."""
+    """One column of `Cursor.description`, with the field names of PEP 249."""
 
     name: str
     type_code: Any
@@ -81,7 +81,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     @property
     def row_factory(self) -> RowFactory:
-        """Creates the rows that are fetched from now on. Setting it to None makes them tuples."""
+        """The row factory for rows fetched from now on. Set it to None to get tuples."""
         return self._row_factory
 
     @row_factory.setter
@@ -93,7 +93,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     @property
     def rowcount(self) -> int:
-        """How many rows the last statement has inserted, changed or deleted, or -1 if it was no such statement.
+        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements.
 
         If that statement returns rows, all of them are first read into memory.
         """
@@ -108,8 +108,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     @property
     def lastrowid(self) -> int | None:
-        """On dqlite, the id of the row that the connection had last inserted when the last statement without rows, or INSERT
-        with RETURNING, ended. The rows of that are first read into memory."""
+        """On dqlite, the rowid of the connection's most recently inserted row.
+
+        It is updated by each statement that returns no rows, and by INSERT with RETURNING, whose rows are first read into
+        memory.
+        """
         reader = self._reader
         if reader is None or not reader.columns or not self._session.pool._is_dqlite or self.rowcount < 0:
             return self._lastrowid
@@ -121,14 +124,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     @property
     def description(self) -> tuple[Description, ...] | None:
-        """The name and the type of each column, and five None; or None if the last statement returns no rows.
+        """A 7-item tuple for each column: its name, its type and five Nones. None if the last statement returns no
+        rows.
 
-        dqlite declares no types, and each value has its own: the type is None, as with Python's sqlite3, and STRING
-        if there are no rows. On PostgreSQL and Picodata it is the type of the first value that is not NULL, or the
-        declared type if the first rows have no such value. NUMBER is used for Decimal and DATETIME for datetime, which
-        are equal to them.
+        In dqlite, types belong to values, not columns, so the type is None, as with Python's sqlite3, or STRING if
+        there are no rows. On PostgreSQL and Picodata it is the type of the first value that is not NULL, or the
+        declared type if the first rows have no such value. Decimal is reported as NUMBER and datetime as DATETIME;
+        these type objects compare equal to the Python types.
 
-        This fetches the first rows to look at them, so read it after `fetch_arrow_table`, not before.
+        This fetches the first rows to inspect them, so read it after `fetch_arrow_table`, not before.
         """
         reader = self._reader
         if self._description is None and reader is not None and reader.columns:
@@ -153,14 +157,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return (_OF_SEVERAL.get(kind, kind) for kind in types)
 
     def execute(self, operation: str, parameters: Parameters = ()) -> Cursor:
-        """Run one statement; `?` stands for a parameter. Return the cursor itself.
+        """Run one statement; `?` is a parameter placeholder. Return the cursor itself.
 
         Block until the server has replied, at most for the connection's timeout. Outside of autocommit, a statement
         may first begin a transaction; see Connection.
 
-        Outside of a transaction, a statement that may write is committed after its last row. So its rows are received
-        at once, up to 1 MiB, or all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here.
-        If there are more, it is raised by the fetch that reaches it, by `close`, or by the next call of the connection.
+        Outside a transaction, a statement that may write is committed only after its last row. This method therefore
+        buffers up to 1 MiB of rows, or all rows of an INSERT, UPDATE or DELETE, and raises any commit error itself. For
+        a larger result, the error is raised by the fetch that reaches it, by `close`, or by the next call on the
+        connection.
         """
         connection = self._session
         if self._closed or connection._handle is None:
@@ -243,11 +248,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """Run one statement with each set of parameters, several hundred in one round trip. Rows that the statements
         return are discarded, and counted in `rowcount`.
 
-        All of them are one transaction, even in autocommit: if one fails, nothing is written. Picodata has no
-        transactions: there, the other statements of the same round trip are applied nevertheless. The first error is
-        raised; its `rows_written` tells how many rows stay, and its `row_outcomes` which. In a transaction of the
-        program that has other rows and can still be committed, as on dqlite, its outcome is UNKNOWN: roll the
-        transaction back.
+        All of them run in one transaction, even in autocommit: if one fails, nothing is written. Picodata has no
+        transactions, so there the other statements of the same round trip are still applied. The first error is raised;
+        its `rows_written` says how many rows were written, and its `row_outcomes` says which. Inside your own
+        transaction, if other rows were written and the transaction can still be committed, as on dqlite, the error's
+        outcome is UNKNOWN: roll the transaction back.
 
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
@@ -266,10 +271,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def executescript(self, script: str) -> Cursor:
         """Run several statements without parameters, in order, and discard their rows. Return the cursor itself.
 
-        As in sqlite3, an open transaction is committed first, unless `begin` has begun it or a `transaction` block is open,
-        and each statement is then committed by itself, unless the script has BEGIN. The timeout applies to each round trip.
-        The first error ends the script and names its line; its outcome is UNKNOWN if statements before it may have written
-        something.
+        As in sqlite3, an open transaction is committed first, unless it was started by `begin` or a `transaction` block is
+        open, and each statement is then committed separately, unless the script has BEGIN. The timeout applies to each
+        round trip. The first error stops the script, and its message has the line number; its outcome is UNKNOWN if
+        statements before it may have written something.
         """
         self._check()
         text = _script.encode(script)
@@ -328,8 +333,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def fetchone(self) -> Any:
         """Return the next row, or None if there are no more.
 
-        DataError: the row has a value that Python cannot represent. The row is skipped, and the next call continues
-        after it.
+        Raise DataError if the row has a value that Python cannot represent. The row is skipped, and the next call
+        continues after it.
         """
         if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
             return None
@@ -354,7 +359,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def fetchall(self) -> list[Any]:
         """Return all remaining rows.
 
-        DataError: one of them has a value that Python cannot represent. That row is skipped, and the next call
+        Raise DataError if a row has a value that Python cannot represent. That row is skipped, and the next call
         returns the others, including those before it. The same is true for `fetchmany`.
         """
         self._check()
@@ -437,7 +442,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self._closed
 
     def close(self) -> None:
-        """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` stay.
+        """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` remain
+        readable.
 
         Raise the error if a statement outside of a transaction fails after the rows that were fetched.
         """

@@ -36,18 +36,18 @@ class Node(Owner, Closing):
         with Node(1, "10.0.0.1:9001", "/var/lib/app"):
             ...
 
-    Others reach the node `id` at `address` (`host:port`, or `@name`, which only this process can reach). It stores
-    its data in `directory`, which is created if it is missing. Each start of a directory requires the same id and
-    address. The id 1 starts a cluster; a node that joins has an id from `generate_id`, and is added with a `Cluster`
-    once it runs. An `App` does all of that by itself, and a connection string with a directory needs neither.
+    Others reach the node `id` at `address` (`host:port`, or `@name`, which only this process can reach). It stores its
+    data in `directory`, which is created if it is missing. A data directory must always be started with the same id and
+    address. Id 1 bootstraps a new cluster. To join one, take an id from `generate_id`, start the node, and call
+    `Cluster.add`. An `App` does all of this automatically, and an embedded database needs neither class.
 
-    `dial` is as for a Pool, and connects to the other nodes. Options are those of the C interface
+    `dial` is as for a Pool, and connects to the other nodes. Options are those of the C API
     (`quorate_node_config_set`), such as `bind_address`, `failure_domain`, `snapshot_params=(1024, 8192)`, `sslcert`,
     `sslkey` and `sslrootcert`; a float is a number of seconds.
 
-    It needs libdqlite: that of the wheel, that of the system, or the file that QUORATE_LIBDQLITE names. Any
-    thread may use a node. If the program does not stop it, it is stopped when the interpreter ends. After a fork it
-    continues only in the parent.
+    It needs libdqlite: the one bundled in the wheel, the system's, or the file that QUORATE_LIBDQLITE names. Any thread
+    may use a node. If you do not stop it, it is stopped when the interpreter exits. After a fork it keeps running only
+    in the parent.
     """
 
     def __init__(
@@ -62,11 +62,11 @@ class Node(Owner, Closing):
         self._handle: NodeHandle | None = None
         self._process = os.getpid()
         self.id = unsigned("id", id)
-        """The raft id."""
+        """The node's Raft id."""
         self.address = address
         """The address at which clients and other nodes reach it."""
         self.directory = os.fspath(directory)
-        """The directory of its data."""
+        """The node's data directory."""
         self._config = NodeConfigHandle()
         place, path = address.encode(), os.fsencode(self.directory)
         new = library.quorate_node_config_new
@@ -77,8 +77,8 @@ class Node(Owner, Closing):
             set_dial(self._config, dial, library.quorate_node_config_set_dial)
 
     def start(self) -> None:
-        """Start the node. Return when it accepts connections, after reading its log. ProgrammingError: the directory
-        belongs to another node, or another process runs it.
+        """Start the node. Return when it accepts connections, after reading its log. Raise ProgrammingError if the data
+        directory belongs to another node, or is in use by another process.
 
         Starting a running node does nothing.
         """
@@ -111,17 +111,17 @@ class Node(Owner, Closing):
         return self._handle
 
     def handover(self) -> None:
-        """Transfer the node's duties before it is stopped: the leadership to another voter, then its vote to another
+        """Prepare for a graceful shutdown: transfer the leadership to another voter, then the voter role to another
         node.
 
-        NotSupportedError with libdqlite before 1.15. The node may be stopped even after an error.
+        Raise NotSupportedError with libdqlite before 1.15. You can stop the node even if this fails.
         """
         node = self._running()
         run_in_thread(lambda: invoke(library.quorate_node_handover, node))
 
     def stop(self) -> None:
-        """Stop the node. Its data is on disk afterwards. Wait until requests in progress have ended, for at most the
-        option `stop_timeout` (10 s). Stopping a node that does not run does nothing. The node may be started
+        """Stop the node. Its data is on disk afterwards. Wait until requests in progress have finished, for at most the
+        option `stop_timeout` (10 s). Stopping a node that is not running does nothing. The node may be started
         again."""
         node, self._handle = self._handle, None
         if node is not None:
@@ -142,28 +142,29 @@ class Node(Owner, Closing):
 
     @staticmethod
     def generate_id(address: str) -> int:
-        """Return an id for a new node, made from its address and the clock."""
+        """Return an id for a new node, derived from its address and the current time."""
         number, text = c_uint64(), address.encode()
         invoke(library.quorate_node_generate_id, text, len(text), byref(number))
         return number.value
 
     @staticmethod
     def last_entry(directory: str | os.PathLike[str]) -> tuple[int, int]:
-        """Return the term and index of the last log entry of a directory whose node does not run. The greater, the
-        newer. Both are 0 if there is no log."""
+        """Return the term and index of the last log entry in a stopped node's data directory. A greater pair means a
+        newer log. Both are 0 if there is no log."""
         term, index, path = c_uint64(), c_uint64(), os.fsencode(directory)
         invoke(library.quorate_node_last_entry, path, len(path), byref(term), byref(index))
         return term.value, index.value
 
     @staticmethod
     def reconfigure(directory: str | os.PathLike[str], nodes: Iterable[NodeInfo]) -> None:
-        """Forcibly replace the members of the cluster in a directory. This is for a cluster that has lost the
-        majority of its voters. Data that other nodes have and this one does not is lost.
+        """Force a new cluster membership into a data directory, to recover a cluster that has lost its quorum. Data
+        that other nodes have and this one does not is lost.
 
         1. Stop all nodes of the cluster.
         2. Find the directory with the greatest `last_entry`.
-        3. Call this method once, on that directory, with the nodes that shall remain.
-        4. Copy the directory to each of the other nodes, in place of their own. An app keeps its own `info.yaml`.
+        3. Call this method once, on that directory, with the nodes that should remain.
+        4. Copy the directory to each of the other nodes, replacing their data directories. An app keeps its own
+           `info.yaml`.
         5. Start these nodes.
         """
         members, path = NodesHandle(), os.fsencode(directory)

@@ -1,4 +1,4 @@
-"""What PostgreSQL sends unasked: notices, and the notifications of LISTEN. The calls are those of psycopg."""
+"""PostgreSQL's asynchronous messages, with psycopg's API: notices, and LISTEN/NOTIFY notifications."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _NoticeFn = CFUNCTYPE(None, c_void_p, c_int32, POINTER(c_char))
 
 
 class Notify(NamedTuple):
-    """A message of PostgreSQL's NOTIFY."""
+    """A notification sent with PostgreSQL's NOTIFY."""
 
     channel: str
     payload: str
@@ -72,8 +72,8 @@ class Notifications:
         def _timeout(self) -> int: ...
 
     def add_notice_handler(self, callback: NoticeFunction) -> None:
-        """Have a function called with the Diagnostic of each notice and warning of this connection, in place of the pool's
-        `on_notice`. It is called during the statement that causes the notice, and must not use the connection."""
+        """Register a callback that receives a Diagnostic for each notice and warning on this connection, instead of the
+        pool's `on_notice`. It is called during the statement that causes the notice, and must not use the connection."""
         check_function("callback", callback)
         handle, reference = self._check(), weakref.ref(self)
         with self._turn:
@@ -83,7 +83,7 @@ class Notifications:
             self._notice_handlers += (callback,)
 
     def remove_notice_handler(self, callback: NoticeFunction) -> None:
-        """Undo `add_notice_handler`. ValueError: the function was not added."""
+        """Undo `add_notice_handler`. Raise ValueError if the callback is not registered."""
         handle = self._check()
         with self._turn:
             handlers = list(self._notice_handlers)
@@ -93,9 +93,9 @@ class Notifications:
                 invoke_interruptible(library.quorate_connection_set_notice, handle, c.NoticeFn(), None, c.DestroyFn())
 
     def add_notify_handler(self, callback: Callable[[Notify], object]) -> None:
-        """Have a function called with each notification that has arrived by the end of an `execute`, `commit`, `rollback`
-        or `ping`. It may use the connection. If notifications may have been missed, the next `execute` raises that error
-        in place of running its statement, once."""
+        """Register a callback that receives each notification that has arrived by the end of an `execute`, `commit`,
+        `rollback` or `ping`. It may use the connection. If notifications may have been missed, the next `execute` raises
+        an error that says so, once, instead of running its statement."""
         check_function("callback", callback)
         self._check()
         if self.pool._is_dqlite or not self.pool.has_transactions:
@@ -103,7 +103,7 @@ class Notifications:
         self._notify_handlers += (callback,)
 
     def remove_notify_handler(self, callback: Callable[[Notify], object]) -> None:
-        """Undo `add_notify_handler`. ValueError: the function was not added."""
+        """Undo `add_notify_handler`. Raise ValueError if the callback is not registered."""
         handlers = list(self._notify_handlers)
         handlers.remove(callback)
         self._notify_handlers = tuple(handlers)
@@ -137,29 +137,33 @@ class Notifications:
         return found
 
     def fileno(self) -> int:
-        """Return the descriptor of the socket, which becomes readable when a notification arrives: for `selectors` and
-        asyncio's `add_reader`. Read them with `notifies(timeout=0)`, also after each other call. A lost connection gets
-        another descriptor, and has -1 until then."""
+        """Return the socket's file descriptor, for use with `selectors` or asyncio's `add_reader`.
+
+        It becomes readable when a notification arrives. Read notifications with `notifies(timeout=0)`, and do so after
+        any other call on the connection too. If the connection is lost, this returns -1 until it has reconnected with a
+        new descriptor.
+        """
         handle, socket = self._check(), c.Socket()
         with self._turn:
             invoke(library.quorate_connection_socket, handle, byref(socket))
         return int(socket.descriptor)
 
     def listen(self, channel: str) -> None:
-        """Listen to a channel of PostgreSQL, whose name is taken as it is, as by `pg_notify`. Unlike the statement LISTEN,
-        this begins no transaction."""
+        """Listen on a PostgreSQL channel. The name is used verbatim, as in `pg_notify`. Unlike the LISTEN statement, this
+        does not begin a transaction."""
         handle, name = self._check(), channel.encode()
         with self._turn:
             self._keep_open_rows()
             invoke_interruptible(library.quorate_connection_listen, handle, name, len(name), self._timeout(), self._turn.handle)
 
     def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify, None, None]:
-        """Yield notifications as they arrive: for `timeout` seconds in all, or without a limit, and at most `stop_after`.
-        Those that arrive during other calls are kept for this one. `cancel`, `close` and Ctrl-C end the wait.
+        """Yield notifications as they arrive, until `timeout` seconds have passed in total (by default, forever) or
+        `stop_after` have been yielded. Notifications that arrive during other calls are queued for this one. `cancel`,
+        `close` and Ctrl-C interrupt the wait.
 
-        OperationalError of kind `disconnected`: the connection was lost, and notifications may have been missed. Listen
-        again, which reconnects, and then read what has changed. ProgrammingError: a transaction is open, during which the
-        server sends none.
+        Raise OperationalError of kind `disconnected` if the connection was lost, in which case notifications may have
+        been missed: listen again, which reconnects, and then query for what has changed. Raise ProgrammingError if a
+        transaction is open, because the server sends no notifications during one.
         """
         if timeout is not None:
             check_timeout(timeout)

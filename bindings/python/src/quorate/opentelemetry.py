@@ -4,8 +4,8 @@
 
     quorate.opentelemetry.instrument()
 
-Each statement is a span of the kind `client` with the standard attributes of databases, and a child of the span that was
-current when it was sent.
+Each statement produces a `client` span with the standard database attributes, as a child of the span that was current
+when it was sent.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ __all__ = ["Hook", "instrument", "uninstrument"]
 
 @dataclass
 class Hook:
-    """A statement hook that makes spans, for one pool: `Pool(url, on_statement=Hook())`. Without a `tracer_provider` it uses
-    the global one."""
+    """A statement hook that creates spans, for one pool: `Pool(url, on_statement=Hook())`. Without a `tracer_provider` it
+    uses the global one."""
 
     tracer_provider: trace.TracerProvider | None = None
     _tracer: trace.Tracer = field(init=False, repr=False, compare=False)
@@ -47,11 +47,11 @@ class Hook:
 
 
 def instrument(tracer_provider: trace.TracerProvider | None = None) -> None:
-    """Make spans for all pools that are opened from now on without an `on_statement` of their own, also those behind
-    `connect` and SQLAlchemy."""
+    """Trace all pools that are opened from now on without their own `on_statement`, including those that `connect` and
+    SQLAlchemy open."""
     _hook.default = Hook(tracer_provider)
 
 
 def uninstrument() -> None:
-    """End the effect of `instrument` on the pools that are opened from now on."""
+    """Undo `instrument` for pools that are opened from now on."""
     _hook.default = None

@@ -1,4 +1,4 @@
-"""The pool: connections to all nodes of a cluster, for every thread."""
+"""A thread-safe pool of connections to the nodes of a cluster."""
 
 from __future__ import annotations
 
@@ -51,39 +51,39 @@ _USED_TIMEOUT = 0.2
 
 
 class Pool(Source, Closing):
-    """Connections to a cluster. Several threads may use it at once.
+    """A pool of connections to a cluster. Several threads may use it at once.
 
         pool = Pool("dqlite://10.0.0.1:9001,10.0.0.2:9001/app", timeout="5s", pool_max_conns=20)
 
-    Options of the connection string may be passed as keyword arguments instead; a number of seconds is a duration.
-    The constructor does not connect: the first call reports a cluster that cannot be reached.
+    Options of the connection string may be passed as keyword arguments instead; a duration may be given as a number of
+    seconds. The constructor does not connect: the first call reports a cluster that cannot be reached.
 
-    `dqlite:///var/lib/app/main` is the database `main` in the directory `/var/lib/app`. Its node runs in a process
-    of its own, which the first user starts, and ends with its last user. Opening it waits for the node, which reads
-    its log. `dqlite://./data/main` is relative to the working directory, and `:memory:` is a throwaway database.
+    `dqlite:///var/lib/app/main` is the embedded database `main` in the data directory `/var/lib/app`. Its node runs in a
+    separate process, which starts with the first client and exits after the last one. Opening the database waits until
+    the node has read its log. `dqlite://./data/main` is relative to the working directory, and `:memory:` is a temporary
+    database.
 
     `on_event` receives an Event for a new leader, and for instances that join, leave and change. `log` receives a
-    level of the module `logging` and a message. `dial` opens connections: it receives `host:port` and the seconds
-    that it may take (None is no limit), and returns a connected `socket.socket`. `balance` is the option, or a
-    function that receives the Candidates for a call (Picodata) and returns the index of one. These functions are
-    called on the thread that has something to report or needs a connection, which may be the pool's own. They must
-    not use the pool.
+    `logging` level and a message. `dial` opens connections: it receives `host:port` and a timeout in seconds (None for no
+    limit), and returns a connected `socket.socket`. `balance` is a value of the `balance` option, or a callback that
+    receives the Candidates for a call (Picodata) and returns the index of one. These callbacks are called on the thread
+    that has something to report or needs a connection, which may be the pool's own. They must not use the pool.
 
-    `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way. `on_statement`
-    receives the Report of each statement that has ended, in a copy of the `contextvars` of the call that sent it.
+    `on_notice` receives the Diagnostic of each notice and warning of the server, in the same way. `on_statement` receives
+    the Report of each statement that has finished, in a copy of the `contextvars` of the call that sent it.
 
     `password` may be a function without arguments, which returns the password of each new connection, or a pair of the
-    user and the password. It is called on a thread of the library. Its exception fails the call that needs the connection
-    with an OperationalError, which has the exception's text.
+    user and the password. It is called on a thread of the library. If it raises an exception, the call that needed the
+    connection fails with an OperationalError that includes the exception's message.
 
-    `transactions` tells whether the database has transactions. By default all have them, except those at
-    `picodata://`. Pass false for a Picodata at `postgres://`.
+    `transactions` says whether the database supports transactions. The default is true, except for `picodata://` URLs.
+    Pass false if you connect to Picodata with a `postgres://` URL.
 
-    As a context manager, it is closed after the last connection in use has been returned, or at once if an exception
-    leaves the block.
+    As a context manager, it is closed after the last connection in use has been returned, or immediately if the block
+    raises an exception.
 
-    Every call that blocks takes `timeout` in seconds; None means the option `timeout`, which begins anew for each read
-    of further rows or results. A forked child needs a pool of its own: there, calls on this one raise InterfaceError.
+    Every blocking call accepts a `timeout` in seconds; None means the `timeout` option, which restarts for each read of
+    further rows or results. A forked child needs a pool of its own: there, calls on this one raise InterfaceError.
     """
 
     def __init__(
@@ -186,9 +186,9 @@ class Pool(Source, Closing):
         """Run a statement and return its rows, which hold a connection until they have all been read or are
         closed.
 
-        A statement that may write is committed after its last row. So the rows are received at once, up to 1 MiB, or
-        all of them for an INSERT, UPDATE or DELETE, and an error of the commit is raised here. If there are more, it is
-        raised in place of their end, or by `close`.
+        A statement that may write is committed only after its last row. This method therefore buffers up to 1 MiB of
+        rows, or all rows of an INSERT, UPDATE or DELETE, and raises any commit error itself. For a larger result, the
+        error is raised after the last row, or by `close`.
         """
         reader = self._read(library.quorate_pool_query, sql, parameters, timeout)
         reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
@@ -203,15 +203,15 @@ class Pool(Source, Closing):
         timeout: float | None = None,
         row_factory: RowFactory | None = tuple_row,
     ) -> Rows:
-        """Read any number of rows of a Picodata table, which `query` refuses above 5,000. `sql` is `SELECT … FROM` one table,
-        with or without `WHERE`.
+        """Read any number of rows from a Picodata table, where `query` fails above 5,000 rows. `sql` must be a
+        `SELECT … FROM` on one table, with or without `WHERE`.
 
-        The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
-        again, also on another instance. `timeout` is for all pages together. Without it, each has the configured timeout, or
-        else two minutes. A row that exists for the whole time is returned once, as it was when its page was read. One that is
-        inserted or deleted meanwhile is returned once or not at all.
+        Rows are returned in primary key order, and are read page by page in constant memory. A page that fails is retried,
+        possibly on another instance. `timeout` applies to all pages together. Without it, each page has the configured
+        timeout, or else two minutes. A row that exists throughout the scan is returned exactly once, as it was when its page
+        was read. A row that is inserted or deleted during the scan is returned at most once.
 
-        NotSupportedError: the database is dqlite or PostgreSQL, whose queries have no such limit.
+        Raise NotSupportedError on dqlite and PostgreSQL, whose queries have no such limit.
         """
         reader = self._read(library.quorate_pool_scan, sql, parameters, timeout)
         raise_pending()
@@ -241,8 +241,8 @@ class Pool(Source, Closing):
         timeout: float | None = None,
         row_factory: RowFactory | None = tuple_row,
     ) -> Any:
-        """Run a statement and return its first row, or None if it has none. The statement has ended by then, and what
-        it has written is committed."""
+        """Run a statement and return its first row, or None if it has none. When this returns, the statement has
+        finished and its writes are committed."""
         values, text, first = self._encode(parameters, sql), sql.encode(), RowsHandle()
         query, limit = library.quorate_pool_query_first, milliseconds(timeout)
         invoke_interruptible(query, self._handle, text, len(text), values, len(values), limit, cancel_handle(), byref(first))
@@ -283,10 +283,10 @@ class Pool(Source, Closing):
         timeout: float | None = None,
         row_factory: RowFactory | None = tuple_row,
     ) -> Connection:
-        """Check out a connection, until it is closed. As a context manager, the connection also commits.
-        `transaction_mode` is by default the option of that name, which is `immediate` unless set.
+        """Check out a connection. Closing it returns it to the pool. As a context manager, the connection also commits.
+        `transaction_mode` defaults to the option of that name, which is `immediate` unless set.
 
-        OperationalError of kind `pool_timeout`: all connections stayed in use.
+        Raise OperationalError of kind `pool_timeout` if no connection becomes free in time.
         """
         return Connection(
             self,
@@ -300,9 +300,9 @@ class Pool(Source, Closing):
 
     @contextmanager
     def transaction(self, mode: str | None = None, *, timeout: float | None = None) -> Iterator[Connection]:
-        """Begin a transaction. Commit it after the block, or roll back if an exception leaves the block.
+        """Begin a transaction. Commit it after the block, or roll back if the block raises an exception.
 
-        A block cannot be run again; `run_transaction` retries a function if the database was busy.
+        A `with` block cannot be retried. To retry automatically when the database is busy, use `run_transaction`.
         """
         with self.connection(transaction_mode=mode, timeout=timeout) as connection:
             connection.begin()
@@ -321,9 +321,9 @@ class Pool(Source, Closing):
             pool.run_transaction(lambda connection: connection.execute("UPDATE account SET …"))
 
         If the database was busy, the connection broke or the leader was lost before the commit, nothing was applied.
-        The whole transaction is then run again, including `body`, until `timeout` has passed, also while the server
-        restarts. So `body` must do nothing that cannot be repeated. Any other error rolls back and is raised; if its
-        outcome is UNKNOWN, everything may have been applied, or nothing.
+        The whole transaction is then retried, including `body`, until `timeout` has passed, even across a server
+        restart. So `body` must be safe to run more than once. Any other error rolls back and is raised; if its outcome
+        is UNKNOWN, the transaction was either committed completely or not at all.
         """
 
         def connect(left: float | None) -> Connection:
@@ -336,10 +336,12 @@ class Pool(Source, Closing):
         invoke_interruptible(library.quorate_pool_ping, self._handle, milliseconds(timeout), cancel_handle())
 
     def settle(self, token: str, *, timeout: float | None = None) -> bool:
-        """Return whether the write was applied whose error had this `token`. If it was not, it never will be, and can be
-        made again. Any pool of the same database can ask, as often as it likes.
+        """Return whether a write with an unknown outcome was applied. `token` is the `Error.token` of that write. If it
+        was not applied, it never will be, so you can retry it. You can call this any number of times, on any pool for
+        the same database.
 
-        DataError of kind `no_rows`: the receipt has expired, after a week, or is in another database.
+        Raise DataError of kind `no_rows` if the receipt has expired, which happens after a week, or is in another
+        database.
         """
         if not isinstance(token, str):
             raise TypeError(f"the token must be a str, not {shown(token)}: an error has one only if its outcome is unknown")
@@ -348,30 +350,31 @@ class Pool(Source, Closing):
         return applied.value
 
     def wait_balanced(self, *, timeout: float | None = None) -> None:
-        """Wait until a Picodata cluster has stopped moving rows: its instances have agreed for 15 s on where each one
-        is. A row that is written while rows move may be hard to find again, with any driver. Return at once with
-        dqlite and PostgreSQL. Without `timeout`, here or as an option of the pool, wait for up to ten minutes.
+        """Wait until a Picodata cluster has finished rebalancing, which means that its instances have agreed for 15 s
+        on where each row is stored. With any driver, a row that is written during rebalancing may not be found by its
+        key afterwards. Return immediately with dqlite and PostgreSQL. Without `timeout`, here or as an option of the
+        pool, wait for up to ten minutes.
 
-        OperationalError of kind `timeout`: rows are still moving.
+        Raise OperationalError of kind `timeout` if the cluster is still rebalancing.
         """
         wait = library.quorate_pool_wait_balanced
         invoke_interruptible(wait, self._handle, milliseconds(timeout), cancel_handle())
 
     def stats(self) -> Stats:
-        """Return the pool's statistics, with the names of the C interface: `in_use`, `idle`, `wait_nanoseconds`, …"""
+        """Return the pool's statistics, named as in the C API: `in_use`, `idle`, `wait_nanoseconds`, …"""
         return read_stats(self._handle)
 
     def endpoint_stats(self) -> list[EndpointStats]:
-        """Return the statistics of each node or instance that calls go to, in the order of their addresses."""
+        """Return the statistics of each node or instance that the pool sends calls to, sorted by address."""
         return read_endpoints(self._handle)
 
     def sharding_key(self, table: str, *, timeout: float | None = None) -> ShardingKey:
         """Return the columns by which the rows of a Picodata table are distributed over the instances. `table` is the
         name as written in the table `_pico_table`.
 
-        A key that the pool knows is returned at once; otherwise it is read over a connection of the pool.
-        NotSupportedError: the table is global, the database is dqlite or plain PostgreSQL, or the server is older
-        than 25.5.1 and the user may not read `_pico_tier` either. DatabaseError: there is no such table.
+        A cached key is returned immediately; otherwise it is read over a connection of the pool. Raise
+        NotSupportedError if the table is global, the database is dqlite or plain PostgreSQL, or the server is older
+        than 25.5.1 and the user may not read `_pico_tier` either. Raise DatabaseError if there is no such table.
         """
         return ShardingKey(self, table, timeout)
 

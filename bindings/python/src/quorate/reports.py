@@ -1,4 +1,4 @@
-"""What the statement hook gets: the report of a statement that has ended."""
+"""The reports that the statement hook (`on_statement`) receives for finished statements."""
 
 from __future__ import annotations
 
@@ -25,39 +25,39 @@ class SpanEvent(NamedTuple):
 
     name: str
     time_ns: int
-    """In nanoseconds since 1970."""
+    """The timestamp, in nanoseconds since the Unix epoch."""
     attributes: Attributes
 
 
 class Span(NamedTuple):
-    """What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the Report."""
+    """The data for an OpenTelemetry `client` span that describes a statement. Its start time and duration are in the Report."""
 
     name: str
     """The command and the first table, such as `INSERT fruit`."""
     attributes: Attributes
-    """The standard ones, and those that begin with `quorate.`."""
+    """OpenTelemetry's standard attributes, and quorate's own, whose names begin with `quorate.`."""
     error: str | None
-    """The description of the status `error`; None after success."""
+    """The description for the span's `error` status; None on success."""
     events: list[SpanEvent]
-    """One for each of the first attempts that were retried."""
+    """One event for each retried attempt. Only the first attempts are recorded."""
 
 
 @dataclass
 class Report:
-    """A statement that has ended. It may be kept, but `span` works only while the hook runs."""
+    """A report of a finished statement. You may keep it, but `span` works only while the hook runs."""
 
     sql: str
-    """The text, as the program has passed it."""
+    """The SQL string, as the application passed it."""
     parameters: tuple[Any, ...] | dict[str, Any]
-    """The parameters as they were sent, with the option `report_values`. There are none for `executemany`."""
+    """The parameters as they were sent, if the option `report_values` is on. They are not reported for `executemany`."""
     sets: int
     """The number of sets of parameters: 1, or the rows in one round trip of `executemany`."""
     started_ns: int
-    """When the call began, in nanoseconds since 1970."""
+    """When the call began, in nanoseconds since the Unix epoch."""
     duration: float
-    """The seconds until the statement had ended, which for a query is when its rows were received or closed."""
+    """The statement's duration in seconds. A query finishes when its rows have been received or closed."""
     wait: float
-    """The part of `duration` that it took to get a connection: to wait for one, to find the leader, to connect."""
+    """The part of `duration` spent getting a connection: waiting for a free one, finding the leader and connecting."""
     node: str
     """The address of the node or instance of the last attempt; empty if that got no connection."""
     retries: int
@@ -65,22 +65,22 @@ class Report:
     rows_returned: int
     """The number of rows that were received."""
     rows_changed: int | None
-    """The number of rows that were inserted, changed or deleted. None after an error, and if the rows or the result that
-    would tell were not read."""
+    """The number of rows inserted, updated or deleted. None after an error, or if the rows or the result were not read
+    far enough to get the count."""
     error: Error | None
     """The error, with the outcome of the statement; None after success."""
     is_grouped: bool
-    """Whether the write ran in a group, which shares a commit."""
+    """Whether the write was part of a group commit."""
     is_settled: bool
-    """Whether the answer to the write was lost, and its receipt has shown that it was applied."""
+    """Whether the response to the write was lost, and its receipt showed that it was applied."""
     system: str
     """`dqlite`, `picodata` or `postgresql`."""
     database: str
     _native: Any = field(default=None, repr=False, compare=False)
 
     def span(self) -> Span:
-        """Describe the statement as a span. It has no literal, parameter or message of the server, unless the option
-        `report_values` is on. Only the hook itself may call this."""
+        """Describe the statement as a span. The span contains no SQL literals, parameters or server messages, unless
+        the option `report_values` is on. Only the hook itself may call this."""
         if self._native is None:
             raise ProgrammingError("the span of a report can only be made while the statement hook runs")
         span = library.quorate_report_span(self._native).contents

@@ -26,7 +26,7 @@ class Result(NamedTuple):
     rows_affected: int
     """The number of rows that it inserted, changed or deleted."""
     last_insert_id: int
-    """The row id of the last row that its connection inserted (dqlite); 0 if there is none."""
+    """On dqlite, the rowid of the connection's most recently inserted row; 0 if there is none."""
 
     @classmethod
     def of(cls, native: c.Result) -> Result:
@@ -54,7 +54,7 @@ class Rows(Owner, ArrowRows, Closing):
 
     @property
     def description(self) -> tuple[tuple[Any, ...], ...]:
-        """The name of each column and six None, for row factories that expect a cursor."""
+        """A 7-item tuple for each column, with its name and six Nones, for row factories that expect a cursor."""
         return tuple((name, None, None, None, None, None, None) for name in self._reader.names)
 
     @property
@@ -78,7 +78,7 @@ class Rows(Owner, ArrowRows, Closing):
     def fetchall(self) -> list[Any]:
         """Return all remaining rows.
 
-        DataError: one of them has a value that Python cannot represent. That row is skipped, and the next call
+        Raise DataError if a row has a value that Python cannot represent. That row is skipped, and the next call
         returns the others, including those before it.
         """
         self._check_not_exported()
@@ -107,7 +107,7 @@ class Rows(Owner, ArrowRows, Closing):
         yield
 
     def close(self) -> None:
-        """End the reading, and return the connection to the pool. Raise the error if the statement fails after the rows
+        """Stop reading, and return the connection to the pool. Raise the error if the statement fails after the rows
         that were read."""
         self._stream = None
         self._reader.close()

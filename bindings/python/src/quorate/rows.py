@@ -17,8 +17,8 @@ from quorate._statements import quoted
 
 RowMaker = Callable[[tuple[Any, ...]], Any]
 RowFactory = Union[Callable[[Sequence[str]], RowMaker], Callable[[Any, Any], Any]]
-"""Receives the names of the columns, and returns the function that creates a row from its values. Or, as in sqlite3,
-receives the cursor and the values, and returns the row; `sqlite3.Row` is one of these."""
+"""A callable that receives the column names and returns a function that builds a row from its values. As in sqlite3, it
+may instead receive the cursor and the values and return the row, as `sqlite3.Row` does."""
 
 
 def tuple_row(columns: Sequence[str]) -> RowMaker:
@@ -27,8 +27,7 @@ def tuple_row(columns: Sequence[str]) -> RowMaker:
 
 
 def dict_row(columns: Sequence[str]) -> RowMaker:
-    """Create rows as dicts from column names to values. If several columns have the same name, the last one
-    counts."""
+    """Create rows as dicts from column names to values. If several columns have the same name, the last one wins."""
     names = tuple(columns)
     return lambda values: dict(zip(names, values))
 
@@ -49,8 +48,8 @@ def _restore(columns: tuple[str, ...], values: tuple[Any, ...]) -> Any:
 
 
 def named_row(columns: Sequence[str]) -> RowMaker:
-    """Create rows as named tuples. Characters that Python does not allow in a name become `_`. A column whose name
-    is still invalid, or repeated, is called `_` and its position."""
+    """Create rows as named tuples. Characters that Python does not allow in a name become `_`. A column whose name is
+    still invalid, or a duplicate, is named `_` followed by its position."""
     maker: RowMaker = _named(tuple(columns))
     return maker
 

@@ -22,13 +22,13 @@ class ShardingKey(Owner):
         with key.connection((42,)) as connection:
             connection.execute("UPDATE orders SET paid = true WHERE id = ?", (42,))
 
-    A statement that runs there needs no hop within the cluster; any other instance can run it, too. So a key that is
-    older than the table only costs time. While buckets move, a row that is written may not be found by its key; see
+    A statement that runs there needs no hop within the cluster; any other instance can run it, too. So a stale key only
+    makes statements slower. During rebalancing, a row that is written may not be found by its key; see
     `Pool.wait_balanced`. A key describes the table as it was when the key was requested; requesting it again costs no
     round trip while the schema is the same. Any thread may use it.
 
-    The values of the key's columns are passed by position, in the order of `columns`, or as a dict by their names. A
-    value must have the column's type, except that an int can be used for a double or a decimal.
+    The values of the key's columns are passed by position, in the order of `columns`, or as a dict keyed by column
+    name. A value must have the column's type, except that an int can be used for a double or a decimal.
     """
 
     def __init__(self, pool: Source, table: str, timeout: float | None = None) -> None:
@@ -52,8 +52,8 @@ class ShardingKey(Owner):
         """Return the bucket of a row with these values in the columns of the key, a number from 1 to the number of
         buckets of the tier. This never blocks.
 
-        ProgrammingError: a column was given no value, or two, or does not exist. DataError: a value has another type
-        than its column, or is a decimal that the server would round. Both errors name the column.
+        Raise ProgrammingError if a column has no value, has two, or does not exist. Raise DataError if a value does not
+        have its column's type, or is a decimal that the server would round. Both errors name the column.
         """
         values, bucket = encode(parameters), c_uint64()
         invoke(library.quorate_sharding_key_bucket, self._handle, values, len(values), byref(bucket))
@@ -68,11 +68,11 @@ class ShardingKey(Owner):
         timeout: float | None = None,
         row_factory: RowFactory = tuple_row,
     ) -> Connection:
-        """Check out a connection, like `Pool.connection`, to the master of the bucket of a row with these values in
-        the columns of the key. If that instance is not known, cannot be reached, is excluded by the pool's role and
-        tier, or has no free connection, the connection is to any instance.
+        """Check out a connection, like `Pool.connection`, to the master instance of the bucket for these key values. If
+        that instance is not known, cannot be reached, is excluded by the pool's role and tier, or has no free
+        connection, the connection is to any instance.
 
-        The errors are those of `bucket` and of `Pool.connection`.
+        Raise the same errors as `bucket` and `Pool.connection`.
         """
         values = encode(parameters)
 

@@ -16,7 +16,7 @@ _NONE = 2**64 - 1
 
 
 class Stats(TypedDict):
-    """The statistics of a pool, with the names of the C interface."""
+    """The statistics of a pool, named as in the C API."""
 
     max_conns: int
     """The maximum number of connections to one node."""
@@ -39,7 +39,7 @@ class Stats(TypedDict):
     connect_failures: int
     """Attempts to open a connection that failed."""
     failures: int
-    """Calls that failed because a connection broke, ran past its deadline, or met a node that is not the leader."""
+    """Calls that failed because a connection broke, exceeded its deadline, or reached a node that is not the leader."""
     leader_changes: int
     """How often another node became the leader."""
     refreshes: int
@@ -55,11 +55,11 @@ class Stats(TypedDict):
     usable_instances: int
     """With Picodata: the number of instances that calls may currently use."""
     groups: int
-    """With dqlite: the commits of a group, in which the writes that waited share a transaction."""
+    """With dqlite: the number of group commits, in which waiting writes share one transaction."""
     grouped_writes: int
-    """The writes that groups have committed."""
+    """The number of writes committed by group commits."""
     largest_group: int
-    """The most writes that one group has committed."""
+    """The largest number of writes in one group commit."""
     opening: int
     """Connections that are being opened. They also count as in use."""
     empty_acquires: int
@@ -67,15 +67,15 @@ class Stats(TypedDict):
     empty_acquire_nanoseconds: int
     """The total time that those checkouts took."""
     cancelled_acquires: int
-    """Checkouts that were cancelled or ran out of time."""
+    """Checkouts that were cancelled or timed out."""
     lifetime_closes: int
-    """Connections that were closed for their age."""
+    """Connections that were closed because they reached their maximum lifetime."""
     idle_closes: int
     """Connections that were closed for being idle."""
     multiplexed: int
     """Statements that have shared a connection instead of waiting for one."""
     local_reads: int
-    """With an embedded database: the queries that have run on their caller's thread, without the node."""
+    """With an embedded database: the queries that ran on the caller's thread instead of on the node."""
 
 
 @dataclass(frozen=True)
@@ -93,10 +93,9 @@ class EndpointStats:
     waiting: int
     """Callers that are waiting for a connection."""
     latency: float | None
-    """A moving average of the response time in seconds; None if it is not measured: only a balance strategy that uses
-    it causes that."""
+    """A moving average of the response time in seconds; None unless the balance strategy uses latency."""
     left_out: bool
-    """Whether calls avoid the endpoint for now, because several have failed there."""
+    """Whether the pool temporarily avoids this endpoint because several calls to it have failed."""
 
 
 def read_stats(pool: c_void_p | None) -> Stats:

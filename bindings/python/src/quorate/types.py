@@ -13,23 +13,22 @@ Binary = bytes
 
 
 def DateFromTicks(ticks: float) -> datetime.date:
-    """Return the local date for a number of seconds since 1970."""
+    """Return the local date for a Unix timestamp."""
     return datetime.date.fromtimestamp(ticks)
 
 
 def TimeFromTicks(ticks: float) -> datetime.time:
-    """Return the local time of day for a number of seconds since 1970."""
+    """Return the local time of day for a Unix timestamp."""
     return datetime.datetime.fromtimestamp(ticks).time()
 
 
 def TimestampFromTicks(ticks: float) -> datetime.datetime:
-    """Return the local time for a number of seconds since 1970."""
+    """Return the local time for a Unix timestamp."""
     return datetime.datetime.fromtimestamp(ticks).astimezone()
 
 
 class TypeObject:
-    """A type object that is equal to the Python types that values of a column may
-    have."""
+    """A PEP 249 type object. It compares equal to each Python type that the values of a column may have."""
 
     def __init__(self, name: str, *types: type) -> None:
         self.name = name

@@ -121,10 +121,10 @@ func (a *App) Address() string { return a.app.Address() }
 // Driver returns the name of the driver for sql.Open.
 func (a *App) Driver() string { return a.driver }
 
-// Ready waits until the node is a member of its cluster and has its role. If ctx ends first, it returns the error of that.
+// Ready waits until the node is a member of its cluster and has its role. If ctx is done first, it returns ctx.Err().
 func (a *App) Ready(ctx context.Context) error { return a.app.Ready(ctx) }
 
-// Open opens a database, and waits until the cluster has a leader or ctx ends.
+// Open opens a database, and waits until the cluster has a leader or ctx is done.
 func (a *App) Open(ctx context.Context, database string) (*sql.DB, error) {
 	db, err := sql.Open(a.driver, database)
 	if err != nil {
@@ -137,7 +137,7 @@ func (a *App) Open(ctx context.Context, database string) (*sql.DB, error) {
 	return db, nil
 }
 
-// Leader finds the leader and returns a client of it. options are added to those of the app.
+// Leader finds the leader and returns a client connected to it. options are added to those of the app.
 func (a *App) Leader(ctx context.Context, options ...client.Option) (*client.Client, error) {
 	own := []client.Option{client.WithDialFunc(a.options.dial), client.WithLogFunc(a.options.log)}
 	if count := a.options.leaderConns; count != nil {
@@ -146,7 +146,7 @@ func (a *App) Leader(ctx context.Context, options ...client.Option) (*client.Cli
 	return client.FindLeader(ctx, a.store, append(own, options...)...)
 }
 
-// FindLeader finds the leader and returns a client of it.
+// FindLeader finds the leader and returns a client connected to it.
 func (a *App) FindLeader(ctx context.Context) (*client.Client, error) { return a.Leader(ctx) }
 
 // Client returns a client of the app's own node.

@@ -47,8 +47,8 @@ func WithAddress(address string) Option { return func(o *options) { o.address = 
 // WithCluster sets the addresses of nodes of the cluster to join. Without any, a new node starts a cluster.
 func WithCluster(cluster []string) Option { return set("cluster", core.WithCluster(cluster)) }
 
-// WithExternalConn leaves the network to the program: dialFunc connects to nodes, and acceptCh delivers the connections of
-// others to this one.
+// WithExternalConn lets your application handle the networking: dialFunc connects to other nodes, and acceptCh delivers
+// incoming connections.
 func WithExternalConn(dialFunc client.DialFunc, acceptCh chan net.Conn) Option {
 	return func(o *options) {
 		o.core["external"] = core.WithExternalConn(dialFunc, acceptCh)
@@ -79,7 +79,7 @@ func WithRolesAdjustmentFrequency(frequency time.Duration) Option {
 	return set("frequency", core.WithRolesAdjustmentFrequency(frequency))
 }
 
-// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each check of the roles.
+// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each role check.
 func WithRolesAdjustmentHook(hook func(leader client.NodeInfo, cluster []client.NodeInfo) error) Option {
 	return set("hook", core.WithRolesAdjustmentHook(func(leader coreclient.NodeInfo, cluster []coreclient.NodeInfo) error {
 		return hook(adapt.Node(leader), adapt.Nodes(cluster))
@@ -89,10 +89,10 @@ func WithRolesAdjustmentHook(hook func(leader client.NodeInfo, cluster []client.
 // WithLogFunc sets the function that receives log messages. By default, errors are written to package log.
 func WithLogFunc(log client.LogFunc) Option { return func(o *options) { o.log = log } }
 
-// WithTracing logs each statement, with the time that it took, at the given level.
+// WithTracing logs each statement, with its duration, at the given level.
 func WithTracing(level client.LogLevel) Option { return func(o *options) { o.tracing = level } }
 
-// WithFailureDomain sets the number of the node's failure domain. Voters are spread over the domains.
+// WithFailureDomain sets the node's failure domain. Voters are spread over the domains.
 func WithFailureDomain(code uint64) Option { return set("domain", core.WithFailureDomain(code)) }
 
 // WithNetworkLatency sets the average one-way latency to the other nodes.
@@ -120,7 +120,7 @@ func WithDiskMode(disk bool) Option { return set("disk", core.WithDiskMode(disk)
 // WithAutoRecovery is dqlite.WithAutoRecovery for the app's node.
 func WithAutoRecovery(recovery bool) Option { return set("recovery", core.WithAutoRecovery(recovery)) }
 
-// WithBusyTimeout sets how long a write waits for a transaction of another connection. By default it fails at once. The
+// WithBusyTimeout sets how long a write waits for another connection's transaction. By default it fails at once. The
 // option needs libdqlite 1.18.2.
 func WithBusyTimeout(timeout time.Duration) Option { return func(o *options) { o.busy = timeout } }
 
@@ -152,7 +152,7 @@ func SimpleTLSConfig(cert tls.Certificate, pool *x509.CertPool) (*tls.Config, *t
 	return core.SimpleTLSConfig(cert, pool)
 }
 
-// SimpleListenTLSConfig returns a configuration for a server that requires a certificate that pool trusts from its clients.
+// SimpleListenTLSConfig returns a server configuration that requires client certificates signed by a CA in pool.
 func SimpleListenTLSConfig(cert tls.Certificate, pool *x509.CertPool) *tls.Config {
 	return core.SimpleListenTLSConfig(cert, pool)
 }

@@ -13,8 +13,8 @@ const MinVoters = core.MinVoters
 // RolesConfig is the number of voters and stand-bys that a cluster should have.
 type RolesConfig = core.RolesConfig
 
-// RolesChanges determines which nodes of a cluster should change their roles. An App does that by itself; this type is for
-// programs that run nodes without one.
+// RolesChanges determines which nodes of a cluster should change their roles. An App does that automatically; this type is
+// for programs that run nodes without one.
 type RolesChanges struct {
 	Config RolesConfig
 	// State has the metadata of each node of the cluster, or nil for a node that is offline.
@@ -39,14 +39,14 @@ func change(role coreclient.NodeRole, candidates []coreclient.NodeInfo) (client.
 // Assume returns the role that the node id should take after it has started, or -1 if it should keep its own.
 func (c *RolesChanges) Assume(id uint64) client.NodeRole { return client.NodeRole(c.core().Assume(id)) }
 
-// Handover returns the role of the node id, which is about to stop, and the nodes that could take it over, the best first. The
-// role is -1 if there is none.
+// Handover returns the role of the node id, which is about to stop, and the candidates to take it over, best first. The role
+// is -1 if there is none.
 func (c *RolesChanges) Handover(id uint64) (client.NodeRole, []client.NodeInfo) {
 	return change(c.core().Handover(id))
 }
 
-// Adjust returns the next change that the leader should make: a role, and the nodes of which one should be given it, the best
-// first. The role is -1 if no change is needed.
+// Adjust returns the next role change that the leader should make: a role, and the candidates for it, best first. The role is
+// -1 if no change is needed.
 func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo) {
 	return change(c.core().Adjust(leader))
 }
@@ -54,7 +54,7 @@ func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo
 // Size returns the number of nodes.
 func (c *RolesChanges) Size() int { return len(c.State) }
 
-// Get returns the node id, or nil if the cluster has none.
+// Get returns the node with the given id, or nil if the cluster has none.
 func (c *RolesChanges) Get(id uint64) *client.NodeInfo {
 	found := c.core().Get(id)
 	if found == nil {
@@ -67,13 +67,13 @@ func (c *RolesChanges) Get(id uint64) *client.NodeInfo {
 // Metadata returns the metadata of a node, or nil if it is offline or unknown.
 func (c *RolesChanges) Metadata(node client.NodeInfo) *client.NodeMetadata { return c.State[node] }
 
-// List returns the nodes with a role that are online, or those that are not. Unless domains is nil, it returns only those that
-// are known to be in one of these failure domains.
+// List returns the nodes that have the given role and online state. Unless domains is nil, it returns only those that are
+// known to be in one of these failure domains.
 func (c *RolesChanges) List(role client.NodeRole, online bool, domains map[uint64]bool) []client.NodeInfo {
 	return adapt.Nodes(c.core().List(coreclient.NodeRole(role), online, domains))
 }
 
-// FailureDomains returns the failure domains of those of nodes that are online.
+// FailureDomains returns the failure domains of the given nodes that are online.
 func (c *RolesChanges) FailureDomains(nodes []client.NodeInfo) map[uint64]bool {
 	return c.core().FailureDomains(adapt.CoreNodes(nodes))
 }
@@ -81,7 +81,7 @@ func (c *RolesChanges) FailureDomains(nodes []client.NodeInfo) map[uint64]bool {
 // AllFailureDomains returns the failure domains of all nodes that are online.
 func (c *RolesChanges) AllFailureDomains() map[uint64]bool { return c.core().AllFailureDomains() }
 
-// DomainsSubtract returns the entries of from whose keys subtract does not have.
+// DomainsSubtract returns the entries of from whose keys are not in subtract.
 func (c *RolesChanges) DomainsSubtract(from map[uint64]bool, subtract map[uint64]bool) map[uint64]bool {
 	return new(core.RolesChanges).DomainsSubtract(from, subtract)
 }
@@ -93,8 +93,8 @@ func (c *RolesChanges) SortCandidates(candidates []client.NodeInfo, domains map[
 	copy(candidates, adapt.Nodes(sorted))
 }
 
-// SortVoterCandidatesToDemote returns a sorted copy of candidates: those of the failure domain with most of them first, then
-// those with the greatest weight.
+// SortVoterCandidatesToDemote returns a sorted copy of candidates: first those in the failure domain with the most
+// candidates, then those with the greatest weight.
 func (c *RolesChanges) SortVoterCandidatesToDemote(candidates []client.NodeInfo) []client.NodeInfo {
 	return adapt.Nodes(c.core().SortVoterCandidatesToDemote(adapt.CoreNodes(candidates)))
 }

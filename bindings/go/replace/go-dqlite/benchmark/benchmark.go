@@ -57,7 +57,7 @@ func WithKvValueSize(bytes int) Option { return func(b *Benchmark) { b.valueSize
 // WithCluster sets the addresses of the nodes that must be members, and online, before the workload starts.
 func WithCluster(cluster []string) Option { return func(b *Benchmark) { b.cluster = cluster } }
 
-// WithClusterTimeout sets for how many seconds those nodes are waited for. The default is 60.
+// WithClusterTimeout sets how many seconds to wait for the nodes of WithCluster. The default is 60.
 func WithClusterTimeout(seconds int) Option {
 	return func(b *Benchmark) { b.clusterTimeout = time.Duration(seconds) * time.Second }
 }
@@ -75,7 +75,8 @@ func New(app *app.App, db *sql.DB, dir string, options ...Option) (*Benchmark, e
 	return b, nil
 }
 
-// Run waits for the cluster, runs the workload until its time is over or ch delivers a signal, and writes the reports.
+// Run waits for the cluster, runs the workload until its duration has elapsed or ch delivers a signal, and writes the
+// reports.
 func (b *Benchmark) Run(ch <-chan os.Signal) error {
 	if _, err := b.db.Exec("CREATE TABLE IF NOT EXISTS model (key TEXT UNIQUE, value TEXT)"); err != nil {
 		return err

@@ -19,7 +19,7 @@ type NodeRole = adapt.NodeRole
 const (
 	// Voter replicates the data and takes part in elections.
 	Voter = NodeRole(core.Voter)
-	// StandBy replicates the data without a vote.
+	// StandBy replicates the data but does not vote.
 	StandBy = NodeRole(core.StandBy)
 	// Spare neither replicates nor votes.
 	Spare = NodeRole(core.Spare)
@@ -76,7 +76,7 @@ func (o *options) client(address string) (*Client, error) {
 	return &Client{node, unused}, nil
 }
 
-// Leader returns the leader that the node names, or a NodeInfo of zeros if it knows none.
+// Leader returns the leader that the node reports, or a zero NodeInfo if it knows of none.
 func (c *Client) Leader(ctx context.Context) (*NodeInfo, error) {
 	found, err := c.node.Leader(ctx)
 	if err != nil {
@@ -121,7 +121,7 @@ func (c *Client) Remove(ctx context.Context, id uint64) error {
 	return requestError(c.node.Remove(ctx, id), true)
 }
 
-// Describe returns what the node reports about itself.
+// Describe returns the node's failure domain and weight.
 func (c *Client) Describe(ctx context.Context) (*NodeMetadata, error) {
 	metadata, err := c.node.Describe(ctx)
 	return metadata, requestError(err, false)

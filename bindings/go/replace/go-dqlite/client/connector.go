@@ -11,8 +11,8 @@ import (
 // attemptTimeout is how long a direct connector may take to connect.
 const attemptTimeout = 15 * time.Second
 
-// FindLeader looks for the leader among the nodes in store until it is found or ctx ends, and returns a client of that node.
-// If it finds none, it logs why and returns driver.ErrNoAvailableLeader.
+// FindLeader looks for the leader among the nodes in store until it is found or ctx is done, and returns a client of that
+// node. If it finds none, it logs why and returns driver.ErrNoAvailableLeader.
 func FindLeader(ctx context.Context, store NodeStore, options ...Option) (*Client, error) {
 	o := newOptions(options)
 	found, err := core.FindLeader(ctx, adapt.CoreStore(store, o.log), o.core(o.dial)...)

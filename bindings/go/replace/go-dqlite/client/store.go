@@ -15,10 +15,10 @@ import (
 	"gopkg.in/yaml.v2"
 )
 
-// NodeStore holds the nodes among which the leader is looked for. Clients and drivers only read it.
+// NodeStore holds the nodes to ask for the leader. Clients and drivers only read it.
 type NodeStore = adapt.NodeStore
 
-// InmemNodeStore is a list of nodes that ends with the process.
+// InmemNodeStore is an in-memory list of nodes.
 type InmemNodeStore struct {
 	mu    sync.RWMutex
 	nodes []NodeInfo
@@ -134,7 +134,7 @@ func WithNodeStoreWhereClause(where string) NodeStoreOption {
 	return core.WithNodeStoreWhereClause(where)
 }
 
-// NewNodeStore returns a store in a column of a table in the program's own database.
+// NewNodeStore returns a store in a column of a table in your application's own database.
 func NewNodeStore(db *sql.DB, schema, table, column string, options ...NodeStoreOption) *DatabaseNodeStore {
 	return &DatabaseNodeStore{table: adapt.Store(core.NewNodeStore(db, schema, table, column, options...))}
 }

@@ -26,13 +26,14 @@ type Conn struct {
 	isBad bool
 }
 
-// ResetSession notes that database/sql uses the connection again. A transaction stays open, as in go-dqlite.
+// ResetSession is called by database/sql before it reuses the connection. A transaction stays open, as in go-dqlite.
 func (c *Conn) ResetSession(context.Context) error {
 	c.isPooledInTransaction, c.mayBeLost = !c.conn.IsValid(), false
 	return nil
 }
 
-// IsValid reports whether database/sql may keep the connection. With a lost transaction, it would refuse all but a rollback.
+// IsValid reports whether database/sql may keep the connection. A connection whose transaction was lost is not valid,
+// because it would reject everything except a rollback.
 func (c *Conn) IsValid() bool { return !c.mayBeLost || c.conn.IsValid() }
 
 // trace starts the span of a method, and returns the function that ends it and logs the statement.
@@ -157,7 +158,7 @@ func (c *Conn) BeginTx(ctx context.Context, _ driver.TxOptions) (driver.Tx, erro
 	return &Tx{c}, nil
 }
 
-// Begin is BeginTx within the time of WithContextTimeout.
+// Begin is BeginTx with the timeout set by WithContextTimeout.
 //
 // Deprecated: use BeginTx.
 func (c *Conn) Begin() (driver.Tx, error) {
@@ -177,7 +178,8 @@ type Tx struct {
 	conn *Conn
 }
 
-// Commit commits the transaction. If that fails, it is rolled back: database/sql does not let a program do so.
+// Commit commits the transaction. If that fails, it rolls back, because database/sql does not allow Rollback after
+// Commit.
 func (t *Tx) Commit() error {
 	ctx := context.Background()
 	_, err := t.conn.ExecContext(ctx, "COMMIT", nil)
@@ -189,7 +191,7 @@ func (t *Tx) Commit() error {
 	return err
 }
 
-// Rollback rolls back the transaction. If that was lost, it returns driver.ErrBadConn, as in go-dqlite.
+// Rollback rolls back the transaction. If the transaction was lost, it returns driver.ErrBadConn, as in go-dqlite.
 func (t *Tx) Rollback() error {
 	_, err := t.conn.ExecContext(context.Background(), "ROLLBACK", nil)
 	if err == nil && t.conn.isBad {
@@ -228,7 +230,7 @@ func (s *Stmt) Query(args []driver.Value) (driver.Rows, error) {
 	return s.QueryContext(context.Background(), numbered(args))
 }
 
-// Close does nothing: the connection drops the statements that it has not used for long.
+// Close does nothing: the connection evicts the prepared statements that it has not used recently.
 func (s *Stmt) Close() error { return nil }
 
 // Result is the result of a statement.
@@ -247,7 +249,7 @@ func (r *Rows) Columns() []string { return r.rows.Columns() }
 // Next reads the next row into dest, or returns io.EOF after the last one.
 func (r *Rows) Next(dest []driver.Value) error { return r.conn.fail(r.query, r.rows.Next(dest)) }
 
-// Close ends the reading, whether or not all rows were read.
+// Close closes the rows, whether or not all of them were read.
 func (r *Rows) Close() error { return r.conn.fail(r.query, r.rows.Close()) }
 
 // ColumnTypeDatabaseTypeName returns the type of the column's value in the first row, or in the one that was read last.

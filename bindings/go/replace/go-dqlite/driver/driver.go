@@ -46,15 +46,16 @@ func WithConnectionTimeout(timeout time.Duration) Option {
 	return withDuration("acquire_timeout", timeout)
 }
 
-// WithConnectionBackoffFactor sets the first pause between two attempts to find the leader. The default is 100 milliseconds.
+// WithConnectionBackoffFactor sets the initial delay between two attempts to find the leader. The default is 100
+// milliseconds.
 func WithConnectionBackoffFactor(factor time.Duration) Option {
 	return withDuration("backoff_factor", factor)
 }
 
-// WithConnectionBackoffCap sets the longest pause between two attempts to find the leader. The default is 1 second.
+// WithConnectionBackoffCap sets the maximum delay between two attempts to find the leader. The default is 1 second.
 func WithConnectionBackoffCap(cap time.Duration) Option { return withDuration("backoff_cap", cap) }
 
-// WithAttemptTimeout sets how long one node may take to name the leader. The default is 15 seconds.
+// WithAttemptTimeout sets how long one node may take to report the leader. The default is 15 seconds.
 func WithAttemptTimeout(timeout time.Duration) Option {
 	return withDuration("attempt_timeout", timeout)
 }
@@ -65,10 +66,10 @@ func WithConcurrentLeaderConns(maxConns *int64) Option {
 	return func(d *Driver) { d.leaderConns = maxConns }
 }
 
-// WithRetryLimit sets how often an attempt to find the leader is retried. By default there is no limit.
+// WithRetryLimit sets how many times an attempt to find the leader is retried. By default there is no limit.
 func WithRetryLimit(limit uint) Option { return func(d *Driver) { d.retryLimit = limit } }
 
-// WithContext sets a context that cancels the opening of connections when it ends.
+// WithContext sets a context that cancels connection attempts when it is done.
 func WithContext(ctx context.Context) Option { return func(d *Driver) { d.ctx = ctx } }
 
 // WithContextTimeout sets the timeout of Conn.Begin, which database/sql never calls.
@@ -76,7 +77,7 @@ func WithContextTimeout(timeout time.Duration) Option {
 	return func(d *Driver) { d.beginTimeout = timeout }
 }
 
-// WithTracing logs each statement, with the time that it took, at the given level.
+// WithTracing logs each statement, with its duration, at the given level.
 func WithTracing(level client.LogLevel) Option { return func(d *Driver) { d.tracing = level } }
 
 // Driver runs queries against a dqlite cluster. It is safe for concurrent use.

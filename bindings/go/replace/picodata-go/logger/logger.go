@@ -13,7 +13,7 @@ type Logger = logger.Logger
 // LogLevel is the severity of a message.
 type LogLevel = logger.LogLevel
 
-// The levels, from the one that lets no message pass to the one that lets all pass.
+// The log levels, from logging nothing to logging everything.
 const (
 	LevelNone  = logger.LevelNone
 	LevelError = logger.LevelError
@@ -27,11 +27,12 @@ var current atomic.Pointer[Logger]
 
 func init() { SetDefaultLogger(logger.New()) }
 
-// SetDefaultLogger replaces the logger of all pools. The first one writes with log.Print, from LevelInfo on.
+// SetDefaultLogger replaces the logger of all pools. The initial logger writes messages of LevelInfo and more severe
+// ones with log.Print.
 func SetDefaultLogger(logger Logger) { current.Store(&logger) }
 
-// SetLevel tells the logger which messages are wanted.
+// SetLevel sets the level of the logger.
 func SetLevel(level LogLevel) error { return (*current.Load()).SetLevel(level) }
 
-// Log passes a message to the logger; fields are the arguments of msg, a format of package fmt.
+// Log passes a message to the logger; msg is a fmt format string, and fields are its arguments.
 func Log(level LogLevel, msg string, fields ...any) { (*current.Load()).Log(level, msg, fields...) }

@@ -4,7 +4,7 @@ package strategies
 
 import "github.com/quorate/quorate/bindings/go/picodata/strategies"
 
-// BalanceStrategy chooses the next instance, by its number. Several goroutines call it at once; it must not use the pool.
+// BalanceStrategy chooses the next instance, by its index. Several goroutines call it at once; it must not use the pool.
 type BalanceStrategy = strategies.BalanceStrategy
 
 // NewRoundRobinStrategy returns a strategy that chooses each instance in turn.

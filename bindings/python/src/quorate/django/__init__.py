@@ -2,5 +2,6 @@
 
     DATABASES = {"default": {"ENGINE": "quorate.django", "NAME": BASE_DIR / "db"}}
 
-`NAME` is a directory or a connection string. The backend extends Django's own for SQLite; docs/django.md has the differences.
+`NAME` is a data directory or a connection string. The backend extends Django's SQLite backend; docs/django.md has the
+differences.
 """

@@ -64,13 +64,13 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return {"database": url, **_database.options_of(url, given, self.init_commands)}
 
     def database(self, conn_params: dict[str, Any] | None = None) -> _database.Database:
-        """Return the pool of this process for the settings. That needs no leader."""
+        """Return this process's pool for the database settings. This works without a leader."""
         options = dict(conn_params or self.get_connection_params())
         with self.wrap_database_errors, translated:
             return _database.database(options.pop("database"), options)
 
     def server(self) -> _database.Server:
-        """Return what depends on the versions that the leader runs."""
+        """Return the properties that depend on the leader's software versions."""
         database = self.database()
         with self.wrap_database_errors, translated:
             return database.server()
@@ -83,7 +83,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return Connection(self.database(conn_params))
 
     def is_usable(self) -> bool:
-        """The driver replaces a connection that it has lost."""
+        """Return whether the connection is open and belongs to this process. The driver reconnects automatically."""
         return self.connection is not None and not self.connection.closed and not self.connection.inherited
 
     def close_if_health_check_failed(self) -> None:
@@ -99,7 +99,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     @async_unsafe
     def chunked_cursor(self) -> Any:
-        """Return the cursor for `QuerySet.iterator`, which receives rows as they are read."""
+        """Return the cursor for `QuerySet.iterator`, which streams its rows."""
         return self._cursor(name="chunked")
 
 

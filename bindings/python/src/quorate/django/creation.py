@@ -1,4 +1,4 @@
-"""Test databases. Unless TEST has a NAME, they are throwaway databases, and the site's own is not opened."""
+"""Creation of test databases. Unless TEST has a NAME, they are temporary, and the project's own database is not opened."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class DatabaseCreation(BaseDatabaseCreation):
 
     @staticmethod
     def is_in_memory_db(database_name: object) -> bool:
-        """Django means a database that ends with its connection, and that other threads cannot open."""
+        """To Django, an in-memory database is one that is lost with its connection and that other threads cannot open."""
         return False
 
     def _get_test_db_name(self) -> Any:

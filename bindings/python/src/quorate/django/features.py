@@ -1,4 +1,4 @@
-"""What the database can do, and the tests of Django's suite that do not apply to it."""
+"""Database features, and the tests in Django's suite that do not apply to this backend."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _SKIPS = {
 
 
 class DatabaseFeatures(features.DatabaseFeatures):
-    """Django decides by the SQLite in Python. Here the node's counts."""
+    """Feature flags for the node's SQLite version. Django's own backend checks the SQLite that Python links instead."""
 
     test_db_allows_multiple_connections = True
     supports_uuid7_function = True

@@ -1,4 +1,4 @@
-"""The tables of a database, without the driver's own."""
+"""Introspection that hides the driver's internal tables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The SQL that depends on the node, and not on the SQLite in Python."""
+"""Operations that depend on the node's SQLite rather than on the one that Python links."""
 
 from __future__ import annotations
 

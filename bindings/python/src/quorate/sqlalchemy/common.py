@@ -1,4 +1,4 @@
-"""Shared by the dialects: the driver's module, its connection strings, and a SQLAlchemy pool in front of its own."""
+"""Code shared by the dialects: the DB-API module, connection strings, and a SQLAlchemy pool on top of the driver's pool."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class OverQuorate:
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
 
     def get_table_names(self, *arguments: Any, **options: Any) -> Any:
-        """Return the tables without the driver's own, which Alembic and `drop_all` would drop."""
+        """Return the tables except the driver's internal ones, which Alembic and `drop_all` would otherwise drop."""
         names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
         return [name for name in names if name != RECEIPTS_TABLE]
 
@@ -110,5 +110,5 @@ def _from_root(path: str) -> str:
 
 
 def bare(text: str) -> str:
-    """Return the text without blanks at its ends, such as the line break after a URL that was read from a file."""
+    """Strip leading and trailing whitespace, such as the newline after a URL that was read from a file."""
     return text.strip(" \t\r\n\ufeff\xa0")

@@ -72,7 +72,7 @@ def _each(change: Change | None, value: Any) -> Any:
 class Array(ARRAY[Any]):
     """An array whose elements have the Python types of its SQLAlchemy type.
 
-    Its parameters have no cast: a table may declare `text[]` where the program says ARRAY(String), and PostgreSQL does not
+    Its parameters have no cast: a table may declare `text[]` where the model says ARRAY(String), and PostgreSQL does not
     compare arrays of different types.
     """
 

@@ -104,7 +104,7 @@ class _Date(base.DATE):
 
 
 class DqliteTypeCompiler(base.SQLiteTypeCompiler):
-    """Names of types."""
+    """Renders type names in SQL."""
 
     def visit_BOOLEAN(self, type_: Any, **kw: Any) -> str:
         # For a column declared BOOLEAN, dqlite sends NULL as false, and a text in it ends the server. To SQLite both
@@ -129,7 +129,7 @@ def _has_returning(connection: Any) -> bool:
 
 
 class DqliteDialect(OverQuorate, base.SQLiteDialect):
-    """dqlite through quorate."""
+    """The SQLAlchemy dialect for dqlite."""
 
     driver = "dqlite"
     supports_statement_cache = True

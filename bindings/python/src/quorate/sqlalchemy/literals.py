@@ -1,4 +1,4 @@
-"""Parameters written into a statement, for servers that accept at most 255 (dqlite before 1.15)."""
+"""Inlining of parameters as SQL literals, for servers that accept at most 255 (dqlite before 1.15)."""
 
 from __future__ import annotations
 

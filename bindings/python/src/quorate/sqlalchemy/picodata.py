@@ -1,9 +1,9 @@
 """The dialect for Picodata: what its SQL supports, in the syntax of PostgreSQL.
 
-Picodata has no transactions, so every statement is one of its own: `Connection.commit` does nothing, and `rollback`
-fails if something was written since. It has no RETURNING, no OFFSET, no defaults, no sequences, no correlated
-subqueries, and no PostgreSQL catalogue: the program provides the keys, and tables are reflected from `_pico_table`
-and `_pico_index`.
+Picodata has no transactions, so every statement commits on its own: `Connection.commit` does nothing, and `rollback`
+fails if something was written since the last commit. It has no RETURNING, no OFFSET, no defaults, no sequences, no
+correlated subqueries, and no PostgreSQL catalogue: your application must provide the primary keys, and tables are
+reflected from `_pico_table` and `_pico_index`.
 
 If the server turns out to be PostgreSQL, which has transactions, they are used.
 """
@@ -53,7 +53,7 @@ def _unlabelled(element: Any) -> Any:
 
 
 class PicodataCompiler(compiler.SQLCompiler):
-    """Statements in the SQL of Picodata."""
+    """Compiles statements to Picodata's SQL."""
 
     # Each SELECT that is being compiled, with its columns.
     _selected: tuple[tuple[Any, list[Any]], ...] = ()
@@ -214,8 +214,7 @@ class PicodataCompiler(compiler.SQLCompiler):
 
 
 class PicodataDDLCompiler(compiler.DDLCompiler):
-    """Definitions in the SQL of Picodata: a key is declared at the end of the table, and no table refers to
-    another."""
+    """Compiles DDL to Picodata's SQL: the primary key is declared at the end of the table, and there are no foreign keys."""
 
     def visit_foreign_key_constraint(self, constraint: Any, **kw: Any) -> str:
         raise exc.CompileError("Picodata has no foreign keys")
@@ -253,7 +252,7 @@ class PicodataDDLCompiler(compiler.DDLCompiler):
 
 
 class PicodataTypeCompiler(compiler.GenericTypeCompiler):
-    """Names of types (Picodata, "Data types")."""
+    """Renders type names in SQL; see "Data types" in Picodata's manual."""
 
     def visit_INTEGER(self, type_: Any, **kw: Any) -> str:
         return "INTEGER"
@@ -316,7 +315,7 @@ class PicodataTypeCompiler(compiler.GenericTypeCompiler):
 
 
 class PicodataIdentifierPreparer(compiler.IdentifierPreparer):
-    """Names, which are quoted if they are keywords of Picodata (`query.pest`)."""
+    """Quotes identifiers that are Picodata keywords (as listed in its grammar, `query.pest`)."""
 
     reserved_words = compiler.RESERVED_WORDS | {
         *("begin", "by", "exists", "filter", "inner", "join", "left", "localtime", "localtimestamp"),
@@ -385,7 +384,7 @@ def _reflected(name: str) -> sqltypes.TypeEngine[Any]:
 
 
 class PicodataDialect(OverQuorate, default.DefaultDialect):
-    """Picodata through quorate."""
+    """The SQLAlchemy dialect for Picodata."""
 
     name = "quorate"
     driver = "picodata"
@@ -443,10 +442,10 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
         self.default_isolation_level = self.get_isolation_level(connection.connection)
 
     def do_begin(self, dbapi_connection: Any) -> None:
-        """Do nothing: a statement begins a transaction, if there are any."""
+        """Do nothing: if the server supports transactions, the first statement begins one."""
 
     def do_rollback(self, dbapi_connection: Any) -> None:
-        """Roll back. If nothing can be undone, tell the program whether something was written. SQLAlchemy also rolls
+        """Roll back. If the server has no transactions, report any writes that cannot be undone. SQLAlchemy also rolls
         back whenever a connection returns to its pool."""
         connection = self.own(dbapi_connection)
         if connection.pool.has_transactions:

@@ -105,7 +105,7 @@ class _StrIndex(sqltypes.JSON.JSONStrIndexType):
 
 
 class PostgresDialect(OverQuorate, base.PGDialect):
-    """PostgreSQL through quorate."""
+    """The SQLAlchemy dialect for PostgreSQL."""
 
     driver = "postgres"
     default_paramstyle = "numeric_dollar"

@@ -4,11 +4,11 @@
     connection = sqlite3.connect(":memory:")                       # a throwaway database
     connection = sqlite3.connect("dqlite://10.0.0.1:9001/shop")    # a cluster
 
-To give it to libraries, set `sys.modules["sqlite3"] = sqlite3` before they are imported.
+To make other libraries use it, set `sys.modules["sqlite3"] = sqlite3` before they are imported.
 
-Where quorate's own connections differ from those of sqlite3, these follow sqlite3: `with` does not close, a wrong
+Where quorate's own connections differ from those of sqlite3, these follow sqlite3: `with` does not close, an invalid
 statement raises OperationalError, values are returned as they are stored, and foreign keys are off until a pragma
-switches them on. docs/python-porting.md lists what a server does not allow.
+switches them on. docs/python-porting.md lists the features that are unavailable with a server.
 """
 
 from quorate.sqlite3 import dbapi2 as dbapi2

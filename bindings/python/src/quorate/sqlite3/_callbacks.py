@@ -61,7 +61,8 @@ def acts_for(thread: int) -> bool:
 
 
 def enable_callback_tracebacks(enable: bool, /) -> None:
-    """Print the exceptions of the program's SQL functions. Each is also the cause of its statement's error."""
+    """Enable or disable printing of exceptions raised by user-defined functions. Such an exception is also the cause of
+    the statement's error."""
     global _prints_tracebacks
     _prints_tracebacks = bool(enable)
 

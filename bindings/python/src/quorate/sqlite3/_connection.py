@@ -96,7 +96,7 @@ class Connection(Session):
 
     @property
     def isolation_level(self) -> str | None:
-        """The mode of the transactions that writes begin, or None if they begin none."""
+        """The mode of the implicit transactions that writes begin, or None to disable implicit transactions."""
         self._open()
         return self._level
 
@@ -109,7 +109,8 @@ class Connection(Session):
 
     @property
     def autocommit(self) -> bool | int:
-        """True: only statements begin and end transactions. False: one is always open. Or LEGACY_TRANSACTION_CONTROL."""
+        """The transaction control mode. True: only explicit SQL statements begin and end transactions. False: a
+        transaction is always open. The third possible value is LEGACY_TRANSACTION_CONTROL."""
         self._open()
         return self._autocommit
 
@@ -123,7 +124,7 @@ class Connection(Session):
 
     @property
     def text_factory(self) -> Callable[[bytes], Any]:
-        """Makes the value of a text from its bytes."""
+        """The callable that converts the bytes of a TEXT value to a Python object."""
         return self._converters.text_factory
 
     @text_factory.setter
@@ -138,7 +139,7 @@ class Connection(Session):
 
     @property
     def total_changes(self) -> int:
-        """How many rows the connection has inserted, changed or deleted. The count begins anew with a new leader."""
+        """The number of rows that the connection has inserted, updated or deleted. The count resets when the leader changes."""
         self._check_not_called_back()
         return max(0, _total_changes(self._open(in_any_thread=True)) - self._changes_before)
 
@@ -147,7 +148,7 @@ class Connection(Session):
     @overload
     def cursor(self, factory: Callable[[Connection], C]) -> C: ...
     def cursor(self, factory: Callable[[Connection], Cursor] = Cursor) -> Cursor:
-        """Return a new cursor, which `factory` makes."""
+        """Return a new cursor, created by `factory`."""
         self._open()
         cursor = factory(self)
         if not isinstance(cursor, Cursor):
@@ -185,24 +186,25 @@ class Connection(Session):
                 self._keep_open()
 
     def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
-        """Call a function with each statement before it is sent. Its parameters are not filled in."""
+        """Register a callback that receives each SQL statement before it is sent. Parameters are not expanded."""
         self._open()
         self._trace = trace_callback and (lambda sql: guarded(trace_callback, sql))
 
     def set_progress_handler(self, progress_handler: Callable[[], object] | None, n: int) -> None:
-        """Call a function while a statement runs or its rows are fetched. If it returns true or raises, that is interrupted.
+        """Register a callback that is called periodically while a statement runs or its rows are fetched. If it returns true
+        or raises an exception, the statement is interrupted.
 
-        It is called by the clock: about as often as SQLite runs `n` instructions, and at most once a millisecond.
+        The interval is based on time: roughly as long as SQLite takes for `n` instructions, and at least one millisecond.
         """
         native, n = self._open(), operator.index(n)
         self._progress = None if progress_handler is None or n < 1 else Progress(native, progress_handler, n)
 
     def interrupt(self) -> None:
-        """End the call that runs on the connection in another thread."""
+        """Cancel the call that is running on this connection in another thread."""
         self._open(in_any_thread=True).cancel()
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
-        """Return the statements that create the database, or its objects whose names are LIKE `filter`."""
+        """Return the SQL statements that recreate the database, or only the objects whose names are LIKE `filter`."""
         native = self._open()
         if not self._callbacks.are_defined or native.in_transaction:
             return native.iterdump(filter=filter)
@@ -215,7 +217,7 @@ class Connection(Session):
                 native.rollback()
 
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
-        """Copy what is committed to a connection of Python's own sqlite3, or to an empty database of this module."""
+        """Copy the committed data to a connection of the standard sqlite3 module, or to an empty database of this module."""
         with translated:
             self._open().backup(target._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
 
@@ -305,8 +307,9 @@ def connect(
 def connect(database: Database, *arguments: Any, **options: Any) -> Connection:
     """Open a connection, with the arguments of sqlite3. `timeout` is how long a write waits for the lock.
 
-    `database` is a connection string of dqlite, which may have options; `:memory:`, for a throwaway database; or a path,
-    at which a directory is created in place of sqlite3's file. An empty file becomes a link to a directory beside it.
+    `database` is a dqlite connection string, which may have options; `:memory:`, for a temporary database; or a path,
+    where a data directory is created instead of sqlite3's single file. An existing empty file is replaced by a symbolic
+    link to a data directory next to it.
     """
     factory: Callable[..., Connection] = arguments[4] if len(arguments) > 4 else options.get("factory", Connection)
     # As in sqlite3, the factory gets the arguments that were given, and no others.

@@ -43,17 +43,17 @@ class Cursor:
 
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
-        """The name of each column and six None, or None if the last statement returns no rows."""
+        """A 7-item tuple for each column, with its name and six Nones. None if the last statement returns no rows."""
         return self._description
 
     @property
     def lastrowid(self) -> int | None:
-        """The id of the row that the connection had last inserted when `execute` ended, or 0."""
+        """The rowid of the connection's most recently inserted row when `execute` last returned, or 0."""
         return self._lastrowid
 
     @property
     def rowcount(self) -> int:
-        """How many rows the last statement has inserted, changed or deleted, or -1 if it was no such statement."""
+        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements."""
         return -1 if self._native is None else self._native.rowcount
 
     def _open(self) -> quorate.Cursor:

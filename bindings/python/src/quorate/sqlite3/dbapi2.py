@@ -1,4 +1,4 @@
-"""The names of quorate.sqlite3. As in Python's own package, libraries import them from here too."""
+"""The contents of quorate.sqlite3. Libraries also import them from here, as they do from the standard `sqlite3.dbapi2`."""
 
 from __future__ import annotations
 
@@ -80,18 +80,18 @@ __all__ = [
 apilevel: Final = "2.0"
 paramstyle: Final = "qmark"
 threadsafety: Final = 1
-"""Threads may share the module, and with `check_same_thread=False` connections, but no cursors."""
+"""Threads may share the module, but not cursors. They may share a connection if it has `check_same_thread=False`."""
 Binary = memoryview
 _versions: dict[str, Any] = {}
 
 
 def TimestampFromTicks(ticks: float) -> Timestamp:
-    """Return the local time, without a zone and a fraction, of a number of seconds since 1970."""
+    """Return the naive local datetime for a Unix timestamp, without fractional seconds."""
     return Timestamp(*time.localtime(ticks)[:6])
 
 
 def __getattr__(name: str) -> Any:
-    """Return SQLite's constants, and the version of the SQLite with which databases in a directory run."""
+    """Return SQLite's constants, and the SQLite version that embedded databases use."""
     if name.startswith(("SQLITE_", "version")) and hasattr(_standard, name):
         return getattr(_standard, name)
     if name not in ("sqlite_version", "sqlite_version_info"):

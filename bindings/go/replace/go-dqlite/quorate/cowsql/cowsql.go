@@ -1,5 +1,5 @@
-// Package cowsql is like package alias, for the replacement of go-cowsql. It also puts that name into the texts that programs
-// compare, for the whole program.
+// Package cowsql is like package alias, for the replacement of go-cowsql. Importing it also changes "dqlite" to "cowsql", for
+// the whole program, in the strings that applications compare, such as error messages.
 package cowsql
 
 import "github.com/canonical/go-dqlite/v3/internal/adapt"
