@@ -82,7 +82,7 @@ type Server struct {
 // NewServer returns a server with its id, the address at which others reach it, and its data directory.
 func NewServer(info ServerInfo, dir string, options ...ServerOption) (*Server, error) {
 	if info.ID == 0 {
-		return nil, capi.Errorf(capi.KindMisuse, "the id of a server is 0; the first of a cluster has BootstrapID")
+		return nil, capi.Errorf(capi.KindMisuse, "the id of a server is 0; use BootstrapID for the first server of a cluster")
 	}
 	if stat, err := os.Stat(dir); err != nil || !stat.IsDir() {
 		return nil, capi.Errorf(capi.KindMisuse, "the directory %q does not exist: create it first", dir)

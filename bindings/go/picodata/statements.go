@@ -83,7 +83,7 @@ func bind(ctx context.Context, sql string, args []any) (string, []value.Value, e
 				conn := reflect.Zero(rewrite.Type().In(1))
 				out := rewrite.Call([]reflect.Value{reflect.ValueOf(ctx), conn, reflect.ValueOf(sql), reflect.ValueOf([]any(nil))})
 				if err, _ := out[2].Interface().(error); err != nil {
-					return sql, nil, capi.Errorf(capi.KindMisuse, "the named arguments do not fit the statement: %v", err)
+					return sql, nil, capi.Errorf(capi.KindMisuse, "the named arguments do not match the statement: %v", err)
 				}
 				sql, args = out[0].String(), out[1].Interface().([]any)
 			}

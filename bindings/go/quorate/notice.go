@@ -11,7 +11,7 @@ type Notice = capi.Notice
 // by several goroutines at once, and must not use the database.
 func (c *Connector) SetNotice(f func(*Notice)) error {
 	if f == nil {
-		return capi.Errorf(capi.KindMisuse, "the function for notices is nil")
+		return capi.Errorf(capi.KindMisuse, "the notice callback is nil")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -219,7 +219,7 @@ func (o *options) tellRoles(leader uint64, nodes []capi.Node) {
 			continue
 		}
 		if err := o.roles(node, nodes); err != nil {
-			o.log(client.LogWarn, "the hook for roles: %v", err)
+			o.log(client.LogWarn, "the roles adjustment hook: %v", err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (c *AppConfig) SetRoles(f func(leader uint64, nodes []Node)) error {
 //export quorateGoRoles
 func quorateGoRoles(handle C.uintptr_t, leader C.uint64_t, nodes *C.quorate_nodes) {
 	f := cgo.Handle(handle).Value().(func(uint64, []Node))
-	guard("the function that is told of roles", func() { f(uint64(leader), readNodes(nodes)) })
+	guard("the roles adjustment hook", func() { f(uint64(leader), readNodes(nodes)) })
 }
 
 // SetLog sets the function that receives the app's log messages; see Config.SetLog.

@@ -244,7 +244,7 @@ func quorateGoStoreGet(handle C.uintptr_t, list *C.quorate_nodes, current *C.quo
 	defer fireIfCancelled(current)
 	var nodes []Node
 	var err error
-	if !guard("the store of nodes", func() { nodes, err = store.Get(contextOf(current)) }) {
+	if !guard("the node store", func() { nodes, err = store.Get(contextOf(current)) }) {
 		return storeFailed
 	}
 	if err != nil {
@@ -264,7 +264,7 @@ func quorateGoStoreGet(handle C.uintptr_t, list *C.quorate_nodes, current *C.quo
 func quorateGoStoreSet(handle C.uintptr_t, list *C.quorate_nodes) C.int32_t {
 	store := cgo.Handle(handle).Value().(NodeStore)
 	var err error
-	if !guard("the store of nodes", func() { err = store.Set(context.Background(), readNodes(list)) }) {
+	if !guard("the node store", func() { err = store.Set(context.Background(), readNodes(list)) }) {
 		return storeFailed
 	}
 	if err != nil {
@@ -278,6 +278,6 @@ const storeFailed = 1
 
 // tellStoreFailure logs err and returns storeFailed: the callback can return nothing but a number.
 func tellStoreFailure(err error) C.int32_t {
-	log.Printf("quorate: the store of nodes: %v", err)
+	log.Printf("quorate: the node store: %v", err)
 	return storeFailed
 }

@@ -152,7 +152,7 @@ func failed(ctx context.Context, status C.quorate_status, native *C.quorate_erro
 	}
 	if native == nil {
 		// It is not known how far the call came.
-		return WithOutcome(Errorf(Kind(status), "status %d, without memory for more", int32(status)), Unknown)
+		return WithOutcome(Errorf(Kind(status), "status %d, and out of memory for the error's details", int32(status)), Unknown)
 	}
 	defer C.quorate_error_free(native)
 	failure := newFailure(native)

@@ -16,7 +16,7 @@ func quorateGoVerify(handle C.uintptr_t, certificates *C.quorate_bytes, count C.
 	for _, certificate := range unsafe.Slice(certificates, int(count)) {
 		chain = append(chain, []byte(bytesText(certificate)))
 	}
-	guard("the verifier of certificates", func() {
+	guard("the certificate verifier", func() {
 		if accepts(chain) {
 			accepted = 1
 		}

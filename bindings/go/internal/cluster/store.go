@@ -221,7 +221,7 @@ func Native(store capi.NodeStore) (*capi.Store, error) {
 		store = &guardedStore{store: own, mayWrite: own.custom.hasOnlyAddresses}
 	}
 	if store == nil {
-		return nil, capi.Errorf(capi.KindMisuse, "the store of servers is nil")
+		return nil, capi.Errorf(capi.KindMisuse, "the server store is nil")
 	}
 	return capi.CustomStore(store)
 }

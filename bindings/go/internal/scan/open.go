@@ -324,7 +324,7 @@ func itemOf(item any, element uint32) (any, error) {
 			break
 		}
 		if !utf8.Valid(v.Bytes) {
-			return nil, fmt.Errorf("a %T that is not UTF-8 cannot be a text", item)
+			return nil, fmt.Errorf("a %T that is not UTF-8 cannot be sent as text", item)
 		}
 		return string(v.Bytes), nil
 	}

@@ -34,7 +34,7 @@ func scanAddress(dst any, v value.Value) (scanned bool, err error) {
 		*dst = prefix
 	case *netip.Addr:
 		if !prefix.IsSingleIP() {
-			return true, fmt.Errorf("cannot scan %v, which is no single address, into %T", prefix, dst)
+			return true, fmt.Errorf("cannot scan %v, which is not a single address, into %T", prefix, dst)
 		}
 		*dst = prefix.Addr()
 	case *net.IP:

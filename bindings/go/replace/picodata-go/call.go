@@ -61,7 +61,7 @@ func (c *call) end() {
 		trace.release.TraceRelease(trace.pool, pgxpool.TraceReleaseData{Conn: trace.conn})
 	}
 	if err := c.conn.Release(); err != nil {
-		logger.Log(logger.LevelDebug, "a connection was closed in place of being returned: %v", err)
+		logger.Log(logger.LevelDebug, "a connection was closed instead of being returned to the pool: %v", err)
 	}
 }
 

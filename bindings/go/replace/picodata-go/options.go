@@ -110,7 +110,7 @@ func (o *poolOpts) applyLogger() {
 // succeed. picodata-go opens a pool if only the first host answers.
 func (o *poolOpts) fallBack(err error, d *dialer) bool {
 	if d.tls != nil && mayBeOfTLS(err) {
-		logger.Log(logger.LevelDebug, "pgx encrypts in place of the library: %v", err)
+		logger.Log(logger.LevelDebug, "falling back to pgx for TLS: %v", err)
 		o.hasTLSOfPgx = true
 		return true
 	}

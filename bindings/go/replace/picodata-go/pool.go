@@ -106,7 +106,7 @@ func open(ctx context.Context, config *pgxpool.Config, options *poolOpts) (*Pool
 		p.native, err = wire.Open(native)
 	}
 	if err != nil && p.dialer.tls != nil {
-		logger.Log(logger.LevelDebug, "pgx encrypts in place of the library: %v", err)
+		logger.Log(logger.LevelDebug, "falling back to pgx for TLS: %v", err)
 		options.hasTLSOfPgx = true
 		return open(ctx, config, options)
 	}

@@ -249,7 +249,7 @@ def connect(
         raise ProgrammingError(f"detect_types is {detect_types!r}; it may be PARSE_DECLTYPES, PARSE_COLNAMES, both or 0")
     if detect_types:
         if not url.strip().lower().startswith("dqlite:"):
-            raise NotSupportedError("detect_types is for dqlite; other servers tell the types. Convert values in a row_factory")
+            raise NotSupportedError("detect_types is for dqlite; other servers report types. Convert values in a row_factory")
         options["convert_types"] = False
     if isinstance(timeout, str):
         options["timeout"], timeout = timeout, None

@@ -36,7 +36,7 @@ SQLITE_ADAPTERS: dict[type, Callable[[Any], Any]] = {datetime.datetime: lambda v
 def register_adapter(kind: type[T], adapter: Callable[[T], Any], /) -> None:
     """Register `adapter` to convert parameters of exactly this type before they are sent, on all connections and databases."""
     if not isinstance(kind, type) or not callable(adapter):
-        raise TypeError(f"register_adapter takes a type and a function, not {shown(kind)} and {shown(adapter)}")
+        raise TypeError(f"register_adapter expects a type and a function, not {shown(kind)} and {shown(adapter)}")
     adapters[kind, PrepareProtocol] = adapter
 
 
@@ -44,7 +44,7 @@ def register_converter(name: str, converter: Callable[[bytes], Any], /) -> None:
     """Register `converter` to convert values of the SQL type `name` from bytes to Python objects, on connections with
     `detect_types`. The name is case-insensitive."""
     if not isinstance(name, str) or not callable(converter):
-        raise TypeError(f"register_converter takes a name and a function, not {shown(name)} and {shown(converter)}")
+        raise TypeError(f"register_converter expects a name and a function, not {shown(name)} and {shown(converter)}")
     converters[name.upper()] = converter
 
 

@@ -61,11 +61,11 @@ def located(url: str | None, options: dict[str, Any]) -> str:
     """Move libpq's keywords for the server from the options into the connection string, where they replace its own."""
     given = {name: options.pop(name) for name in _LOCATION if name in options}
     if url is None and not given and not options.keys() & {"dbname", "user"}:
-        raise TypeError("connect needs a connection string, or keywords of PostgreSQL such as host and user")
+        raise TypeError("connect needs a connection string, or PostgreSQL keywords such as host and user")
     url = "postgres://" if url is None else url
     check_url(url)
     if given and (runs_here(url) or url.strip().lower().startswith("dqlite:")):
-        raise ProgrammingError(f"{next(iter(given))} is a keyword of PostgreSQL; put the nodes of dqlite into the string")
+        raise ProgrammingError(f"{next(iter(given))} is a keyword of PostgreSQL; list dqlite nodes in the connection string")
     for name, value in given.items():
         text = ",".join(map(str, value)) if isinstance(value, (list, tuple)) else str(value)
         if re.match(r"\s*\w+://", url):

@@ -38,7 +38,7 @@ def _login(value: Any) -> tuple[str | None, str]:
     """Check what the function has returned. An error does not show it."""
     texts = value if isinstance(value, tuple) and len(value) == 2 else (value,)
     if not all(isinstance(text, str) for text in texts):
-        raise TypeError(f"expected a str or a pair of them, not this value of type {type(value).__name__}")
+        raise TypeError(f"expected a str or a (user, password) pair of str, not a value of type {type(value).__name__}")
     if any("\0" in text for text in texts):
         raise ValueError("the user or the password contains a NUL")
     return texts[0] if len(texts) == 2 else None, texts[-1]

@@ -156,6 +156,6 @@ def _runs(rows: list[Row], columns: Columns, before: int, outcome: Outcome) -> I
 
 
 def _unfit(place: str, error: Exception, outcome: Outcome) -> DataError:
-    made = DataError(f"{place}: Python cannot hold the value ({error}); have the server convert it, as by CAST(… AS TEXT)")
+    made = DataError(f"{place}: Python cannot hold the value ({error}); convert it in SQL, e.g. with CAST(… AS TEXT)")
     made.kind, made.outcome = "conversion", outcome
     return made

@@ -234,7 +234,7 @@ _WORDS = {
     "; run several in a batch": "; run them one by one, or with pool.send_batch or executescript",
     "with quorate_connection_copy": "with cursor.copy",
     "the connection is used from two threads at once; one thread at a time may use it, its rows and its transaction": (
-        "the connection is in the middle of a call; a callback, a signal handler or a reader of Arrow needs another one"
+        "the connection is in the middle of a call; a callback, a signal handler or an Arrow reader must use another connection"
     ),
     "insert rows with a batch": "insert rows with executemany",
 }

@@ -42,7 +42,7 @@ def _load(path: str) -> Any:
     try:
         library = ctypes.CDLL(path)
     except OSError as error:
-        raise ImportError(f"the library of quorate cannot be loaded: {error}") from error
+        raise ImportError(f"quorate's native library cannot be loaded: {error}") from error
     for name, (answer, arguments) in FUNCTIONS.items():
         try:
             function = getattr(library, name)
@@ -53,7 +53,7 @@ def _load(path: str) -> Any:
     version = library.quorate_version()
     # A newer library with the same soname has everything that an older one had.
     if version // 1_000_000 != VERSION_MAJOR or version // 1_000 % 1_000 < VERSION_MINOR:
-        raise ImportError(f"{path} is version {version}, of another interface than this package")
+        raise ImportError(f"{path} is version {version}, whose ABI is incompatible with this package")
     return library
 
 
@@ -89,7 +89,7 @@ def check_timeout(timeout: object) -> None:
         raise TypeError(f"the timeout must be a number of seconds, not {shown(timeout)}")
     # One of the negative numbers means the configured timeout.
     if not timeout >= 0:
-        raise ValueError(f"the timeout is {timeout} seconds; it may be 0 and more, or None for the configured one")
+        raise ValueError(f"the timeout is {timeout} seconds; it must be at least 0, or None for the configured timeout")
 
 
 def milliseconds(timeout: float | None) -> int:

@@ -186,7 +186,7 @@ class Reader:
                 status, error = self._fill(max(1, min(rows, MAX_ROWS)))
             except BaseException:
                 # The rows of this call may be lost, so those after them are not returned.
-                lost = OperationalError("the reading of the rows was interrupted; run the statement again")
+                lost = OperationalError("fetching the rows was interrupted; run the statement again")
                 lost.kind, lost.outcome = "cancelled", self.outcome
                 self._hold(lost)
                 self.free()

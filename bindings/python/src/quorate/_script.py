@@ -85,7 +85,7 @@ def _run_together(connection: Session, script: bytes, part: list[slice]) -> bool
     try:
         connection._exec(b";".join(script[place] for place in part).decode())
     except Error as error:
-        error.args = (f"{error}; it is one of the {len(part)} statements from that line on",)
+        error.args = (f"{error}; the failed statement is one of the {len(part)} that start at that line",)
         if error.kind not in OF_A_ROW:
             raise
         try:

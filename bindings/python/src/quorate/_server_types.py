@@ -121,4 +121,4 @@ def text_reader(kind: int | str) -> Callable[[str], Any]:
     for names, read in _OF_TEXT:
         if (kind.strip().lower() if isinstance(kind, str) else kind) in names:
             return read
-    raise NotSupportedError(f"the type {kind!r} is not read from a COPY: name it `text`, or run the query itself")
+    raise NotSupportedError(f"the type {kind!r} cannot be read from a COPY: name it `text` in set_types, or run a plain query")

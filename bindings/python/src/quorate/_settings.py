@@ -73,13 +73,13 @@ class Settings:
     _characteristics = ""
     """What the three settings above add to each transaction of PostgreSQL, as SQL."""
 
-    cursor_factory = Refused("rows are shaped by row_factory")
+    cursor_factory = Refused("use row_factory to change the type of rows")
     server_cursor_factory = Refused("every cursor reads its rows as they arrive")
     prepare_threshold = Refused("statements are prepared unless the connection string has statement_cache=0")
     prepared_max = Refused("use the option statement_cache of the connection string")
     total_changes = Refused("add up rowcount, or use the module quorate.sqlite3")
     set_trace_callback = Refused("pass on_statement to connect, or use the module quorate.sqlite3")
-    readonly = Refused("its name is read_only")
+    readonly = Refused("use read_only instead")
 
     def _check(self) -> Any:
         raise NotImplementedError

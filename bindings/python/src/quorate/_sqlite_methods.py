@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 # The largest value of the option `max_message`. A copy of a database is one message.
 _LARGEST_MESSAGE = 2**32 - 1
-_IN_MODULE = "open a directory with the module quorate.sqlite3"
+_IN_MODULE = "open an embedded database with the module quorate.sqlite3"
 
 
 def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
@@ -44,9 +44,9 @@ class SqliteMethods(Session):
     load_extension = _refused("load_extension", "build the extension into the SQLite of every node")
     blobopen = _refused("blobopen", "read a part with substr(column, start, length), and write the value whole")
     getlimit = _refused("getlimit", "read PRAGMA compile_options")
-    setlimit = _refused("setlimit", "check the sizes in the program")
-    getconfig = _refused("getconfig", "read the pragma of the setting, such as PRAGMA foreign_keys")
-    setconfig = _refused("setconfig", "set the pragma of the setting, such as PRAGMA foreign_keys")
+    setlimit = _refused("setlimit", "check the sizes in your application")
+    getconfig = _refused("getconfig", "read the corresponding pragma, such as PRAGMA foreign_keys")
+    setconfig = _refused("setconfig", "set the corresponding pragma, such as PRAGMA foreign_keys")
 
     def interrupt(self) -> None:
         """The same as `cancel`, under the name that sqlite3 uses."""

@@ -100,7 +100,7 @@ class UnreadRows:
         if opened.reader.is_final:
             # The call that raises it is another one, and to retry that would not run this statement again.
             error.is_retryable = False
-            error.args = (f"{error}; this is the error of the last statement, whose rows were not read to their end",)
+            error.args = (f"{error}; this error is from the previous statement, whose rows were not all read",)
         if opened.reader.is_final or error.kind == "cancelled" or self._read(opened.operation).writes:
             try:
                 raise error

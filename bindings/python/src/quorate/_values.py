@@ -86,7 +86,7 @@ def _put_str(slot: c.Value, value: str) -> None:
     try:
         _put_bytes(slot, c.TYPE_TEXT, value.encode())
     except UnicodeEncodeError as error:
-        raise DataError(f"the text cannot be sent as UTF-8: {error}") from None
+        raise DataError(f"the string cannot be encoded as UTF-8: {error}") from None
 
 
 def _put_typed(slot: c.Value, value: tuple[int, str]) -> None:
@@ -377,7 +377,7 @@ def _find(value: Any, put: dict[type, _Put]) -> _Put:
         text += "; write a `?` for each element"
         text += "" if put is _PUT else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
     else:
-        text += "; convert it, or have register_adapter do so"
+        text += "; convert it, or add an adapter with register_adapter"
     raise ProgrammingError(text)
 
 

@@ -119,7 +119,7 @@ class Copy:
         be `text` without options."""
         while (line := next(self._lines, None)) is None:
             if not _DEFAULT_TEXT.search(self._operation) or self._is_binary:
-                raise NotSupportedError("rows are read from the format text, without options; use `read`, or run the query")
+                raise NotSupportedError("reading rows requires the text format without options; use `read`, or run the query")
             if not (block := self.read()):
                 return None
             self._lines = iter(str(block[:-1], "utf-8").split("\n"))
@@ -133,7 +133,7 @@ class Copy:
             return None if text is None else self._readers[index](text)
         except UNFIT:
             # The value may be a secret.
-            error = DataError(f"row {self._count}: column {index + 1} cannot be read as the type that set_types names")
+            error = DataError(f"row {self._count}: column {index + 1} cannot be read as the type given to set_types")
             error.kind = "conversion"
             raise after_run(error, Outcome.UNKNOWN) from None
 
@@ -143,7 +143,7 @@ class Copy:
 
     def _call(self, function: Any, *arguments: Any, outputs: tuple[Any, ...] = ()) -> None:
         if self._has_ended:
-            raise self._error or ProgrammingError("the COPY has ended with its block")
+            raise self._error or ProgrammingError("the COPY has ended with its `with` block; use it only inside the block")
         connection, turn = self.connection, self.connection._turn
         # The time that the program takes for its data does not count.
         turn.began = monotonic()

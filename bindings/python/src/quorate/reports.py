@@ -82,7 +82,7 @@ class Report:
         """Describe the statement as a span. The span contains no SQL literals, parameters or server messages, unless
         the option `report_values` is on. Only the hook itself may call this."""
         if self._native is None:
-            raise ProgrammingError("the span of a report can only be made while the statement hook runs")
+            raise ProgrammingError("the span of a report can only be created while the statement hook runs")
         span = library.quorate_report_span(self._native).contents
         events = [SpanEvent(text_of(one.name), one.time_ns, _attributes(one)) for one in span.events[: span.events_len]]
         return Span(text_of(span.name), _attributes(span), text_of(span.error) or None, events)

@@ -74,7 +74,7 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor:
     if getattr(factory, "__module__", None) == "psycopg.rows":
         if factory.__name__.rstrip("_") in ("class_row", "kwargs_row"):
             instead = "lambda names: lambda values: make(**dict(zip(names, values)))"
-            raise NotSupportedError(f"this row factory needs a cursor of psycopg; write row_factory={instead}")
+            raise NotSupportedError(f"this row factory needs a psycopg cursor; write row_factory={instead}")
         factory = _OF_PSYCOPG.get(factory.__name__, factory)
     is_own = factory is tuple_row or factory is dict_row or factory is named_row
     if is_own or not (takes_cursor or _is_of_sqlite3(factory)):

@@ -19,7 +19,7 @@ func fromEnvironment() ([]core.DriverOption, error) {
 		name, value, _ := strings.Cut(strings.ToLower(pair), "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if name != "group_commit" && name != "exactly_once" && name != "busy_timeout" {
-			return nil, fmt.Errorf("%s has %q; it takes group_commit, exactly_once and busy_timeout, joined by `&`", optionsVariable, name)
+			return nil, fmt.Errorf("%s has %q; it accepts group_commit, exactly_once and busy_timeout, joined by `&`", optionsVariable, name)
 		}
 		option := core.WithOption(name, value)
 		if _, err := core.NewDriver(core.NewInmemServerStore(), option); err != nil {

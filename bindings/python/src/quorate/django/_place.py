@@ -51,7 +51,7 @@ def names_nodes(settings: Mapping[str, Any]) -> bool:
 def _at_host(settings: Mapping[str, Any], alias: str) -> str:
     name, hosts, port = os.fspath(settings["NAME"]), settings.get("HOST"), settings.get("PORT")
     if port and not names_nodes(settings):
-        raise _refused(alias, "has PORT, but no node in HOST: set HOST, or remove PORT for a database in a directory")
+        raise _refused(alias, "has PORT, but no node in HOST: set HOST, or remove PORT for an embedded database")
     if ":" in name or ("/" in name and names_nodes(settings)):
         raise _refused(alias, "is both in HOST and in NAME: remove HOST and PORT, or put only the database in NAME")
     if not names_nodes(settings):
@@ -73,7 +73,7 @@ def _address(host: str, port: object, alias: str) -> str:
         address = f"[{host}]" if host.count(":") > 1 and "[" not in host else host
         has_port = re.search(r":\d+$", address) is not None
     if port and has_port:
-        raise _refused(alias, f"has PORT, and {host!r} in HOST is a whole address: remove PORT")
+        raise _refused(alias, f"has PORT, and {host!r} in HOST is already a complete address: remove PORT")
     return f"{address}:{port}" if port else address
 
 

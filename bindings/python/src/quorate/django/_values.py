@@ -39,7 +39,7 @@ def _adapted(value: Any) -> Any:
     try:
         return bytes(memoryview(value))
     except TypeError:
-        cure = "convert it, or have sqlite3.register_adapter do so"
+        cure = "convert it, or add an adapter with sqlite3.register_adapter"
         raise quorate.ProgrammingError(f"a parameter of type {type(value).__name__!r} is not supported; {cure}") from None
 
 

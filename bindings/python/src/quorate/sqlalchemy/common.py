@@ -87,7 +87,7 @@ def connection_string(url: URL, scheme: str) -> str:
         return f"dqlite://:memory:/engine-{uuid.uuid4().hex}{query}"
     if "/" in name and not hosts and "store" not in options:
         if scheme != "dqlite":
-            raise exc.ArgumentError("the URL names no host: a database in a directory is quorate+dqlite:///directory/name")
+            raise exc.ArgumentError("the URL names no host: for an embedded database, use quorate+dqlite:///directory/name")
         name, safe = _from_root(name), safe + "/"
     # Characters that join options are left as they are, for the library to refuse: options begin with a question
     # mark.

@@ -32,4 +32,4 @@ def _literal(value: Any) -> str:
         return f"X'{bytes(value).hex()}'"
     if isinstance(value, str) and "\0" not in value:
         return "'" + value.replace("'", "''") + "'"
-    raise DataError(f"a {type(value).__name__} cannot be one of more than 255 parameters; dqlite 1.15 takes more")
+    raise DataError(f"a {type(value).__name__} cannot be one of more than 255 parameters; use dqlite 1.15 or later")

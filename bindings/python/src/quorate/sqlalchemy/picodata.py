@@ -113,7 +113,7 @@ class PicodataCompiler(compiler.SQLCompiler):
 
     def visit_getitem_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         if not isinstance(binary.right.type, sqltypes.Integer):
-            raise exc.CompileError("Picodata has no slices of arrays")
+            raise exc.CompileError("Picodata has no array slices")
         # An element of NULL is an error, and a parameter is taken for the key of a map.
         tested, array = (self.process(binary.left, **kw) for _ in range(2))
         index = self.process(binary.right, **{**kw, "cast_binds": True})
@@ -121,7 +121,7 @@ class PicodataCompiler(compiler.SQLCompiler):
 
     def visit_unary(self, unary: Any, *args: Any, **kw: Any) -> Any:
         if unary.operator in (operators.any_op, operators.all_op):
-            raise exc.CompileError("Picodata has no ANY and no ALL; use in_() for a list of the program")
+            raise exc.CompileError("Picodata has no ANY and no ALL; use in_() for a Python list")
         if unary.operator is operators.neg:
             # A minus is only allowed before a number.
             return f"(0 - {self.process(unary.element, **kw)})"

@@ -45,7 +45,7 @@ _SOCKET_PREFIX = "\0quorate-callbacks-"
 _MARK = "PRAGMA quorate_callbacks = 1"
 _SQLITE_DETERMINISTIC = 0x800
 _NO_NODE = (
-    "only the node of a directory without a cluster, or of :memory:, calls the functions of a program, and only on quorate's "
+    "user-defined functions need an embedded database without a cluster, or :memory:, and work only on quorate's "
     "own engine: compute the value in Python and pass it as a parameter"
 )
 

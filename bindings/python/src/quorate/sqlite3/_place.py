@@ -73,7 +73,7 @@ def _obstacle(path: str, may_create: bool) -> str | None:
         names = [name for name in os.listdir(path) if name != "lost+found"]
     except FileNotFoundError:
         if os.path.islink(path) and _empty_file.is_ours(path):
-            return f"{path} is a link to the directory {os.readlink(path)}, which is not there: move the two together"
+            return f"{path} is a link to the directory {os.readlink(path)}, which does not exist: move the two together"
         needed = os.path.dirname(path) if may_create else path
         return None if os.path.isdir(needed) else f"there is no directory {needed}"
     except OSError as error:
@@ -82,7 +82,7 @@ def _obstacle(path: str, may_create: bool) -> str | None:
         if os.path.getsize(path):
             cure = "to copy an SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`"
         else:
-            cure = "an empty file is replaced only for writing, and only if it is the user's own and has no other name"
+            cure = "an empty file is replaced only for writing, and only if it is the user's own and has no other hard link"
         return f"{path} is a file, and dqlite keeps a database in a directory. Name a path that does not exist yet; {cure}"
     if any(map(_OF_A_NODE.search, names)) or (may_create and not names):
         return None

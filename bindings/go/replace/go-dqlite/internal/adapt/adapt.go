@@ -116,7 +116,7 @@ func (s coreStore) Get(ctx context.Context) ([]core.NodeInfo, error) {
 	nodes, err := s.store.Get(ctx)
 	if err != nil {
 		// The search goes on in either case. The library would write the error to package log.
-		s.log(logging.Warn, "the store of nodes: %v", err)
+		s.log(logging.Warn, "the node store: %v", err)
 		return nil, nil
 	}
 	var usable []core.NodeInfo
