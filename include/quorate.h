@@ -13,62 +13,61 @@
  *     }
  *
  * NAMES. Functions are named quorate_<noun>_<verb>. `_open` and `_close` are for objects that use the network;
- * `_new` makes a plain object; `_clone` makes another handle to the same object; every handle has a `_free`.
+ * `_new` creates a plain object; `_clone` creates another handle to the same object; every handle has a `_free`.
  *
- * OWNERSHIP. The caller owns every handle that a function returns, and frees it once with the `_free` of its
- * type. Handles may be freed in any order, for example by a garbage collector: rows keep their connection
- * alive, a connection keeps its pool alive, and so on. `_free` does nothing for NULL. `_close` ends the work on
- * the network and leaves the handle valid: later calls return QUORATE_STATUS_CLOSED. The library reads or
- * copies its arguments and never keeps them, except for callbacks with their data, and where the documentation
- * says so.
+ * OWNERSHIP. The caller owns every handle that a function returns, and frees it once with the `_free` of its type.
+ * Handles may be freed in any order, for example by a garbage collector: rows keep their connection alive, a
+ * connection keeps its pool alive, and so on. `_free` does nothing for NULL. `_close` stops all network activity
+ * and leaves the handle valid: later calls return QUORATE_STATUS_CLOSED. The library reads or copies its arguments
+ * and never keeps them, except for callbacks with their data, and where the documentation says so.
  *
- * POINTERS. A pointer that is not NULL must point to what its type says until the function returns, and a
- * handle must not have been freed. A NULL that is not allowed does not crash: the function returns
- * QUORATE_STATUS_NULL_POINTER. Each function documents which pointers may be NULL; `out_error` always may. How
- * long a returned pointer is valid is documented where it is returned.
+ * POINTERS. A pointer that is not NULL must point to what its type says until the function returns, and a handle
+ * must not have been freed. Passing NULL where it is not allowed does not crash: the function returns
+ * QUORATE_STATUS_NULL_POINTER. Each function documents which pointers may be NULL; `out_error` always may. A
+ * function that returns a pointer documents how long it is valid.
  *
- * OUTPUTS. Parameters that begin with `out_` come last and are written on every path: first to NULL, 0 or
- * false, whatever they held before, and then, if the function succeeds, to its result.
+ * OUTPUTS. Parameters that begin with `out_` come last and are always written: they are first set to NULL, 0 or
+ * false, whatever they held before, and then to the result if the function succeeds.
  *
  * STRINGS. A string is a pointer and a length in bytes. It is UTF-8 and may contain NULs. Wherever a function takes
  * a string, the length may be QUORATE_NUL_TERMINATED: the string then ends at its first NUL. A string that the
- * library returns ends with a NUL only where the documentation says so.
+ * library returns is NUL-terminated only where the documentation says so.
  *
  * ERRORS. A function that can fail returns a quorate_status. If `out_error` is not NULL, it also sets an error
  * object with all details, which the caller frees. The outcome of an error says what became of the statement
  * that failed: not sent, rejected, or unknown. The library itself retries only what cannot have been applied.
  *
- * THREADS. Any thread may use a pool, a configuration, a statement, a batch, a sharding key, a store, a
- * cluster, a node, an app and a cancel handle, and several threads may use one at once. A connection, with its
- * rows, results and transaction, is used by one thread at a time, not necessarily always the same one. A call
- * made while another thread is inside returns QUORATE_STATUS_MISUSE and changes nothing. No object may be used
- * while it is being freed, or afterwards. No function is a cancellation point of pthread_cancel: a request acts
- * after the call has returned. Use a cancel handle to end a call.
+ * THREADS. Any thread may use a pool, a configuration, a statement, a batch, a sharding key, a store, a cluster, a
+ * node, an app and a cancel handle, and several threads may use one at once. A connection, with its rows, results
+ * and transaction, is used by one thread at a time, not necessarily always the same one. A call made while another
+ * thread is using the connection returns QUORATE_STATUS_MISUSE and changes nothing. No object may be used while it
+ * is being freed, or afterwards. No function is a cancellation point of pthread_cancel: a pthread_cancel request
+ * takes effect after the call has returned. Use a cancel handle to cancel a call.
  *
- * TIMEOUTS. Every function that may block for longer takes `timeout_ms`: QUORATE_TIMEOUT_DEFAULT (-1) is the
- * pool's configured timeout; 0 and more are milliseconds, and 0 has already passed (it does not mean "no
- * limit"); QUORATE_TIMEOUT_NONE is no limit; less than -1 returns QUORATE_STATUS_MISUSE. The timeout covers
- * everything that the call does, and is kept whatever the server does. Such functions also take a cancel
- * handle, or NULL. Functions that continue to read a reply (rows, results) take neither: the timeout and the
- * cancel handle of the call that sent the statement apply. A number of milliseconds limits that call and all the
- * reading together; the configured timeout begins anew with each read. Functions that only free or close may
- * block for up to a second, when they have to notify a server.
+ * TIMEOUTS. Every function that may block for a long time takes `timeout_ms`: QUORATE_TIMEOUT_DEFAULT (-1) is the
+ * pool's configured timeout; 0 or more is a number of milliseconds, where 0 has already expired (it does not mean
+ * "no limit"); QUORATE_TIMEOUT_NONE is no limit; less than -1 returns QUORATE_STATUS_MISUSE. The timeout covers
+ * everything that the call does, and is enforced whatever the server does. Such functions also take a cancel
+ * handle, or NULL. Functions that continue to read a reply (rows, results) take neither: the timeout and the cancel
+ * handle of the call that sent the statement apply. An explicit timeout covers that call and all later reads
+ * together; the configured timeout restarts with each read. Functions that only free or close may block for up to a
+ * second, when they have to notify a server.
  *
- * FORK. In a child of the process that made them, handles return QUORATE_STATUS_FORKED. Freeing them there is
- * allowed and leaves the parent's connections alone. A child opens a pool of its own.
+ * FORK. In a child process, calls on inherited handles return QUORATE_STATUS_FORKED. Freeing them there is allowed
+ * and does not affect the parent's connections. A child must open its own pool.
  *
  * SIGNALS. The library installs no signal handler, and its writes never raise SIGPIPE.
  *
- * CALLBACKS. Callbacks run on the thread that the documentation of their type names, and must return normally.
- * They come with `user_data` and a `destroy` function, which is called exactly once, even if the function that
- * takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
+ * CALLBACKS. The documentation of each callback type says on which thread it runs. Callbacks must return normally.
+ * They are registered with `user_data` and a `destroy` function, which is called exactly once, even if the function
+ * that takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
- * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library
- * stays in memory; its threads end moments after the last handle is freed. But if a node has run inside the
- * process on a system's libdqlite, four idle threads of libuv stay: end such a program with exit, not pthread_exit.
+ * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library stays
+ * in memory; its threads exit shortly after the last handle is freed. But if a node has run inside the process on a
+ * system's libdqlite, four idle libuv threads remain: terminate such a program with exit, not pthread_exit.
  *
- * VERSIONS. The numbers of statuses, types and the like are never reused; a caller must expect new ones. A
- * function that 0.1.0 does not have names the version that added it.
+ * VERSIONS. The numeric values of statuses, types and other enums are never reused; a caller must expect new ones.
+ * The comment of a function that was added after 0.1.0 says in which version.
  */
 
 #ifndef QUORATE_H
@@ -128,13 +127,12 @@ struct ArrowArrayStream {
 #endif
 
 /**
- * The length of a text that ends at its first NUL. It may be given wherever a function takes a text with its
- * length.
+ * Pass this as the length of a NUL-terminated string, wherever a function takes a string and its length.
  */
 #define QUORATE_NUL_TERMINATED SIZE_MAX
 
 /**
- * A text that ends at its first NUL, with its length: two arguments in one word.
+ * Expands to two arguments: a NUL-terminated string and `QUORATE_NUL_TERMINATED`.
  */
 #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED
 
@@ -161,7 +159,7 @@ struct ArrowArrayStream {
 #define QUORATE_TIMEOUT_DEFAULT -1
 
 /**
- * No timeout: the call runs until it ends or is cancelled.
+ * No timeout: the call runs until it completes or is cancelled.
  */
 #define QUORATE_TIMEOUT_NONE INT64_MAX
 
@@ -182,8 +180,8 @@ enum quorate_status
      */
     QUORATE_STATUS_CONFIG = 1,
     /**
-     * The call was invalid: a wrong number of parameters, two threads on one connection, or a handle to
-     * something that has ended.
+     * The call was invalid: a wrong number of parameters, two threads on one connection, or a handle that is no longer
+     * usable, such as a committed transaction.
      */
     QUORATE_STATUS_MISUSE = 2,
     /**
@@ -227,7 +225,7 @@ enum quorate_status
      */
     QUORATE_STATUS_NO_LEADER = 12,
     /**
-     * The node that received the request is not the leader, or is no longer.
+     * The node that received the request is not the leader, or has lost leadership.
      */
     QUORATE_STATUS_NOT_LEADER = 13,
     /**
@@ -243,7 +241,7 @@ enum quorate_status
      */
     QUORATE_STATUS_BUSY = 16,
     /**
-     * A constraint of the table refused the statement.
+     * The statement violated a constraint of the table.
      */
     QUORATE_STATUS_CONSTRAINT = 17,
     /**
@@ -263,7 +261,7 @@ enum quorate_status
      */
     QUORATE_STATUS_NODE = 21,
     /**
-     * The process was forked after the handle was made. The child must make its own.
+     * The process was forked after the handle was created. The child must create its own.
      */
     QUORATE_STATUS_FORKED = 22,
     /**
@@ -275,8 +273,8 @@ enum quorate_status
      */
     QUORATE_STATUS_NULL_POINTER = 100,
     /**
-     * Not even one row fits into the caller's buffers. `bytes_needed` says how much room the row needs, and
-     * the functions that fetch rows keep it for the next call.
+     * Not even one row fits into the caller's buffers. `bytes_needed` says how many bytes the row needs, and the
+     * functions that fetch rows keep the row for the next call.
      */
     QUORATE_STATUS_BUFFER_TOO_SMALL = 101,
 };
@@ -327,11 +325,11 @@ enum quorate_type
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * SQL's NULL. No member of `data` is used.
+     * SQL NULL. No member of `data` is used.
      */
     QUORATE_TYPE_NULL = 0,
     /**
-     * A truth value: false if `data.integer` is 0, else true.
+     * A boolean: false if `data.integer` is 0, else true.
      */
     QUORATE_TYPE_BOOL = 1,
     /**
@@ -351,11 +349,11 @@ enum quorate_type
      */
     QUORATE_TYPE_BLOB = 5,
     /**
-     * A point in time: `data.timestamp`.
+     * A timestamp: `data.timestamp`.
      */
     QUORATE_TYPE_TIMESTAMP = 6,
     /**
-     * A calendar day: `data.integer` counts days from 1970-01-01.
+     * A date: `data.integer` is the number of days since 1970-01-01.
      */
     QUORATE_TYPE_DATE = 7,
     /**
@@ -371,8 +369,9 @@ enum quorate_type
      */
     QUORATE_TYPE_JSON = 10,
     /**
-     * Only as a parameter: a value of another type of PostgreSQL. `data.bytes` is the number of the type, a blank, and the
-     * text that the server reads, such as `1186 2 days`. It keeps that type where the statement would give it another one.
+     * Only as a parameter: a value of any other PostgreSQL type. `data.bytes` is the OID of the type, a space, and the
+     * value in text format, such as `1186 2 days`. The parameter has that type even if the server would infer another
+     * one from the statement.
      */
     QUORATE_TYPE_TYPED = 11,
 };
@@ -385,7 +384,7 @@ typedef int32_t quorate_type;
 #endif // __cplusplus
 
 /**
- * What follows an attempt at a transaction that has failed.
+ * What to do after a failed attempt to run a transaction; see `quorate_retry_next`.
  */
 enum quorate_retry
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -393,15 +392,16 @@ enum quorate_retry
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * Return its error.
+     * Do not retry. Return the error of this attempt.
      */
     QUORATE_RETRY_STOP = 0,
     /**
-     * Wait for `quorate_retry_pause`, and run the whole transaction again, unless your deadline comes first.
+     * Sleep for the delay that `quorate_retry_pause` returns, and retry the whole transaction, unless your deadline
+     * comes first.
      */
     QUORATE_RETRY_AGAIN = 1,
     /**
-     * The time is up. Return the error of the attempt before, which says why.
+     * The retry timed out. Return the error of the previous attempt, which has the original cause.
      */
     QUORATE_RETRY_REPORT_PREVIOUS = 2,
 };
@@ -414,7 +414,7 @@ typedef int32_t quorate_retry;
 #endif // __cplusplus
 
 /**
- * What has become of a row.
+ * The outcome of one row of a bulk write; see `quorate_error_row_range`.
  */
 enum quorate_row_outcome
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -484,8 +484,8 @@ enum quorate_field
      */
     QUORATE_FIELD_SEVERITY = 1,
     /**
-     * The position of the error in the statement: the number of a character, counted from 1, in the text that the
-     * program passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
+     * The position of the error in the statement: a character index, counted from 1, into the SQL string that the
+     * application passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
      */
     QUORATE_FIELD_POSITION = 2,
     /**
@@ -493,8 +493,7 @@ enum quorate_field
      */
     QUORATE_FIELD_INTERNAL_POSITION = 3,
     /**
-     * The text of a statement that the server ran by itself, such as one inside a function. It may contain values of
-     * rows.
+     * The SQL of a statement that the server ran internally, such as one inside a function. It may contain row data.
      */
     QUORATE_FIELD_INTERNAL_QUERY = 4,
     /**
@@ -518,7 +517,7 @@ enum quorate_field
      */
     QUORATE_FIELD_DATA_TYPE = 9,
     /**
-     * The constraint that refused the statement. Unique indexes count as constraints.
+     * The constraint that was violated. Unique indexes count as constraints.
      */
     QUORATE_FIELD_CONSTRAINT = 10,
     /**
@@ -551,12 +550,12 @@ enum quorate_column_detail
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * 1 if the timestamps of the column have no time zone, as PostgreSQL's `timestamp`. They are a date and a local
+     * 1 if the timestamps of the column have no time zone, like PostgreSQL's `timestamp`. They are a date and a local
      * time, not a point in time: `seconds` is that time as if it were UTC, and `utc_offset` is 0.
      */
     QUORATE_COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0,
     /**
-     * The greatest number of digits in a decimal number: 10 for `numeric(10, 2)`.
+     * The maximum number of digits in a decimal number: 10 for `numeric(10, 2)`.
      */
     QUORATE_COLUMN_DETAIL_PRECISION = 1,
     /**
@@ -564,7 +563,7 @@ enum quorate_column_detail
      */
     QUORATE_COLUMN_DETAIL_SCALE = 2,
     /**
-     * The server's number for the type: PostgreSQL's `oid` in `pg_type`. A domain counts as the type beneath it.
+     * The OID of the type: PostgreSQL's `oid` in `pg_type`. For a domain, this is the OID of its base type.
      */
     QUORATE_COLUMN_DETAIL_TYPE_NUMBER = 3,
 };
@@ -585,7 +584,7 @@ enum quorate_stat
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * The greatest number of connections to one node.
+     * The maximum number of connections to one node.
      */
     QUORATE_STAT_MAX_CONNS = 0,
     /**
@@ -605,7 +604,7 @@ enum quorate_stat
      */
     QUORATE_STAT_WAITING = 4,
     /**
-     * The number of checkouts.
+     * The number of times that a connection was checked out of the pool.
      */
     QUORATE_STAT_ACQUIRES = 5,
     /**
@@ -654,19 +653,19 @@ enum quorate_stat
      */
     QUORATE_STAT_INSTANCES = 16,
     /**
-     * With Picodata: the number of instances that calls may go to now.
+     * With Picodata: the number of instances that calls can currently be routed to.
      */
     QUORATE_STAT_USABLE_INSTANCES = 17,
     /**
-     * With dqlite: the number of commits of a group, in which the writes that waited share a transaction.
+     * With dqlite: the number of group commits. In a group commit, concurrent writes share one transaction.
      */
     QUORATE_STAT_GROUPS = 18,
     /**
-     * The number of writes that groups have committed.
+     * The total number of writes in group commits.
      */
     QUORATE_STAT_GROUPED_WRITES = 19,
     /**
-     * The most writes that one group has committed.
+     * The largest number of writes in one group commit.
      */
     QUORATE_STAT_LARGEST_GROUP = 20,
     /**
@@ -674,7 +673,8 @@ enum quorate_stat
      */
     QUORATE_STAT_OPENING = 21,
     /**
-     * The number of checkouts that found no idle connection, and got one after they had waited for it or opened it.
+     * The number of checkouts that found no idle connection, and had to wait for one or open one before they
+     * succeeded.
      */
     QUORATE_STAT_EMPTY_ACQUIRES = 22,
     /**
@@ -682,15 +682,15 @@ enum quorate_stat
      */
     QUORATE_STAT_EMPTY_ACQUIRE_NANOSECONDS = 23,
     /**
-     * The number of checkouts that were cancelled or ran out of time.
+     * The number of checkouts that were cancelled or timed out.
      */
     QUORATE_STAT_CANCELLED_ACQUIRES = 24,
     /**
-     * The number of connections that were closed for their age.
+     * The number of connections that were closed because they had reached their maximum lifetime.
      */
     QUORATE_STAT_LIFETIME_CLOSES = 25,
     /**
-     * The number of connections that were closed for being idle.
+     * The number of connections that were closed because they had been idle for too long.
      */
     QUORATE_STAT_IDLE_CLOSES = 26,
     /**
@@ -711,7 +711,7 @@ typedef int32_t quorate_stat;
 #endif // __cplusplus
 
 /**
- * The severity of a message.
+ * The severity of a log message.
  */
 enum quorate_log_level
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -731,7 +731,7 @@ enum quorate_log_level
      */
     QUORATE_LOG_LEVEL_INFO = 3,
     /**
-     * Details that help to find a fault.
+     * Details for debugging.
      */
     QUORATE_LOG_LEVEL_DEBUG = 4,
 };
@@ -744,7 +744,7 @@ typedef int32_t quorate_log_level;
 #endif // __cplusplus
 
 /**
- * The kind of a change.
+ * The kind of a `quorate_event`.
  */
 enum quorate_event_kind
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -756,27 +756,27 @@ enum quorate_event_kind
      */
     QUORATE_EVENT_KIND_LEADER = 1,
     /**
-     * The list of nodes in a dqlite cluster has changed: `count` is their number now.
+     * The list of nodes in a dqlite cluster has changed: `count` is the new number of nodes.
      */
     QUORATE_EVENT_KIND_NODES = 2,
     /**
-     * An instance of Picodata has appeared.
+     * A Picodata instance has appeared.
      */
     QUORATE_EVENT_KIND_INSTANCE_CAME = 3,
     /**
-     * An instance of Picodata has disappeared. The event has its last known description.
+     * A Picodata instance has disappeared. The event has its last known description.
      */
     QUORATE_EVENT_KIND_INSTANCE_WENT = 4,
     /**
-     * An instance of Picodata has a new address. `before` is the old one.
+     * A Picodata instance has a new address. `before` is the old one.
      */
     QUORATE_EVENT_KIND_INSTANCE_MOVED = 5,
     /**
-     * An instance of Picodata has a new state. `before` is the old one.
+     * A Picodata instance has a new state. `before` is the old one.
      */
     QUORATE_EVENT_KIND_INSTANCE_STATE = 6,
     /**
-     * An instance of Picodata became the master of its replicaset (`is_master`), or no longer is.
+     * A Picodata instance became the master of its replicaset (`is_master`), or no longer is.
      */
     QUORATE_EVENT_KIND_INSTANCE_ROLE = 7,
 };
@@ -789,7 +789,7 @@ typedef int32_t quorate_event_kind;
 #endif // __cplusplus
 
 /**
- * When a transaction takes its locks (SQLite, "BEGIN TRANSACTION").
+ * When a transaction acquires its locks (see "BEGIN TRANSACTION" in SQLite's manual).
  */
 enum quorate_transaction_mode
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -797,20 +797,20 @@ enum quorate_transaction_mode
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * At its first read or write. A transaction that reads first may be unable to write later, and must then
-     * be run again as a whole.
+     * At its first read or write. A transaction that reads first may be unable to write later, and must then be
+     * retried as a whole.
      */
     QUORATE_TRANSACTION_MODE_DEFERRED = 0,
     /**
-     * Takes the write lock at the beginning.
+     * Acquires the write lock when the transaction begins.
      */
     QUORATE_TRANSACTION_MODE_IMMEDIATE = 1,
     /**
-     * As immediate. In SQLite's journal modes other than WAL, it also blocks readers.
+     * Like immediate. In SQLite's journal modes other than WAL, it also blocks readers.
      */
     QUORATE_TRANSACTION_MODE_EXCLUSIVE = 2,
     /**
-     * As the option `transaction_mode` of the pool says, which is immediate by default.
+     * The mode set by the pool's option `transaction_mode`, which is immediate by default.
      */
     QUORATE_TRANSACTION_MODE_CONFIGURED = 3,
 };
@@ -856,15 +856,15 @@ enum quorate_copy_direction
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     /**
-     * Both of the others.
+     * Either direction.
      */
     QUORATE_COPY_DIRECTION_ANY = 0,
     /**
-     * `COPY … FROM STDIN`: the program writes.
+     * `COPY … FROM STDIN`: the application writes the data.
      */
     QUORATE_COPY_DIRECTION_IN = 1,
     /**
-     * `COPY … TO STDOUT`: the program reads.
+     * `COPY … TO STDOUT`: the application reads the data.
      */
     QUORATE_COPY_DIRECTION_OUT = 2,
 };
@@ -882,7 +882,7 @@ typedef int32_t quorate_copy_direction;
 typedef struct quorate_app quorate_app;
 
 /**
- * The description of an app that can be started. Any thread may use it.
+ * The configuration from which an app is started. Any thread may use it.
  */
 typedef struct quorate_app_config quorate_app_config;
 
@@ -912,7 +912,7 @@ typedef struct quorate_cluster quorate_cluster;
 typedef struct quorate_config quorate_config;
 
 /**
- * A connection of a pool. One thread at a time uses it.
+ * A connection from a pool. Only one thread at a time may use it.
  */
 typedef struct quorate_connection quorate_connection;
 
@@ -937,7 +937,7 @@ typedef struct quorate_error quorate_error;
 typedef struct quorate_node quorate_node;
 
 /**
- * The description of a node that can be started. Any thread may use it.
+ * The configuration from which a node is started. Any thread may use it.
  */
 typedef struct quorate_node_config quorate_node_config;
 
@@ -947,18 +947,19 @@ typedef struct quorate_node_config quorate_node_config;
 typedef struct quorate_nodes quorate_nodes;
 
 /**
- * A message of NOTIFY. Any thread may read it.
+ * A notification sent with NOTIFY. Any thread may read it.
  */
 typedef struct quorate_notification quorate_notification;
 
 /**
- * A builder of parameters. One thread at a time fills it; any thread may use its array while the builder does
- * not change.
+ * A builder for an array of parameters. Only one thread at a time may fill it; any thread may use its array while the
+ * builder does not change.
  */
 typedef struct quorate_params quorate_params;
 
 /**
- * The statements that a host has queued and not finished, of any pools. Any thread may use it, and several at once.
+ * A set of statements that were queued with `quorate_pool_queue` and not finished yet. They may belong to different
+ * pools. Any thread may use it, and several threads at once.
  */
 typedef struct quorate_pending quorate_pending;
 
@@ -968,8 +969,8 @@ typedef struct quorate_pending quorate_pending;
 typedef struct quorate_pool quorate_pool;
 
 /**
- * The results of a batch, in the order of its statements. They use their connection, so one thread at a time
- * uses them, and they end when the connection is used for something else.
+ * The results of a batch, in the order of its statements. They use their connection, so only one thread at a time may
+ * use them, and they are invalidated when the connection is used for something else.
  *
  * An error belongs to one statement, and the next result is that of the next statement. If the connection
  * breaks, all remaining results fail, each with its own outcome. An error in rows that were not read is returned by
@@ -998,16 +999,16 @@ typedef struct quorate_statement quorate_statement;
 typedef struct quorate_store quorate_store;
 
 /**
- * A transaction. It uses its connection, so one thread at a time uses it.
+ * A transaction. It uses its connection, so only one thread at a time may use it.
  */
 typedef struct quorate_transaction quorate_transaction;
 
 /**
- * Receives a message of the library: its `quorate_log_level`, and a string of `message_len` bytes, which is valid
- * during the call and has no NUL after it.
+ * Receives a log message from the library: its `quorate_log_level`, and a string of `message_len` bytes, which is
+ * valid during the call and is not NUL-terminated.
  *
- * Called on the thread that logs the message: the thread of a call, the pool's own thread, or a short-lived thread
- * that looks for the leader.
+ * Called on the thread that logs the message: an application thread inside a call, the pool's background thread, or a
+ * short-lived thread that looks for the leader.
  */
 typedef void (*quorate_log_fn)(void *user_data,
                                int32_t level,
@@ -1021,10 +1022,10 @@ typedef void (*quorate_log_fn)(void *user_data,
 typedef void (*quorate_destroy_fn)(void *user_data);
 
 /**
- * Connects to `address` (`address_len` bytes, valid during the call, without a NUL after them) and returns the file
- * descriptor of a connected stream socket, which the library then owns and closes. The socket may be blocking or
- * not. Set `SOCK_CLOEXEC` on it unless programs that the process starts should inherit it. Returns a negative errno
- * on failure, such as `-ECONNREFUSED`.
+ * Connects to `address` (`address_len` bytes, valid during the call, not NUL-terminated) and returns the file
+ * descriptor of a connected stream socket, which the library then owns and closes. The socket may be blocking or not.
+ * Set `SOCK_CLOEXEC` on it unless programs that the process starts should inherit it. Returns a negative errno on
+ * failure, such as `-ECONNREFUSED`.
  *
  * It should return within `timeout_ms` milliseconds (`QUORATE_TIMEOUT_NONE` is no limit): nothing else limits how
  * long it takes. Called on the thread that needs the connection, or on a short-lived thread that looks for the
@@ -1036,7 +1037,7 @@ typedef int32_t (*quorate_dial_fn)(void *user_data,
                                    int64_t timeout_ms);
 
 /**
- * A pointer to bytes, and their number.
+ * A pointer to bytes, and their length.
  */
 typedef struct quorate_bytes {
     /**
@@ -1052,13 +1053,12 @@ typedef struct quorate_bytes {
 /**
  * A change that a pool has noticed. A member that does not apply to its kind, or is not known, is 0 or empty.
  *
- * The texts are valid during the call and have no NUL after them. Later versions add kinds, and members at the
- * end.
+ * The strings are valid during the call and are not NUL-terminated. Later versions add kinds, and members at the end.
  */
 typedef struct quorate_event {
     /**
-     * The number of bytes that the running library has filled, for a program that may run with an older library
-     * than it was built with.
+     * The number of bytes of this struct that the library has filled in. Check it in a program that may run with an
+     * older library than it was built with.
      */
     size_t size;
     /**
@@ -1098,7 +1098,7 @@ typedef struct quorate_event {
      */
     struct quorate_bytes tier;
     /**
-     * The state of the instance, in the words of the cluster: `Online`, `Offline`, `Expelled`.
+     * The state of the instance, as the cluster reports it: `Online`, `Offline`, `Expelled`.
      */
     struct quorate_bytes state;
     /**
@@ -1110,16 +1110,16 @@ typedef struct quorate_event {
 /**
  * Receives an event, which is valid during the call.
  *
- * Called on the thread that noticed the change: the thread of a call, or the pool's own. It may read the pool's
- * statistics (`quorate_pool_stat`), but must make no call that uses a connection.
+ * Called on the thread that noticed the change: an application thread inside a call, or the pool's background thread.
+ * It may read the pool's statistics (`quorate_pool_stat`), but must make no call that uses a connection.
  */
 typedef void (*quorate_event_fn)(void *user_data,
                                  const struct quorate_event *event);
 
 /**
- * An instance that a call may go to, with its current load.
+ * An instance that a call can be routed to, with its current load.
  *
- * The texts are valid during the call and have no NUL after them. A string that is not known has the length 0.
+ * The strings are valid during the call and are not NUL-terminated. A string that is not known has the length 0.
  */
 typedef struct quorate_candidate {
     /**
@@ -1131,8 +1131,8 @@ typedef struct quorate_candidate {
      */
     struct quorate_bytes name;
     /**
-     * The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address
-     * changes. If the instances are not learned from the cluster, this is the address.
+     * The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address changes. If
+     * the instances are not discovered from the cluster, this is the address.
      */
     struct quorate_bytes uuid;
     /**
@@ -1153,11 +1153,11 @@ typedef struct quorate_candidate {
      */
     uint32_t in_use;
     /**
-     * The greatest number of connections of this pool to the instance.
+     * The maximum number of connections of this pool to the instance.
      */
     uint32_t max_conns;
     /**
-     * Whether the instance is the master of its replicaset: the one whose writes the others follow.
+     * Whether the instance is the master of its replicaset: the one whose writes the others replicate.
      */
     bool is_master;
     /**
@@ -1171,8 +1171,8 @@ typedef struct quorate_candidate {
 } quorate_candidate;
 
 /**
- * Chooses one of `candidates_len` candidates, which are at least two, and returns its index. An index beyond the
- * end counts as 0.
+ * Chooses one of `candidates_len` candidates and returns its index. There are always at least two. An index that is
+ * out of range is treated as 0.
  *
  * All candidates are online and match the options `role`, `tier` and `failure_domain`. Instances that failed
  * recently are left out while there are others. The candidates are in the order of their uuids, which is the same
@@ -1187,26 +1187,26 @@ typedef size_t (*quorate_balance_fn)(void *user_data,
                                      size_t candidates_len);
 
 /**
- * The login of a new connection, with buffers for the callback to write texts in, each with a NUL after it.
+ * The credentials for a new connection. The callback writes NUL-terminated strings into the buffers.
  *
- * All is valid during the call. A user or a password that fills its buffer counts as cut off, and is an error. Later versions add
- * members at the end.
+ * The struct and its buffers are valid during the call. A user name or password that fills its whole buffer is
+ * considered truncated, which is an error. Later versions add members at the end.
  */
 typedef struct quorate_credentials {
     /**
-     * The number of bytes that the running library has filled.
+     * The number of bytes of this struct that the library has filled in.
      */
     size_t size;
     /**
-     * The server: `host:port`, or the path of a Unix socket. It has no NUL after it.
+     * The server: `host:port`, or the path of a Unix socket. It is not NUL-terminated.
      */
     struct quorate_bytes address;
     /**
-     * The milliseconds after which nobody waits for the callback, or `QUORATE_TIMEOUT_NONE`.
+     * How long the library waits for the callback, in milliseconds, or `QUORATE_TIMEOUT_NONE`.
      */
     int64_t timeout_ms;
     /**
-     * The user. It contains that of the configuration.
+     * The user name. It initially contains the configured user.
      */
     char *user;
     /**
@@ -1214,7 +1214,7 @@ typedef struct quorate_credentials {
      */
     size_t user_size;
     /**
-     * The password. If it stays empty, that of the configuration or of its passfile is used.
+     * The password. If the callback leaves it empty, the password from the configuration or its passfile is used.
      */
     char *password;
     /**
@@ -1222,7 +1222,7 @@ typedef struct quorate_credentials {
      */
     size_t password_size;
     /**
-     * Why the callback has failed, for the message of the error. It must contain no secret.
+     * If the callback fails, it may write the reason here, for the error message. It must not contain secrets.
      */
     char *reason;
     /**
@@ -1232,8 +1232,8 @@ typedef struct quorate_credentials {
 } quorate_credentials;
 
 /**
- * Writes the password of a new connection into `credentials`, and another user if it likes. Returns 0, or anything else to fail the
- * call that needs the connection with `QUORATE_STATUS_AUTHENTICATION`.
+ * Writes the password for a new connection into `credentials`, and optionally a different user name. Returns 0 on
+ * success, or any other number to fail the call that needs the connection with `QUORATE_STATUS_AUTHENTICATION`.
  *
  * Called on a short-lived thread of the library. The call that needs the connection waits no longer than its own timeout and the
  * option `dial_timeout`, whatever the callback does.
@@ -1242,8 +1242,8 @@ typedef int32_t (*quorate_credentials_fn)(void *user_data,
                                           const struct quorate_credentials *credentials);
 
 /**
- * Returns 1 to accept a server, and 0 to refuse it. `chain` has its `count` certificates in DER, its own first. `name` is
- * the option `sslservername`, or else the host.
+ * Returns 1 to accept a server, and 0 to refuse it. `chain` is an array of `count` DER-encoded certificates, beginning
+ * with the server's own. `name` is the option `sslservername`, or else the host.
  *
  * Called during each handshake, by several threads at once. It must make no call that uses a connection.
  */
@@ -1254,7 +1254,7 @@ typedef int32_t (*quorate_verify_fn)(void *user_data,
                                      size_t count);
 
 /**
- * A point in time.
+ * A timestamp: a point in time, with a UTC offset.
  */
 typedef struct quorate_timestamp {
     /**
@@ -1266,7 +1266,7 @@ typedef struct quorate_timestamp {
      */
     uint32_t nanoseconds;
     /**
-     * Seconds east of UTC: the offset that the time was written with.
+     * Seconds east of UTC: the offset that the timestamp was written with.
      */
     int32_t utc_offset;
 } quorate_timestamp;
@@ -1341,11 +1341,11 @@ typedef struct quorate_result {
  */
 typedef struct quorate_endpoint {
     /**
-     * The number of bytes that the running library has filled.
+     * The number of bytes of this struct that the library has filled in.
      */
     size_t size;
     /**
-     * The address, without a NUL after it.
+     * The address. It is not NUL-terminated.
      */
     struct quorate_bytes address;
     /**
@@ -1370,14 +1370,14 @@ typedef struct quorate_endpoint {
      */
     int64_t latency_us;
     /**
-     * Whether calls avoid the endpoint for now, because several have failed there.
+     * Whether calls avoid the endpoint for now, because several calls to it have failed.
      */
     bool left_out;
 } quorate_endpoint;
 
 /**
- * The socket of a connection. It belongs to the library: register a duplicate to wait for it in an event
- * loop.
+ * The socket of a connection. It belongs to the library. To wait for it in an event loop, register a duplicate of the
+ * descriptor (`dup`).
  */
 typedef struct quorate_socket {
     /**
@@ -1394,13 +1394,14 @@ typedef struct quorate_socket {
  * Does the work of a transaction. Return `QUORATE_STATUS_OK` to commit it, and any other number to roll it back: the
  * status of the call that failed, or a number of your own.
  *
- * `transaction` is valid during the call, and the callback must not free it, commit it or roll it back. `out_error`
- * is for the error of the call that failed, which then belongs to the library; pass it to any function of the
- * transaction. The status alone decides whether the transaction runs again, so if the error is not passed on, only
- * its text is lost.
+ * `transaction` is valid during the call, and the callback must not free it, commit it or roll it back. Pass
+ * `out_error` to the functions that you call on the transaction; an error that is stored there belongs to the library.
+ * The status alone decides whether the transaction is retried, so if the error is not passed on, only its message is
+ * lost.
  *
  * The callback may be called several times, so do nothing outside the database in it that must not happen twice. It
- * runs on the calling thread. Its calls end at the timeout of the whole transaction, even if their own is longer.
+ * runs on the calling thread. The timeout of the whole transaction also limits the calls that it makes, even if their
+ * own timeout is longer.
  */
 typedef int32_t (*quorate_transaction_fn)(void *user_data,
                                           const struct quorate_transaction *transaction,
@@ -1412,8 +1413,8 @@ typedef int32_t (*quorate_transaction_fn)(void *user_data,
  */
 typedef struct quorate_sql {
     /**
-     * PostgreSQL's command tag, which ends with a NUL: `INSERT`, `CREATE TABLE`, or `COMMIT`,
-     * which also stands for END. Empty if there is no statement.
+     * PostgreSQL's command tag, NUL-terminated: `INSERT`, `CREATE TABLE`, or `COMMIT`, which also stands for END.
+     * Empty if there is no statement.
      */
     char command[32];
     /**
@@ -1429,7 +1430,7 @@ typedef struct quorate_sql {
      */
     bool changes_rows;
     /**
-     * Whether a transaction that was open before the text may have ended after it.
+     * Whether a transaction that was open before the SQL string runs may have ended afterwards.
      */
     bool may_end_transaction;
     /**
@@ -1473,8 +1474,8 @@ typedef struct quorate_column {
      */
     size_t *offsets;
     /**
-     * For text, blob, decimal and json: room for `bytes_capacity` bytes. The rows follow each other without a
-     * gap.
+     * For text, blob, decimal and json: room for `bytes_capacity` bytes. The values of the rows are stored
+     * contiguously.
      */
     uint8_t *bytes;
     /**
@@ -1502,11 +1503,11 @@ typedef struct quorate_column {
  */
 typedef struct quorate_value_buffer {
     /**
-     * Room for `max_rows` times as many values as there are columns. The values of a row follow each other.
+     * Room for `max_rows` times as many values as there are columns. The values are stored row by row.
      */
     struct quorate_value *values;
     /**
-     * Room for `bytes_capacity` bytes. The texts and bytes among the values point into it.
+     * Room for `bytes_capacity` bytes. String and blob values point into it.
      */
     uint8_t *bytes;
     /**
@@ -1524,11 +1525,11 @@ typedef struct quorate_value_buffer {
 } quorate_value_buffer;
 
 /**
- * What the server has said about a column (PostgreSQL's manual, "Message Formats", RowDescription).
+ * The server's description of a column (see PostgreSQL's manual, "Message Formats", RowDescription).
  */
 typedef struct quorate_raw_column {
     /**
-     * The `oid` of its type. An array of a domain has its own.
+     * The `oid` of its type. An array of a domain has its own `oid`.
      */
     uint32_t type_number;
     /**
@@ -1548,25 +1549,25 @@ typedef struct quorate_raw_column {
      */
     int16_t type_size;
     /**
-     * Whether its values are in the binary form of the type. If not, they are its text.
+     * Whether its values are in binary format. If not, they are in text format.
      */
     bool is_binary;
 } quorate_raw_column;
 
 /**
- * The server's words for what a statement has done.
+ * The command tag with which the server reports what a statement has done.
  */
 typedef struct quorate_command_tag {
     /**
-     * `INSERT 0 1`, `CREATE TABLE` and the like, followed by a NUL. PostgreSQL has no longer tags; one is cut.
+     * `INSERT 0 1`, `CREATE TABLE` and the like, NUL-terminated. All of PostgreSQL's tags fit; a longer one would be
+     * truncated.
      */
     char text[64];
 } quorate_command_tag;
 
 /**
- * A statement, and the buffer that receives its rows as a pickle. Use it for many calls, and change only the
- * members that differ: for a query that returns at once, passing the arguments costs a binding more than the
- * rest of the call.
+ * A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
+ * that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
  */
 typedef struct quorate_pickled_query {
     /**
@@ -1574,7 +1575,7 @@ typedef struct quorate_pickled_query {
      */
     size_t size;
     /**
-     * The text of the statement, and its length in bytes.
+     * The SQL string, and its length in bytes.
      */
     const char *sql;
     size_t sql_len;
@@ -1592,7 +1593,7 @@ typedef struct quorate_pickled_query {
      */
     const struct quorate_cancel *cancel;
     /**
-     * The greatest number of rows to return with the reply.
+     * The maximum number of rows to return with the reply.
      */
     size_t max_rows;
     /**
@@ -1603,8 +1604,8 @@ typedef struct quorate_pickled_query {
 } quorate_pickled_query;
 
 /**
- * What has become of many rows, which are sent in several batches. Set all members to zero before the first one,
- * and then `rolls_back` if that applies.
+ * The running totals of a bulk write that is sent in several batches. Set all members to zero before the first batch,
+ * and then set `rolls_back` if it applies.
  */
 typedef struct quorate_many {
     /**
@@ -1612,7 +1613,8 @@ typedef struct quorate_many {
      */
     uint64_t statements;
     /**
-     * After an error, the number of the statement that caused it among all, counted from 1; 0 if it was no single one.
+     * After an error, the position of the statement that caused it, counted from 1 across all batches; 0 if no single
+     * statement caused it.
      */
     uint64_t failed;
     /**
@@ -1620,11 +1622,12 @@ typedef struct quorate_many {
      */
     struct quorate_result result;
     /**
-     * The number of rows that the statements have returned, other than changed ones.
+     * The number of rows that the statements have returned, not counting those that are counted as changed in
+     * `result`.
      */
     uint64_t returned;
     /**
-     * Whether something was applied that no rollback undoes, or may have been.
+     * Whether something was, or may have been, applied that a rollback cannot undo.
      */
     bool applied;
     /**
@@ -1637,8 +1640,8 @@ typedef struct quorate_many {
      */
     bool rolls_back;
     /**
-     * Input of `quorate_connection_exec_many_pickle`: whether each set is a statement by itself, as those of a batch
-     * are. If not, an error of PostgreSQL undoes all sets of the call.
+     * Input of `quorate_connection_exec_many_pickle`: whether each parameter set runs as an independent statement, as
+     * in a batch. If not, an error on PostgreSQL undoes all sets of the call.
      */
     bool separately;
 } quorate_many;
@@ -1658,8 +1661,8 @@ typedef void (*quorate_notice_fn)(void *user_data,
 /**
  * Returns true to cancel the call that waits on this thread.
  *
- * Called on the thread of a call that has the handle, between two waits: after a signal handler of the program
- * has interrupted the wait, and every half second. It must not use the connection of the call.
+ * Called on the thread of a call that uses the cancel handle, between two waits: after one of the application's signal
+ * handlers has interrupted the wait, and every half second. It must not use the connection of the call.
  */
 typedef bool (*quorate_interrupt_fn)(void *user_data);
 
@@ -1670,29 +1673,29 @@ typedef bool (*quorate_interrupt_fn)(void *user_data);
 typedef void *(*quorate_begin_fn)(void *user_data);
 
 /**
- * A statement that has ended. It and all that it points to are valid during the call of the hook. The texts have no NUL
- * after them. Later versions add members at the end.
+ * The report of a completed statement. The report and everything it points to are valid during the call of the hook.
+ * The strings are not NUL-terminated. Later versions add members at the end.
  */
 typedef struct quorate_report {
     /**
-     * The number of bytes that the running library has filled.
+     * The number of bytes of this struct that the library has filled in.
      */
     size_t size;
     /**
-     * What the function `begin` has returned for the statement; NULL if there is none.
+     * The pointer that the `begin` callback returned for the statement; NULL if there is none.
      */
     void *context;
     /**
-     * The text, as the program has passed it.
+     * The SQL string, as the application passed it.
      */
     struct quorate_bytes sql;
     /**
-     * The parameters, with the option `report_values`. There are none for many rows.
+     * The parameters, if the option `report_values` is on. There are none for a bulk write.
      */
     const struct quorate_value *params;
     size_t params_len;
     /**
-     * The number of sets of parameters: 1, or the rows in one round trip of `quorate_connection_exec_many`.
+     * The number of parameter sets: 1, or the number of rows in one round trip of `quorate_connection_exec_many`.
      */
     uint64_t sets;
     /**
@@ -1700,7 +1703,7 @@ typedef struct quorate_report {
      */
     uint64_t started_ns;
     /**
-     * The time until the statement had ended, which for a query is when its rows were read or closed.
+     * The duration of the statement. For a query, it lasts until the rows have been read or closed.
      */
     uint64_t duration_ns;
     /**
@@ -1708,7 +1711,7 @@ typedef struct quorate_report {
      */
     uint64_t wait_ns;
     /**
-     * The address of the node or instance of the last attempt. Empty if that got no connection.
+     * The address of the node or instance of the last attempt. Empty if that attempt got no connection.
      */
     struct quorate_bytes node;
     /**
@@ -1716,8 +1719,8 @@ typedef struct quorate_report {
      */
     uint64_t rows_returned;
     /**
-     * The number of rows that were inserted, changed or deleted; -1 after an error, and if the rows or the result that
-     * would tell were not read.
+     * The number of rows that were inserted, changed or deleted; -1 after an error, and if the number is unknown
+     * because the rows or the result were not read.
      */
     int64_t rows_changed;
     /**
@@ -1725,15 +1728,15 @@ typedef struct quorate_report {
      */
     const struct quorate_error *error;
     /**
-     * How often the statement was retried.
+     * How many times the statement was retried.
      */
     uint32_t retries;
     /**
-     * Whether the write ran in a group, which shares a commit.
+     * Whether the write was part of a group commit.
      */
     bool is_grouped;
     /**
-     * Whether the answer to the write was lost, and its receipt has shown that it was applied.
+     * Whether the response to the write was lost, and its receipt showed that it was applied.
      */
     bool is_settled;
     /**
@@ -1752,7 +1755,7 @@ typedef struct quorate_report {
 
 /**
  * Receives the report of a statement, once for each call of `begin`. Called on the thread of the call in which the
- * statement ends, before that call returns. It must not use the pool.
+ * statement completes, before that call returns. It must not use the pool.
  */
 typedef void (*quorate_hook_fn)(void *user_data,
                                 const struct quorate_report *report);
@@ -1770,19 +1773,19 @@ typedef struct quorate_trace_event {
      */
     uint64_t time_ns;
     /**
-     * The details, as those of a span.
+     * The attributes of the event, in the same form as those of a span.
      */
     const struct quorate_value *attributes;
     size_t attributes_len;
 } quorate_trace_event;
 
 /**
- * What an OpenTelemetry span of the kind `client` says about a statement. Its times are those of the report. Later
- * versions add members at the end.
+ * A statement described as an OpenTelemetry span of the kind `client`. Its start time and duration are in the report.
+ * Later versions add members at the end.
  */
 typedef struct quorate_trace_span {
     /**
-     * The number of bytes that the running library has filled.
+     * The number of bytes of this struct that the library has filled in.
      */
     size_t size;
     /**
@@ -1790,13 +1793,13 @@ typedef struct quorate_trace_span {
      */
     struct quorate_bytes name;
     /**
-     * The standard attributes, and those that begin with `quorate.`: texts, integers, doubles and truth values, each with
-     * its key as its name.
+     * The standard attributes, and those that begin with `quorate.`: strings, integers, doubles and booleans. The
+     * `name` of each value is the attribute's key.
      */
     const struct quorate_value *attributes;
     size_t attributes_len;
     /**
-     * The description of the status `error`; empty after success.
+     * The description for the span status `error`; empty after success.
      */
     struct quorate_bytes error;
     /**
@@ -1807,8 +1810,8 @@ typedef struct quorate_trace_span {
 } quorate_trace_span;
 
 /**
- * Adds the stored nodes to `nodes`, which is empty, with `quorate_nodes_add`; adds none if nothing was
- * stored. Returns 0 on success, or any other number on failure, which the error then names.
+ * Adds the stored nodes to `nodes`, which is empty, with `quorate_nodes_add`; adds none if nothing was stored. Returns
+ * 0 on success, or any other number on failure; the error message then includes that number.
  *
  * Called on the thread that looks for the leader, possibly by several threads at once. It must not use the
  * pool.
@@ -1818,7 +1821,7 @@ typedef int32_t (*quorate_store_get_fn)(void *user_data,
 
 /**
  * Stores `nodes`, which are valid during the call, in place of the stored ones. Returns the same as
- * `quorate_store_get_fn`. Called on the pool's own thread.
+ * `quorate_store_get_fn`. Called on the pool's background thread.
  */
 typedef int32_t (*quorate_store_set_fn)(void *user_data,
                                         const struct quorate_nodes *nodes);
@@ -1827,7 +1830,7 @@ typedef int32_t (*quorate_store_set_fn)(void *user_data,
  * Receives the id of the leader and the nodes of the cluster, each time the roles were checked. The list is valid
  * during the call and must not be freed.
  *
- * Called on the app's own thread, which waits for the callback. It must not close or free the app.
+ * Called on the app's background thread, which waits for the callback. It must not close or free the app.
  */
 typedef void (*quorate_roles_fn)(void *user_data,
                                  uint64_t leader_id,
@@ -1842,7 +1845,7 @@ typedef void (*quorate_roles_fn)(void *user_data,
  * `data` at byte 16. Fill a value by hand, or with the `quorate_make_…` functions below.
  */
 
-/* Make the value of a parameter. A text or a blob is not copied: it must outlive the value. */
+/* These create the value of a parameter. A string or a blob is not copied: it must outlive the value. */
 
 static inline quorate_value quorate_make_null(void)
 {
@@ -1952,15 +1955,13 @@ extern "C" {
  * Status
  * ======
  *
- * Every function that can fail returns a `quorate_status`. 0 is success, and every other number says what
- * went wrong. A number is never reused and never changes its meaning. Treat an unknown number as an error
- * without a name.
+ * Every function that can fail returns a `quorate_status`. 0 is success, and every other number says what went wrong.
+ * A number is never reused and never changes its meaning. Treat an unknown number as a generic error.
  */
 
 /**
- * Returns a short description of a status, in lower case, such as `no leader available`. The text of an
- * error uses the same words. The result ends with a NUL and is always valid. Returns `unknown status` for an
- * unknown number.
+ * Returns a short description of a status, in lower case, such as `no leader available`. The text of an error uses the
+ * same words. The result is a static, NUL-terminated string. Returns `unknown status` for an unknown number.
  */
 const char *quorate_status_text(int32_t status);
 
@@ -1968,10 +1969,10 @@ const char *quorate_status_text(int32_t status);
  * Errors
  * ======
  *
- * Every function that can fail has a last parameter `out_error`, which may be NULL. If it is not NULL and the
- * function fails, it is set to an error, which the caller owns and frees with `quorate_error_free`. If the function
- * succeeds, it is set to NULL. The texts of an error are valid until the error is freed, end with a NUL, and contain
- * no password and no key. Any thread may read an error.
+ * Every function that can fail has a last parameter `out_error`, which may be NULL. If it is not NULL and the function
+ * fails, it is set to an error, which the caller owns and frees with `quorate_error_free`. If the function succeeds,
+ * it is set to NULL. The strings of an error are valid until the error is freed, are NUL-terminated, and contain no
+ * passwords or keys. Any thread may read an error.
  */
 
 /**
@@ -1987,26 +1988,26 @@ quorate_status quorate_error_status(const struct quorate_error *error);
 quorate_outcome quorate_error_outcome(const struct quorate_error *error);
 
 /**
- * Reports whether the call can be repeated without the risk of applying the statement twice, and with a chance of
+ * Reports whether the call can be retried without the risk of applying the statement twice, and with a chance of
  * success: nothing was applied, and the cause is transient.
  *
- * For an error in a transaction, the result is about the whole transaction: true means that nothing of it was
- * applied, nor will be once it is freed, and that it can be run again from its beginning. It is false if a part may
- * have been applied (see "Transactions").
+ * For an error in a transaction, the result is about the whole transaction: true means that nothing of it was applied,
+ * nor will be once it is freed, and that it can be retried from the beginning. It is false if a part may have been
+ * applied (see "Transactions").
  */
 bool quorate_error_is_retryable(const struct quorate_error *error);
 
 /**
- * Gets the server's own number for the error; for dqlite this is SQLite's extended result code. Returns whether
- * there is one, and sets `out_code` to 0 if not. `out_code` may be NULL.
+ * Gets the server's error code; for dqlite this is SQLite's extended result code. Returns whether there is one, and
+ * sets `out_code` to 0 if not. `out_code` may be NULL.
  */
 bool quorate_error_code(const struct quorate_error *error,
                         int32_t *out_code);
 
 /**
  * Returns the complete text of the error, for a log: the node, the kind, the message, the outcome if it is unknown,
- * and the cause of each node. It is one line, unless the server's message has several. `out_len` may be NULL.
- * Returns NULL for NULL.
+ * and the error of each node that was tried. It is one line, unless the server's message has several. `out_len` may be
+ * NULL. Returns NULL for NULL.
  */
 const char *quorate_error_text(const struct quorate_error *error,
                                size_t *out_len);
@@ -2028,10 +2029,9 @@ const char *quorate_error_code_message(const struct quorate_error *error,
                                        size_t *out_len);
 
 /**
- * Returns what the server says beyond the message, or NULL if it says no more. For PostgreSQL this is the detail,
- * such as `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message`
- * returns the innermost sentence. It may contain values of rows, and is not part of `quorate_error_text`. `out_len`
- * may be NULL.
+ * Returns additional detail from the server, or NULL if there is none. For PostgreSQL this is the detail, such as
+ * `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message` returns
+ * the innermost sentence. It may contain row data, and is not part of `quorate_error_text`. `out_len` may be NULL.
  */
 const char *quorate_error_detail(const struct quorate_error *error,
                                  size_t *out_len);
@@ -2043,8 +2043,8 @@ const char *quorate_error_hint(const struct quorate_error *error,
                                size_t *out_len);
 
 /**
- * Returns the token of a write whose outcome is unknown, with the option `exactly_once`, or NULL if there is none. It
- * can be stored, and given to `quorate_pool_settle` in any process. `out_len` may be NULL.
+ * Returns the token of a write whose outcome is unknown, or NULL if there is none. Tokens need the option
+ * `exactly_once`. A token can be stored, and passed to `quorate_pool_settle` in any process. `out_len` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -2073,8 +2073,8 @@ const char *quorate_error_node(const struct quorate_error *error,
                                size_t *out_len);
 
 /**
- * Returns the number of nodes with a cause of their own, if several nodes were tried. Returns 0 otherwise, and for
- * NULL.
+ * If several nodes were tried, returns the number of causes: the errors of the individual nodes. Returns 0 otherwise,
+ * and for NULL.
  */
 size_t quorate_error_causes(const struct quorate_error *error);
 
@@ -2102,26 +2102,26 @@ void quorate_error_free(struct quorate_error *error);
  * Configurations
  * ==============
  *
- * A configuration opens a pool, or a client of a cluster. It has a connection string, options that are set by name,
- * and callbacks.
+ * A configuration is used to open a pool or a cluster client. It consists of a connection string, options that are set
+ * by name, and callbacks.
  *
- * A callback is called on the thread that the documentation of its type names, possibly by several threads at once,
- * and must return normally: neither an exception nor a `longjmp` may leave it. It may use the library, but not the
- * pool that calls it, unless the documentation of its type says so. Its `destroy` function is called exactly once,
- * with its `user_data`, when the configuration and everything opened with it are gone, or when the function that
- * takes the callback fails.
+ * The documentation of each callback type says on which thread it is called. A callback may be called by several
+ * threads at once, and must return normally: neither an exception nor a `longjmp` may leave it. It may use the
+ * library, but not the pool that calls it, unless the documentation of its type says so. Its `destroy` function is
+ * called exactly once, with its `user_data`, when the configuration and everything opened with it are gone, or when
+ * the function that takes the callback fails.
  */
 
 /**
- * Makes a configuration from a connection string:
+ * Creates a configuration from a connection string:
  *
  * - `dqlite://10.0.0.1:9001,10.0.0.2:9001,[::1]:9001/app?pool_max_conns=20&timeout=5s`
  * - `picodata://app:secret@10.0.0.1:4327,10.0.0.2:4327/app?sslmode=verify-full&sslrootcert=ca.crt`
  * - `postgres://app@db1,db2:5433/app`
  * - `host=db1,db2 port=5432,5433 user=app password='it\'s' dbname=app`
- * - `dqlite:///var/lib/app/main`: the database `main` in the directory `/var/lib/app`, whose node runs on this
- *   machine; `dqlite://./data/main` is relative to the working directory
- * - `dqlite://:memory:`: a throwaway database for tests, which is removed with its last pool
+ * - `dqlite:///var/lib/app/main`: the embedded database `main` in the data directory `/var/lib/app`, whose node runs
+ *   on this machine; `dqlite://./data/main` is relative to the working directory
+ * - `dqlite://:memory:`: a temporary database for tests, which is removed with its last pool
  *
  * For dqlite a host is `host:port`, `[IPv6]:port`, `@name` for an abstract Unix socket, or a percent-encoded path
  * for a Unix socket (`%2Frun%2Fapp.sock`). The path of the URL is the name of the database.
@@ -2130,7 +2130,7 @@ void quorate_error_free(struct quorate_error *error);
  * (`%2Frun%2Fpostgresql`). Settings that the string leaves out are taken from the service file and the environment
  * (PGHOST, PGUSER, PGPASSWORD and so on), as in libpq.
  *
- * One node or instance is enough: the others are learned from the cluster. Special characters in values are
+ * One node or instance is enough: the others are discovered from the cluster. Special characters in values are
  * percent-encoded in a URL, and quoted after `keyword=`.
  */
 quorate_status quorate_config_new(const char *url,
@@ -2139,8 +2139,8 @@ quorate_status quorate_config_new(const char *url,
                                   struct quorate_error **out_error);
 
 /**
- * Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are
- * written as `1h30m`, `500ms` or, as a number alone, in seconds.
+ * Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are written
+ * as `1h30m`, `500ms` or as a plain number of seconds.
  *
  * The options are those of docs/options.md.
  *
@@ -2151,49 +2151,49 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_max_conns` (default 10): the maximum number of connections to one node
  * - `pool_min_conns` (default 0): the number of connections that are kept open
  * - `pool_max_conn_lifetime` (default 1h): the age after which a connection is closed once it is idle; 0 is never
- * - `pool_max_conn_lifetime_jitter` (default 6m): a random time of up to this is added to each lifetime, so that connections do not all end at once
+ * - `pool_max_conn_lifetime_jitter` (default 6m): a random duration of up to this is added to each lifetime, so that connections do not all close at once
  * - `pool_max_conn_idle_time` (default 30m): the idle time after which a connection is closed (checked every 30 s); 0 is never
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
  * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
- * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against attackers who listen
+ * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
  * - `sslservername`: the name to look for in the server's certificate instead of the host
- * - `dial_timeout` (default 5s): the longest time that one dial takes, including TLS
+ * - `dial_timeout` (default 5s): the time limit for opening one connection, including TLS
  * - `keepalives` (default on): whether the server of an idle connection is probed, which also keeps firewalls from dropping the connection
- * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection ends; 0 is the system's default
+ * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
- * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, by which a lost answer is settled. See docs/exactly-once.md
- * - `consistency` (default leader): what makes sure that a statement sees every acknowledged write: `leader` trusts the server that answers, `linearizable` has a majority confirm it. That is for dqlite, and for queries of Picodata (docs/picodata.md), but not for PostgreSQL.
+ * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied if its response is lost. See docs/exactly-once.md
+ * - `consistency` (default leader): the read consistency level: `leader` trusts the server that responds, `linearizable` has a quorum confirm that the statement sees every acknowledged write. That is supported on dqlite, and for queries on Picodata (docs/picodata.md), but not on PostgreSQL.
  * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of Picodata and a remote dqlite; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
- * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program takes no messages; 0 logs none. See docs/tracing.md
- * - `report_values` (default off): whether the statement hook gets the parameters, and spans and the log of slow statements show them, literals and the server's messages
+ * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program has no logger; 0 logs none. See docs/tracing.md
+ * - `report_values` (default off): whether the statement hook gets the parameters, and whether spans and the slow query log show parameters, literals and the server's messages
  *
  * Options of dqlite:
  *
  * - `busy_timeout` (default 5s): how long a statement outside of a batch waits while another connection holds the write lock; 0 is no wait. A transaction that has read a table does not wait.
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
- * - `group_commit` (default pool): which writes that wait at the same time share a commit: `pool` those made on the pool, `on` also those of held connections, as database/sql has them, `off` none. See docs/group-commit.md
+ * - `group_commit` (default pool): which concurrent writes share a commit: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/group-commit.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
- * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and times; `off` returns the integers and texts that are stored
+ * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
- * - `address`: `host:port` at which other nodes reach the node of the directory; it is saved in the directory
- * - `join`: nodes of the cluster that the node of the directory joins, separated by commas; for a new directory
- * - `node_process` (default auto): where the node of a directory is started: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the program `quorate` is found
- * - `node_linger` (default 2s): how long the node of a directory stays after its last user has closed it, if that process opens and closes it again and again; 0 always stops it
+ * - `address`: `host:port` at which other nodes reach the node of an embedded database; it is saved in the data directory
+ * - `join`: the nodes whose cluster an embedded database joins, separated by commas; used if its data directory is new
+ * - `node_process` (default auto): where the node of an embedded database runs: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the `quorate` executable is found
+ * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly; 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
  * - `probe_delay` (default 250ms): how long the last known leader may take before other nodes are asked too
- * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the delays between lookups, which double, with jitter, up to the cap; in the first two seconds only once
+ * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the exponential backoff between leader lookups, with jitter, and its maximum; in the first two seconds the delay doubles only once
  * - `retry_limit` (default 0): how often a lookup that found no leader is retried; 0 is until the deadline
  *
- * Options of the node of a directory:
+ * Options of the node of an embedded database:
  *
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
@@ -2203,14 +2203,14 @@ quorate_status quorate_config_new(const char *url,
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
  * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions
- * - `auto_recovery`: whether the node starts with what is left of a damaged log; by default only if its cluster has other voters (1.16)
+ * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if its cluster has other voters (1.16)
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it (1.16.5)
  * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
  * - `stop_timeout`: how long the node may take to stop; 10s without it
  * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
  * - `roles_interval`: how often the leader checks the roles; 30s without it
- * - `failure_domain`, `weight`: numbers by which roles are given: voters are spread over the domains, and lower weights are preferred
+ * - `failure_domain`, `weight`: numbers by which roles are assigned: voters are spread over the domains, and lower weights are preferred
  * - `role_management`, `target_voters`, `target_standbys`: libdqlite's own management of roles, and the numbers that it aims for (1.15)
  *
  * Options of Picodata and PostgreSQL:
@@ -2225,13 +2225,13 @@ quorate_status quorate_config_new(const char *url,
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
  * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does
- * - `crash_guard` (default on): whether statements and values that end or damage a Picodata instance are refused; see [Picodata](picodata.md#what-ends-or-damages-an-instance)
- * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, many rows or a write to a global table yet; `off` returns that error at once
- * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a blank or a backslash in a value. Picodata ignores those that it does not know
+ * - `crash_guard` (default on): whether statements and values that crash or corrupt a Picodata instance are refused; see [Picodata](picodata.md#what-crashes-or-corrupts-an-instance)
+ * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, a bulk insert or a write to a global table yet; `off` returns that error at once
+ * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
  * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets before statements and `ShardingKey` use it; their maps lag by up to 10 s
- * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([many rows](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
+ * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([bulk inserts](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
  * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`; the user must be allowed to read `_pico_replicaset`
  * - `tier`: the tiers whose instances are used, separated by commas; all by default
  * - `forbidden_tiers`: the tiers whose instances get no calls, separated by commas
@@ -2267,7 +2267,8 @@ quorate_status quorate_config_set_store(const struct quorate_config *config,
                                         struct quorate_error **out_error);
 
 /**
- * Sets the callback that receives the library's messages. Without one there are no messages. `user_data` and
+ * Sets the callback that receives the library's log messages. Without one they are discarded, except for a few
+ * important warnings, which go to standard error, for example those of the option `log_slow`. `user_data` and
  * `destroy` may be NULL.
  */
 quorate_status quorate_config_set_log(const struct quorate_config *config,
@@ -2277,8 +2278,8 @@ quorate_status quorate_config_set_log(const struct quorate_config *config,
                                       struct quorate_error **out_error);
 
 /**
- * Sets the callback that makes connections. If TLS is configured, it runs over the socket that the callback returns.
- * `user_data` and `destroy` may be NULL.
+ * Sets the callback that opens network connections. If TLS is configured, it runs over the socket that the callback
+ * returns. `user_data` and `destroy` may be NULL.
  */
 quorate_status quorate_config_set_dial(const struct quorate_config *config,
                                        quorate_dial_fn dial,
@@ -2304,8 +2305,8 @@ quorate_status quorate_config_name(const struct quorate_config *config,
                                    struct quorate_error **out_error);
 
 /**
- * Gets the configuration as a connection string, for logs: with an absolute directory, with the
- * name of a throwaway database, and without secrets.
+ * Gets the configuration as a connection string, for logs: with the absolute path of the data directory, with the name
+ * of a temporary (`:memory:`) database, and without secrets.
  *
  * Since 0.2.0.
  */
@@ -2314,7 +2315,7 @@ quorate_status quorate_config_url(const struct quorate_config *config,
                                   struct quorate_error **out_error);
 
 /**
- * Makes an independent copy. The copy shares the callbacks.
+ * Creates an independent copy. The copy shares the callbacks.
  */
 quorate_status quorate_config_copy(const struct quorate_config *config,
                                    struct quorate_config **out_config,
@@ -2341,18 +2342,17 @@ quorate_status quorate_config_set_event(const struct quorate_config *config,
                                         quorate_destroy_fn destroy,
                                         struct quorate_error **out_error);
 
-/* =======
- * Balance
- * =======
+/* ==============
+ * Load balancing
+ * ==============
  *
  * A callback can choose the Picodata instance for each call, if the choices of the option `balance` are not
  * enough. In a dqlite cluster calls go to the leader, so the callback is never called.
  */
 
 /**
- * Sets the callback that chooses among the instances of Picodata. It replaces the option `balance`, and setting
- * that option later replaces the callback. For dqlite it is stored but never called. `user_data` and `destroy` may
- * be NULL.
+ * Sets the callback that chooses among the Picodata instances. It replaces the option `balance`, and setting that
+ * option later replaces the callback. For dqlite it is stored but never called. `user_data` and `destroy` may be NULL.
  */
 quorate_status quorate_config_set_balance(const struct quorate_config *config,
                                           quorate_balance_fn balance,
@@ -2364,13 +2364,13 @@ quorate_status quorate_config_set_balance(const struct quorate_config *config,
  * Credentials
  * ===========
  *
- * A callback can supply the user and the password of each new connection to PostgreSQL or Picodata: a cloud's token, or a secret
- * that changes while the pool lives.
+ * A callback can supply the user and the password of each new connection to PostgreSQL or Picodata: for example a
+ * cloud provider's authentication token, or a secret that is rotated while the pool is open.
  */
 
 /**
- * Sets the callback that supplies the user and the password of each new connection. dqlite has no users, so its pool does not open
- * with one. `user_data` and `destroy` may be NULL.
+ * Sets the callback that supplies the user and the password of each new connection. dqlite has no users, so opening a
+ * dqlite pool fails if this callback is set. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -2380,18 +2380,19 @@ quorate_status quorate_config_set_credentials(const struct quorate_config *confi
                                               quorate_destroy_fn destroy,
                                               struct quorate_error **out_error);
 
-/* ===============================================
- * TLS for a host that has certificates of its own
- * ===============================================
+/* =======================================================
+ * TLS with in-memory certificates and custom verification
+ * =======================================================
  *
  * The options `sslrootcert`, `sslcert` and `sslkey` name files. These functions are for a binding whose language keeps
  * certificates in memory, and has its own rules to verify them.
  */
 
 /**
- * Sets a callback that has to accept the certificates of each server, besides what `sslmode` and `sslrootcert` ask for. The
- * library verifies that the server has the key. A pool does not open with it where plain text is possible: with `sslmode`
- * `disable`, `allow` or `prefer`, or on a Unix socket of PostgreSQL. `user_data` and `destroy` may be NULL.
+ * Sets a callback that verifies the certificate chain of each server, in addition to the checks that `sslmode` and
+ * `sslrootcert` require. The library verifies that the server has the private key. With this callback set, opening a
+ * pool fails if an unencrypted connection is possible: with `sslmode` `disable`, `allow` or `prefer`, or with
+ * PostgreSQL on a Unix socket. `user_data` and `destroy` may be NULL.
  *
  * Since 0.3.0.
  */
@@ -2402,8 +2403,9 @@ quorate_status quorate_config_set_tls_verifier(const struct quorate_config *conf
                                                struct quorate_error **out_error);
 
 /**
- * Sets the client's chain of certificates and its key, both in PEM, in place of the files `sslcert` and `sslkey`. They are
- * checked when a pool is opened. A server that asks for the certificates of other CAs alone gets none.
+ * Sets the client's certificate chain and private key, both in PEM, in place of the files `sslcert` and `sslkey`. They
+ * are checked when a pool is opened. If a server lists the CAs that it accepts, and none of them has issued the chain,
+ * no client certificate is sent.
  *
  * Since 0.3.0.
  */
@@ -2427,8 +2429,8 @@ quorate_status quorate_config_set_tls_identity(const struct quorate_config *conf
  * Opens a pool from a connection string such as `dqlite://10.0.0.1:9001,10.0.0.2:9001/app?timeout=5s`. Does not
  * block on the network.
  *
- * Returns `QUORATE_STATUS_CONFIG` if the string is invalid. The error says what is wrong and, for an unknown
- * option, names a similar one. See `quorate_config_set` for the options.
+ * Returns `QUORATE_STATUS_CONFIG` if the string is invalid. The error says what is wrong and, for an unknown option,
+ * suggests a similar one. See `quorate_config_set` for the options.
  */
 quorate_status quorate_pool_open(const char *url,
                                  size_t url_len,
@@ -2443,7 +2445,7 @@ quorate_status quorate_pool_open_config(const struct quorate_config *config,
                                         struct quorate_error **out_error);
 
 /**
- * Makes another handle to the same pool.
+ * Creates another handle to the same pool.
  */
 quorate_status quorate_pool_clone(const struct quorate_pool *pool,
                                   struct quorate_pool **out_pool,
@@ -2452,9 +2454,9 @@ quorate_status quorate_pool_clone(const struct quorate_pool *pool,
 /**
  * Runs statements that return no rows, on a connection of the pool.
  *
- * Several statements in one text run one after the other, up to the first that fails. On dqlite each statement
- * takes its share of the parameters; on Picodata and PostgreSQL several statements cannot have parameters. The
- * result is that of the last statement. If a statement returns rows, they are dropped. `params` may be NULL if
+ * Several statements in one SQL string run one after the other, up to the first that fails. On dqlite the parameters
+ * are distributed over the statements; on Picodata and PostgreSQL several statements cannot have parameters. The
+ * result is that of the last statement. If a statement returns rows, they are discarded. `params` may be NULL if
  * `params_len` is 0; `cancel` and `out_result` may be NULL.
  *
  * A statement is retried until the timeout if a server refused it because it is not the leader, or if the
@@ -2488,13 +2490,15 @@ quorate_status quorate_pool_query(const struct quorate_pool *pool,
                                   struct quorate_error **out_error);
 
 /**
- * Reads any number of rows of a Picodata table, which a query refuses above 5,000. `sql` is `SELECT … FROM` one table,
- * with or without `WHERE`. The rest is as for `quorate_pool_query`; `cancel` may be NULL.
+ * Reads any number of rows of a Picodata table, whereas an ordinary query fails above 5,000 rows. `sql` is a
+ * `SELECT … FROM` on one table, with or without `WHERE`. The other arguments are as for `quorate_pool_query`; `cancel`
+ * may be NULL.
  *
- * The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is read
- * again, also on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each has the configured timeout, or else two minutes.
- * A row that exists for the whole time is returned once, as it was when its page was read. One that is inserted or deleted
- * meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and PostgreSQL.
+ * The rows come in the order of the primary key, and are read page by page in constant memory. A page that fails is
+ * retried, possibly on another instance. With `QUORATE_TIMEOUT_DEFAULT`, each page has the configured timeout, or else
+ * two minutes. A row that exists during the whole scan is returned once, as it was when its page was read. One that is
+ * inserted or deleted meanwhile is returned once or not at all. Returns `QUORATE_STATUS_UNSUPPORTED` with dqlite and
+ * PostgreSQL.
  *
  * Since 0.3.0.
  */
@@ -2547,8 +2551,9 @@ quorate_status quorate_pool_acquire(const struct quorate_pool *pool,
                                     struct quorate_error **out_error);
 
 /**
- * Asks whether the write was applied whose error had this token; see `quorate_error_token`. If it was not, it never
- * will be, and can be made again. Any pool of the same database can ask, in any process. `cancel` may be NULL.
+ * Settles a token from `quorate_error_token`: asks the database whether that write was applied. If it was not, it
+ * never will be, and it can be retried. Any pool for the same database can settle the token, in any process. `cancel`
+ * may be NULL.
  *
  * Returns `QUORATE_STATUS_NO_ROWS` if the receipt has expired, after a week, or is in another database. The outcome
  * is still unknown then, as after any other error.
@@ -2564,7 +2569,7 @@ quorate_status quorate_pool_settle(const struct quorate_pool *pool,
                                    struct quorate_error **out_error);
 
 /**
- * Checks over a connection of the pool that the server responds: with dqlite the leader, with Picodata every
+ * Uses a connection of the pool to check that the server responds: with dqlite the leader, with Picodata every
  * instance. `cancel` may be NULL.
  */
 quorate_status quorate_pool_ping(const struct quorate_pool *pool,
@@ -2573,13 +2578,13 @@ quorate_status quorate_pool_ping(const struct quorate_pool *pool,
                                  struct quorate_error **out_error);
 
 /**
- * Waits until the rows of a Picodata cluster have stopped moving: for 15 s its instances have agreed on the
- * location of each bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL.
- * `cancel` may be NULL.
+ * Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
+ * bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
  *
- * While buckets move, after an instance has joined or left, a newly written row may end up where a lookup by its
- * key does not go, with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout passes first; the error says
- * what the call waited for. The default timeout of this call is ten minutes, unless the option `timeout` is set.
+ * While buckets move, after an instance has joined or left, a newly written row may be stored on an instance where a
+ * lookup by its key does not find it. This can happen with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout
+ * expires first; the error says what the call waited for. The default timeout of this call is ten minutes, unless the
+ * option `timeout` is set.
  *
  * Since 0.2.0.
  */
@@ -2615,8 +2620,8 @@ quorate_status quorate_pool_close(const struct quorate_pool *pool,
                                   struct quorate_error **out_error);
 
 /**
- * Frees a handle. The pool closes when its last handle is freed and its last connection has been returned. This
- * may take up to a second if the pool's thread is busy. NULL is allowed.
+ * Frees a handle. The pool closes when its last handle is freed and its last connection has been returned. This may
+ * take up to a second if the pool's background thread is busy. NULL is allowed.
  */
 void quorate_pool_free(struct quorate_pool *pool);
 
@@ -2656,17 +2661,16 @@ void quorate_endpoints_free(struct quorate_endpoints *endpoints);
  * Connections
  * ===========
  *
- * A connection of a pool, which one thread at a time uses: a call made while another thread is inside returns
- * `QUORATE_STATUS_MISUSE`. A connection is not tied to one socket: outside a transaction, a statement that
- * cannot have been applied is retried on a new socket. Rows, results and a transaction of a connection use it
- * too, and keep it alive. It returns to its pool when it is closed, or when the last of these handles is
- * freed.
+ * A connection that is checked out of a pool. Only one thread at a time may use it: a call made while another thread
+ * is using it returns `QUORATE_STATUS_MISUSE`. A connection is not tied to one socket: outside a transaction, a
+ * statement that cannot have been applied is retried on a new socket. Rows, results and a transaction of a connection
+ * use it too, and keep it alive. It returns to its pool when it is closed, or when the last of these handles is freed.
  */
 
 /**
  * Runs statements that return no rows on the connection; see `quorate_pool_exec`.
  *
- * Ends rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
+ * Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
  * `cancel` and `out_result` may be NULL.
  */
 quorate_status quorate_connection_exec(const struct quorate_connection *connection,
@@ -2725,11 +2729,11 @@ quorate_status quorate_connection_send_batch(const struct quorate_connection *co
                                              struct quorate_error **out_error);
 
 /**
- * Prepares a statement, so that an error in it shows now and its first run is faster. `cancel` may be NULL.
+ * Prepares a statement, so that an error in it is reported now and its first run is faster. `cancel` may be NULL.
  *
- * A prepared statement is not tied to the connection and can be run on any other. Each connection keeps the
- * statements that it has prepared, by their text (the option `statement_cache`). So running the same text
- * again does not prepare it again, with or without this call.
+ * A prepared statement is not tied to the connection and can be run on any other. Each connection caches the
+ * statements that it has prepared, by their SQL string (the option `statement_cache`). So running the same SQL again
+ * does not prepare it again, with or without this call.
  */
 quorate_status quorate_connection_prepare(const struct quorate_connection *connection,
                                           const char *sql,
@@ -2771,7 +2775,7 @@ quorate_status quorate_connection_cancel_handle(const struct quorate_connection 
                                                 struct quorate_error **out_error);
 
 /**
- * Gets the address of the node that the connection goes to. It is empty after a failure, while there is no
+ * Gets the address of the node that the connection is connected to. It is empty after a failure, while there is no
  * such node.
  */
 quorate_status quorate_connection_node(const struct quorate_connection *connection,
@@ -2787,18 +2791,18 @@ quorate_status quorate_connection_in_transaction(const struct quorate_connection
                                                  struct quorate_error **out_error);
 
 /**
- * Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and
- * transaction end. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be
- * freed. Closing a second time does nothing, and neither does closing in a child of the process that made the
- * connection. Blocks for up to a second.
+ * Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and transaction are
+ * invalidated. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be freed. Closing a
+ * second time does nothing, and neither does closing in a child process that has inherited the connection. Blocks for
+ * up to a second.
  */
 quorate_status quorate_connection_close(const struct quorate_connection *connection,
                                         struct quorate_error **out_error);
 
 /**
- * Closes the connection and its session on the server, where `quorate_connection_close` returns it to its
- * pool. A transaction on it is rolled back, and its temporary tables, settings and advisory locks end.
- * Otherwise as `quorate_connection_close`.
+ * Closes the connection and its session on the server, instead of returning it to its pool. A transaction on it is
+ * rolled back, and its temporary tables, settings and advisory locks are discarded. Otherwise the same as
+ * `quorate_connection_close`.
  *
  * Since 0.2.0.
  */
@@ -2806,8 +2810,8 @@ quorate_status quorate_connection_discard(const struct quorate_connection *conne
                                           struct quorate_error **out_error);
 
 /**
- * Tells a connection that a pool of your own passes it to its next user. With `session_reset=always`, this resets its
- * session; otherwise, and in a transaction, it does nothing. Never blocks.
+ * For a connection pool of your own: call this when you hand the connection to its next user. With
+ * `session_reset=always`, this resets its session; otherwise, and in a transaction, it does nothing. Never blocks.
  *
  * Since 0.2.0.
  */
@@ -2825,25 +2829,25 @@ bool quorate_connection_is_open(const struct quorate_connection *connection);
  */
 void quorate_connection_free(struct quorate_connection *connection);
 
-/* ==============================
- * Waiting outside of the library
- * ==============================
+/* ====================================
+ * Waiting for a reply in an event loop
+ * ====================================
  *
- * For a host that schedules its own threads, such as Go, and would lose a thread of the system to each call
- * that waits for a server. The host sends a statement (`quorate_connection_submit`), waits until the socket
- * is readable, and then makes the call that runs the statement, which finds the reply there. It must make
- * that call in any case, even if it gave up waiting: the call reports what became of the statement.
+ * These functions are for a runtime that schedules its own threads, such as Go's, where each call that waits for a
+ * server would block an operating system thread. The caller sends a statement (`quorate_connection_submit`), waits
+ * until the socket is readable, and then makes the call that runs the statement, which finds the reply there. It must
+ * make that call in any case, even if it gave up waiting: the call reports what became of the statement.
  */
 
 /**
  * Sends a statement, and does not wait for the reply.
  *
- * The next call on the connection must be `quorate_connection_query` or `quorate_connection_exec` with the
- * same statement and parameters: it reads the reply, or does whatever is left to do. `out_socket` becomes
- * readable when the reply begins to arrive. Its descriptor is -1 if there is nothing to wait for: the reply
- * has begun to arrive; or the statement is not prepared on the connection yet, or cannot be sent, which the
- * next call reports. In the first case, `user_data` is that of the socket, and otherwise NULL.
- * `timeout_ms` also limits that call, counted from now.
+ * The next call on the connection must be `quorate_connection_query` or `quorate_connection_exec` with the same
+ * statement and parameters: it reads the reply, or runs the statement if it was not sent yet. `out_socket` becomes
+ * readable when the reply begins to arrive. Its descriptor is -1 if there is nothing to wait for: the reply has begun
+ * to arrive; or the statement is not prepared on the connection yet, or cannot be sent, which the next call reports.
+ * In the first case, `user_data` is that of the socket, and otherwise NULL. `timeout_ms` also limits that next call,
+ * counted from now.
  *
  * `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  *
@@ -2869,8 +2873,8 @@ quorate_status quorate_connection_socket(const struct quorate_connection *connec
                                          struct quorate_error **out_error);
 
 /**
- * Stores `user_data` with the socket of the connection, where it stays when another connection of the pool
- * gets the socket. `destroy` is called after the socket is closed, from any thread. Both may be NULL.
+ * Attaches `user_data` to the socket of the connection. It stays attached when the pool reuses the socket for another
+ * connection handle. `destroy` is called after the socket is closed, from any thread. Both may be NULL.
  *
  * Since 0.2.0.
  */
@@ -2880,8 +2884,8 @@ quorate_status quorate_connection_set_socket_data(const struct quorate_connectio
                                                   struct quorate_error **out_error);
 
 /**
- * Checks out a connection of the pool for one statement, as `quorate_pool_query` does: of several instances,
- * the one closest to the statement's rows. The time that this takes counts towards the timeout of the
+ * Checks out a connection of the pool for one statement, as `quorate_pool_query` does: if there are several instances,
+ * it chooses the one closest to the statement's rows. The time that this takes counts towards the timeout of the
  * statement. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  *
  * Since 0.2.0.
@@ -2900,10 +2904,10 @@ quorate_status quorate_pool_acquire_for(const struct quorate_pool *pool,
  * Sharding keys
  * =============
  *
- * The sharding key is the columns of a Picodata table by which its rows are distributed over the instances. It gives
- * the bucket of a row, and a connection to the instance that has the bucket. A statement that runs there needs no
- * hop inside the cluster. Any other instance runs the statement too, and while buckets move, connections go to any
- * instance: see quorate_pool_wait_balanced.
+ * The sharding key consists of the columns of a Picodata table by which its rows are distributed over the instances.
+ * With it you can get the bucket of a row, and a connection to the instance that has the bucket. A statement that runs
+ * there needs no extra network hop inside the cluster. Any other instance can run the statement too, and during
+ * rebalancing, connections go to any instance: see quorate_pool_wait_balanced.
  *
  * A key describes the table as it was when the key was requested. It keeps its pool open, and any thread may use it.
  */
@@ -2927,8 +2931,8 @@ quorate_status quorate_pool_sharding_key(const struct quorate_pool *pool,
                                          struct quorate_error **out_error);
 
 /**
- * Returns the name of the table, which ends with a NUL and is valid until `key` is freed. `out_len` gets its length
- * and may be NULL. Returns NULL for NULL.
+ * Returns the name of the table, which is NUL-terminated and valid until `key` is freed. `out_len` gets its length and
+ * may be NULL. Returns NULL for NULL.
  */
 const char *quorate_sharding_key_table(const struct quorate_sharding_key *key,
                                        size_t *out_len);
@@ -2946,21 +2950,21 @@ const char *quorate_sharding_key_tier(const struct quorate_sharding_key *key,
 size_t quorate_sharding_key_columns(const struct quorate_sharding_key *key);
 
 /**
- * Returns the name of a column, which ends with a NUL and is valid until `key` is freed. Columns are counted from 0,
- * in the order for values that are given by position. `out_len` gets the length of the name and may be NULL. Returns
- * NULL if there is no such column.
+ * Returns the name of a column, which is NUL-terminated and valid until `key` is freed. Columns are counted from 0, in
+ * the order for values that are given by position. `out_len` gets the length of the name and may be NULL. Returns NULL
+ * if there is no such column.
  */
 const char *quorate_sharding_key_column_name(const struct quorate_sharding_key *key,
                                              size_t column,
                                              size_t *out_len);
 
 /**
- * Gets the bucket of a row, from 1 to the number of buckets of the tier. `params` are the values of the row in the
- * columns of the key, by position or by name. Never blocks. `params` may be NULL if `params_len` is 0.
+ * Gets the bucket of a row, from 1 to the number of buckets of the tier. `params` are the row's values for the key
+ * columns, by position or by name. Never blocks. `params` may be NULL if `params_len` is 0.
  *
  * A value must have the type of its column, except that an integer is accepted for a double or a decimal. Returns
  * `QUORATE_STATUS_MISUSE` if a column has no value or two values, or if there is no such column, and
- * `QUORATE_STATUS_CONVERSION` if a value has another type than its column. Both errors name the column.
+ * `QUORATE_STATUS_CONVERSION` if the type of a value does not match its column. Both errors name the column.
  */
 quorate_status quorate_sharding_key_bucket(const struct quorate_sharding_key *key,
                                            const struct quorate_value *params,
@@ -2970,7 +2974,7 @@ quorate_status quorate_sharding_key_bucket(const struct quorate_sharding_key *ke
 
 /**
  * Checks out a connection of the pool to the master of a row's bucket, or to any instance if the master is not known
- * or cannot be reached. `params` are the values of the row in the columns of the key. Otherwise as
+ * or cannot be reached. `params` are the row's values for the key columns. Otherwise the same as
  * `quorate_pool_acquire`. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  */
 quorate_status quorate_sharding_key_acquire(const struct quorate_sharding_key *key,
@@ -2982,7 +2986,7 @@ quorate_status quorate_sharding_key_acquire(const struct quorate_sharding_key *k
                                             struct quorate_error **out_error);
 
 /**
- * Makes another handle to the same key.
+ * Creates another handle to the same key.
  */
 quorate_status quorate_sharding_key_clone(const struct quorate_sharding_key *key,
                                           struct quorate_sharding_key **out_key,
@@ -3002,16 +3006,16 @@ void quorate_sharding_key_free(struct quorate_sharding_key *key);
  * transaction is lost: nothing of it was applied, its statements fail with `QUORATE_STATUS_DISCONNECTED`, and
  * a new one must be begun.
  *
- * If a statement in a transaction or its commit fails, and `quorate_error_is_retryable` returns true for the
- * error (a lock, a new leader, a broken connection, a timeout), free the transaction and run all of it again
- * from its beginning. It returns false, with `QUORATE_OUTCOME_UNKNOWN`, if a part may have been applied: the
+ * If a statement in a transaction or its commit fails, and `quorate_error_is_retryable` returns true for the error (a
+ * lock, a new leader, a broken connection, a timeout), free the transaction and retry it from the beginning.
+ * `quorate_error_is_retryable` returns false, with `QUORATE_OUTCOME_UNKNOWN`, if a part may have been applied: the
  * commit was sent and got no reply, or a statement had already ended the transaction.
  */
 
 /**
  * Runs statements that return no rows in the transaction; see `quorate_pool_exec`.
  *
- * Ends rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
+ * Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
  * `cancel` and `out_result` may be NULL.
  */
 quorate_status quorate_transaction_exec(const struct quorate_transaction *transaction,
@@ -3055,9 +3059,8 @@ quorate_status quorate_transaction_send_batch(const struct quorate_transaction *
 /**
  * Commits the transaction. It ends even if the commit fails, and must still be freed. `cancel` may be NULL.
  *
- * With `QUORATE_OUTCOME_NOT_SENT` and `QUORATE_OUTCOME_REJECTED` nothing was applied. With
- * `QUORATE_OUTCOME_UNKNOWN` (the connection broke, the timeout passed, leadership was lost) everything may
- * have been applied, or nothing.
+ * With `QUORATE_OUTCOME_NOT_SENT` and `QUORATE_OUTCOME_REJECTED` nothing was applied. With `QUORATE_OUTCOME_UNKNOWN`
+ * (the connection broke, the timeout expired, leadership was lost) everything may have been applied, or nothing.
  */
 quorate_status quorate_transaction_commit(const struct quorate_transaction *transaction,
                                           int64_t timeout_ms,
@@ -3083,7 +3086,7 @@ quorate_status quorate_transaction_savepoint(const struct quorate_transaction *t
                                              struct quorate_error **out_error);
 
 /**
- * Removes the last savepoint, and keeps the changes made since then as a part of the enclosing savepoint or
+ * Releases the last savepoint, and keeps the changes made since then as a part of the enclosing savepoint or
  * transaction. `cancel` may be NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
  */
 quorate_status quorate_transaction_release(const struct quorate_transaction *transaction,
@@ -3092,8 +3095,8 @@ quorate_status quorate_transaction_release(const struct quorate_transaction *tra
                                            struct quorate_error **out_error);
 
 /**
- * Undoes the changes made since the last savepoint, and removes the savepoint. If this fails, the whole
- * transaction is lost. `cancel` may be NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
+ * Rolls back to the last savepoint, and releases it. If this fails, the whole transaction is lost. `cancel` may be
+ * NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
  */
 quorate_status quorate_transaction_undo(const struct quorate_transaction *transaction,
                                         int64_t timeout_ms,
@@ -3113,25 +3116,24 @@ quorate_status quorate_transaction_connection(const struct quorate_transaction *
  */
 void quorate_transaction_free(struct quorate_transaction *transaction);
 
-/* ===========================
- * Transactions that run again
- * ===========================
+/* =================================
+ * Transactions with automatic retry
+ * =================================
  *
- * `quorate_pool_transaction` runs a callback in a transaction and commits it. If the database was busy, or the
- * leader or the connection was lost before the commit was sent, nothing was applied. The whole transaction then runs
- * again after a pause, until the timeout.
+ * `quorate_pool_transaction` runs a callback in a transaction and commits it. If the database was busy, or the leader
+ * or the connection was lost before the commit was sent, nothing was applied. The whole transaction is then retried
+ * after a delay, until the timeout expires.
  */
 
 /**
  * Runs `body` in a transaction on a connection of its own. Commits the transaction if `body` returns
  * `QUORATE_STATUS_OK`; otherwise rolls it back and returns the status of `body`.
  *
- * After `QUORATE_STATUS_BUSY`, `_NOT_LEADER` and `_DISCONNECTED`, the whole transaction runs again, with pauses and
- * until the timeout, while nothing can have been applied. It does not run again after `QUORATE_OUTCOME_UNKNOWN`,
+ * After `QUORATE_STATUS_BUSY`, `_NOT_LEADER` and `_DISCONNECTED`, the whole transaction is retried with backoff until
+ * the timeout expires, as long as nothing can have been applied. It is not retried after `QUORATE_OUTCOME_UNKNOWN`,
  * which means that something may have been applied: the commit was sent and got no reply, or `body` ended the
- * transaction itself. `mode` is a `quorate_transaction_mode`. `user_data` and `cancel` may be NULL. If `body`
- * returns a number that is not a status, the result is `QUORATE_STATUS_MISUSE`, with the number as
- * `quorate_error_code`.
+ * transaction itself. `mode` is a `quorate_transaction_mode`. `user_data` and `cancel` may be NULL. If `body` returns
+ * a number that is not a status, the result is `QUORATE_STATUS_MISUSE`, with the number as `quorate_error_code`.
  *
  * Since 0.2.0.
  */
@@ -3147,12 +3149,12 @@ quorate_status quorate_pool_transaction(const struct quorate_pool *pool,
  * Prepared statements
  * ===================
  *
- * A prepared statement is a text that a server has accepted, not a handle on the server. It can be run on any
+ * A prepared statement is an SQL string that a server has accepted, not a handle on the server. It can be run on any
  * connection of any pool, and freeing it costs nothing on the server. Any thread may use one.
  */
 
 /**
- * Returns the text, which ends with a NUL and is valid until the statement is freed. `out_len` may be NULL.
+ * Returns the SQL string, which is NUL-terminated and valid until the statement is freed. `out_len` may be NULL.
  * Returns NULL for NULL.
  */
 const char *quorate_statement_sql(const struct quorate_statement *statement,
@@ -3164,8 +3166,8 @@ const char *quorate_statement_sql(const struct quorate_statement *statement,
 size_t quorate_statement_parameters(const struct quorate_statement *statement);
 
 /**
- * Returns the server's number for the type of a parameter, which is counted from 0: the `oid` in PostgreSQL's
- * `pg_type`. Returns 0 if there is none, as with dqlite, and for NULL.
+ * Returns the OID of a parameter's type: the `oid` in PostgreSQL's `pg_type`. Parameters are counted from 0. Returns 0
+ * if there is none, as with dqlite, and for NULL.
  *
  * Since 0.2.0.
  */
@@ -3173,8 +3175,8 @@ uint32_t quorate_statement_parameter_type(const struct quorate_statement *statem
                                           size_t parameter);
 
 /**
- * Runs the statement on a connection and drops its rows, if any; see `quorate_connection_exec`. `params` may
- * be NULL if `params_len` is 0; `cancel` and `out_result` may be NULL.
+ * Runs the statement on a connection and discards its rows, if any; see `quorate_connection_exec`. `params` may be
+ * NULL if `params_len` is 0; `cancel` and `out_result` may be NULL.
  */
 quorate_status quorate_statement_exec(const struct quorate_statement *statement,
                                       const struct quorate_connection *connection,
@@ -3199,7 +3201,7 @@ quorate_status quorate_statement_query(const struct quorate_statement *statement
                                        struct quorate_error **out_error);
 
 /**
- * Makes another handle to the same statement.
+ * Creates another handle to the same statement.
  */
 quorate_status quorate_statement_clone(const struct quorate_statement *statement,
                                        struct quorate_statement **out_statement,
@@ -3210,12 +3212,12 @@ quorate_status quorate_statement_clone(const struct quorate_statement *statement
  */
 void quorate_statement_free(struct quorate_statement *statement);
 
-/* ===================
- * Texts of statements
- * ===================
+/* ======================
+ * Inspecting SQL strings
+ * ======================
  *
- * These functions read a text as the library does before it sends one, for programs that need the
- * same information. They ask no server, and never block.
+ * These functions scan an SQL string as the library does before sending it, for programs that need the same
+ * information. They do not contact a server, and never block.
  */
 
 /**
@@ -3230,8 +3232,8 @@ quorate_status quorate_sql_read(const char *sql,
                                 struct quorate_error **out_error);
 
 /**
- * Tells whether an SQL string leaves something in its session that a new one lacks, such as a setting or a temporary table. `dialect` is a
- * `quorate_dialect`.
+ * Reports whether an SQL string changes the state of its session, for example by changing a setting or creating a
+ * temporary table. `dialect` is a `quorate_dialect`.
  *
  * Since 0.3.0.
  */
@@ -3276,9 +3278,9 @@ quorate_status quorate_sql_pyformat_parameters(const char *sql,
                                                struct quorate_error **out_error);
 
 /**
- * Finds the statements of a script, each without its `;` and the white space and comments around
- * it. A `;` in a string, in a comment or in the body of a trigger or a function ends none. The
- * arguments are those of `quorate_sql_parameters`.
+ * Finds the statements of a script, each without its `;` and the whitespace and comments around it. A `;` in a string,
+ * in a comment or in the body of a trigger or a function does not end a statement. The arguments are those of
+ * `quorate_sql_parameters`.
  *
  * Since 0.2.0.
  */
@@ -3301,7 +3303,7 @@ quorate_status quorate_sql_statements(const char *sql,
  */
 
 /**
- * Makes an empty builder.
+ * Creates an empty builder.
  */
 quorate_status quorate_params_new(struct quorate_params **out_params,
                                   struct quorate_error **out_error);
@@ -3315,7 +3317,7 @@ quorate_status quorate_params_add_null(const struct quorate_params *params,
                                        struct quorate_error **out_error);
 
 /**
- * Adds a truth value. `name` may be NULL.
+ * Adds a boolean. `name` may be NULL.
  */
 quorate_status quorate_params_add_bool(const struct quorate_params *params,
                                        const char *name,
@@ -3342,7 +3344,7 @@ quorate_status quorate_params_add_double(const struct quorate_params *params,
                                          struct quorate_error **out_error);
 
 /**
- * Adds a UTF-8 text. `name` may be NULL.
+ * Adds a UTF-8 string. `name` may be NULL.
  */
 quorate_status quorate_params_add_text(const struct quorate_params *params,
                                        const char *name,
@@ -3352,7 +3354,7 @@ quorate_status quorate_params_add_text(const struct quorate_params *params,
                                        struct quorate_error **out_error);
 
 /**
- * Adds bytes. `value` may be NULL if `value_len` is 0. `name` may be NULL.
+ * Adds a blob. `value` may be NULL if `value_len` is 0. `name` may be NULL.
  */
 quorate_status quorate_params_add_blob(const struct quorate_params *params,
                                        const char *name,
@@ -3362,7 +3364,7 @@ quorate_status quorate_params_add_blob(const struct quorate_params *params,
                                        struct quorate_error **out_error);
 
 /**
- * Adds a point in time. `name` may be NULL.
+ * Adds a timestamp. `name` may be NULL.
  */
 quorate_status quorate_params_add_timestamp(const struct quorate_params *params,
                                             const char *name,
@@ -3371,7 +3373,7 @@ quorate_status quorate_params_add_timestamp(const struct quorate_params *params,
                                             struct quorate_error **out_error);
 
 /**
- * Adds a calendar day, as days from 1970-01-01. `name` may be NULL.
+ * Adds a date, as the number of days since 1970-01-01. `name` may be NULL.
  */
 quorate_status quorate_params_add_date(const struct quorate_params *params,
                                        const char *name,
@@ -3430,17 +3432,17 @@ void quorate_params_free(struct quorate_params *params);
  * Rows
  * ====
  *
- * The result set of a query, read as it arrives: at most one message of the server is in memory. Read rows one at a
+ * The result set of a query, read as it arrives: at most one message from the server is in memory. Read rows one at a
  * time (`quorate_rows_next` and `quorate_rows_get_…`), in bulk (`quorate_rows_fetch_columns`,
  * `quorate_rows_fetch_values`) or as an Arrow stream. These ways can be mixed.
  *
- * Columns are counted from 0. Texts and bytes of a row are pointers into the receive buffer, without a NUL after
- * them. They are valid until the next call that uses the rows or their connection; reading another column of the
- * same row does not count. Reading a column as a type that does not fit, or reading NULL as any type, returns
+ * Columns are counted from 0. The strings and blobs of a row are pointers into the receive buffer, and are not
+ * NUL-terminated. They are valid until the next call that uses the rows or their connection; reading another column of
+ * the same row does not count. Reading a column as a type that does not fit, or reading NULL as any type, returns
  * `QUORATE_STATUS_CONVERSION`, and the row stays current.
  *
- * Rows use their connection, so one thread at a time uses them. When the connection is used for something else they
- * end, and return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+ * Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
+ * they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
  *
  * Freeing rows early tells the server to stop. dqlite sends all rows
  * anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
@@ -3448,8 +3450,8 @@ void quorate_params_free(struct quorate_params *params);
  *
  * The rows of a statement that writes (`INSERT … RETURNING`) may arrive before the write is replicated. The write is
  * acknowledged when `quorate_rows_next` has reported that there are no more rows, or when `quorate_rows_close` has
- * succeeded. This is so for any query, because a function, a view or a policy may write. An error that arises after the
- * statement has run, such as that of a conversion, has the outcome `quorate_rows_outcome`.
+ * succeeded. This applies to any query, because a function, a view or a policy may write. An error that arises after
+ * the statement has run, such as a conversion error, has the outcome that `quorate_rows_outcome` returns.
  */
 
 /**
@@ -3466,15 +3468,15 @@ quorate_status quorate_rows_result(const struct quorate_rows *rows,
                                    struct quorate_error **out_error);
 
 /**
- * Returns the name of a column, which ends with a NUL and is valid until `rows` is freed. `out_len` gets its length
- * and may be NULL. Returns NULL if there is no such column.
+ * Returns the name of a column, which is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and
+ * may be NULL. Returns NULL if there is no such column.
  */
 const char *quorate_rows_column_name(const struct quorate_rows *rows,
                                      size_t column,
                                      size_t *out_len);
 
 /**
- * Finds the first column called `name`. If no name matches exactly, upper and lower case are the same. Returns
+ * Finds the first column called `name`. If no name matches exactly, the search ignores case. Returns
  * `QUORATE_STATUS_CONVERSION` if there is no such column.
  */
 quorate_status quorate_rows_column_index(const struct quorate_rows *rows,
@@ -3484,10 +3486,10 @@ quorate_status quorate_rows_column_index(const struct quorate_rows *rows,
                                          struct quorate_error **out_error);
 
 /**
- * Gets the type of the values in a column, if the server announces it before the first row, as PostgreSQL and
- * Picodata do. `QUORATE_TYPE_NULL` means that the type is not known. It is never known with dqlite, where each value
- * has its own type; see `quorate_rows_get_type`. An infinite timestamp or date of PostgreSQL arrives as text even
- * so.
+ * Gets the type of the values in a column, if the server announces it before the first row, as PostgreSQL and Picodata
+ * do. `QUORATE_TYPE_NULL` means that the type is not known. It is never known with dqlite, where each value has its
+ * own type; see `quorate_rows_get_type`. An infinite PostgreSQL timestamp or date is returned as text, regardless of
+ * the column's type.
  */
 quorate_status quorate_rows_column_type(const struct quorate_rows *rows,
                                         size_t column,
@@ -3496,8 +3498,8 @@ quorate_status quorate_rows_column_type(const struct quorate_rows *rows,
 
 /**
  * Returns the server's name for the type of a column: `int4`, `timestamptz`, `text[]`, or the name of a user-defined
- * type. It ends with a NUL and is valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns
- * NULL if there is no such column, or no name, as with dqlite.
+ * type. It is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns NULL
+ * if there is no such column, or no name, as with dqlite.
  *
  * Since 0.2.0.
  */
@@ -3537,8 +3539,8 @@ quorate_status quorate_rows_get_type(const struct quorate_rows *rows,
 
 /**
  * Gets the server's name for the type of a column in the current row. With dqlite it is `INTEGER`, `FLOAT`, `TEXT`,
- * `BLOB`, `NULL`, `TIME` or `BOOL`; with Picodata also `TIMESTAMP`, `DATE`, `UUID`, `DECIMAL` or `JSON`. The text
- * ends with a NUL and is always valid. `out_len` gets its length.
+ * `BLOB`, `NULL`, `TIME` or `BOOL`; with Picodata also `TIMESTAMP`, `DATE`, `UUID`, `DECIMAL` or `JSON`. The name is a
+ * static, NUL-terminated string. `out_len` gets its length.
  */
 quorate_status quorate_rows_get_type_name(const struct quorate_rows *rows,
                                           size_t column,
@@ -3547,7 +3549,8 @@ quorate_status quorate_rows_get_type_name(const struct quorate_rows *rows,
                                           struct quorate_error **out_error);
 
 /**
- * Gets a column of any type. Texts and bytes are pointers, which are valid as long as those of the other functions.
+ * Gets a column of any type. Strings and blobs are pointers, with the same lifetime as those of the other
+ * `quorate_rows_get_…` functions.
  */
 quorate_status quorate_rows_get_value(const struct quorate_rows *rows,
                                       size_t column,
@@ -3563,7 +3566,7 @@ quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
                                     struct quorate_error **out_error);
 
 /**
- * Gets a truth value, or an integer that is 0 or 1.
+ * Gets a boolean, or an integer that is 0 or 1.
  */
 quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
                                      size_t column,
@@ -3571,7 +3574,7 @@ quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets an integer, or a truth value as 0 or 1.
+ * Gets an integer, or a boolean as 0 or 1.
  */
 quorate_status quorate_rows_get_int64(const struct quorate_rows *rows,
                                       size_t column,
@@ -3605,7 +3608,7 @@ quorate_status quorate_rows_get_blob(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Gets a point in time, or a string that contains one.
+ * Gets a timestamp, or a string that contains one.
  */
 quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows,
                                           size_t column,
@@ -3613,8 +3616,8 @@ quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows,
                                           struct quorate_error **out_error);
 
 /**
- * Gets a calendar day, as days from 1970-01-01. A point in time, or a string that contains one, is accepted if it is
- * midnight.
+ * Gets a date, as the number of days since 1970-01-01. A timestamp, or a string that contains one, is accepted if it
+ * is midnight.
  */
 quorate_status quorate_rows_get_date(const struct quorate_rows *rows,
                                      size_t column,
@@ -3648,15 +3651,15 @@ quorate_status quorate_rows_get_json(const struct quorate_rows *rows,
                                      struct quorate_error **out_error);
 
 /**
- * Ends reading, even if rows are left, and returns the server's final status, which matters for a statement that
+ * Stops reading, even if rows are left, and returns the server's final status, which matters for a statement that
  * writes. The handle must still be freed. Closing a second time does nothing.
  */
 quorate_status quorate_rows_close(const struct quorate_rows *rows,
                                   struct quorate_error **out_error);
 
 /**
- * Frees rows, and ends reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement has
- * written may be undone, and no error says so: call `quorate_rows_close` first.
+ * Frees rows, and stops reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement
+ * has written may be undone, and no error says so: call `quorate_rows_close` first.
  */
 void quorate_rows_free(struct quorate_rows *rows);
 
@@ -3664,33 +3667,34 @@ void quorate_rows_free(struct quorate_rows *rows);
  * Rows in memory
  * ==============
  *
- * Outside of a transaction, PostgreSQL commits a statement after its last row, and a deferred constraint or a
- * serialization failure can still refuse it then. These functions receive rows before they are read, so that this is
- * known early, or so that the connection is free for another statement.
+ * Outside of a transaction, PostgreSQL commits a statement after its last row, and the commit can still fail because
+ * of a deferred constraint or a serialization failure. These functions buffer rows in memory before you read them, so
+ * that such a failure is known early, or so that the connection is free for another statement.
  */
 
 /**
  * Returns the outcome for an error of your own that arises after the statement has run, such as a value that does not
- * fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise, as for NULL,
- * `QUORATE_OUTCOME_UNKNOWN`.
+ * fit: `QUORATE_OUTCOME_REJECTED` if the statement is known to change nothing, and otherwise
+ * `QUORATE_OUTCOME_UNKNOWN`. Returns `QUORATE_OUTCOME_UNKNOWN` for NULL.
  *
  * Since 0.2.0.
  */
 quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
 
 /**
- * As `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+ * Like `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
  *
  * Since 0.2.0.
  */
 quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection *connection);
 
 /**
- * Receives rows into memory, until they end or take another `max_bytes` bytes. They are then read as usual, and the
- * current row stays current. `out_ended` says whether the statement has ended, and so was acknowledged.
+ * Buffers rows in memory, until there are no more or another `max_bytes` bytes are buffered. They are then read as
+ * usual, and the current row stays current. `out_ended` says whether the statement has completed, and so was
+ * acknowledged.
  *
- * Returns the error that ends the rows, which the call that reads past the last of them returns again. The timeout of
- * the query applies too. `cancel` may be NULL for that of the query.
+ * If the query fails, returns its error. The call that reads past the last buffered row returns that error again. The
+ * timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
  *
  * Since 0.2.0.
  */
@@ -3702,11 +3706,12 @@ quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
                                        struct quorate_error **out_error);
 
 /**
- * Receives all remaining rows into memory. They can then be read whatever is done with their connection, and no
- * longer count as a use of it. The current row stays current.
+ * Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
+ * with it. The current row stays current.
  *
- * An error that ends the rows is returned by the call that reads past the last of them, or by `quorate_rows_close`.
- * The timeout of the query applies too. `cancel` may be NULL for that of the query.
+ * If the query fails, its error is returned by the call that reads past the last buffered row, or by
+ * `quorate_rows_close`. The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel
+ * handle applies.
  *
  * Since 0.2.0.
  */
@@ -3716,9 +3721,10 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
                                  struct quorate_error **out_error);
 
 /**
- * Acknowledges the last query of the connection, for a caller that has given its rows away, as to an Arrow stream.
- * Lets it run to its end within its own timeout, and returns the error that its rows have not returned, also if they
- * were freed. Rows that have not all been received end. Call it before the next statement.
+ * Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that
+ * has handed the rows over, for example to an Arrow stream, and needs the server's acknowledgement. Returns any error
+ * that the rows have not returned yet, even if they were freed. Rows that have not been received completely are
+ * invalidated. Call it before the next statement.
  *
  * Since 0.2.0.
  */
@@ -3726,9 +3732,9 @@ quorate_status quorate_connection_finish_query(const struct quorate_connection *
                                                struct quorate_error **out_error);
 
 /**
- * As `quorate_pool_query_row`, but `out_rows` gets the first row as rows in memory, or NULL if there is none. The
- * statement has ended, and the connection is back in the pool. `params` may be NULL if `params_len` is 0; `cancel` may
- * be NULL.
+ * Like `quorate_pool_query_row`, but `out_rows` gets a `quorate_rows` with the first row buffered in memory, or NULL
+ * if there is no row. On return, the statement has completed, and the connection is back in the pool. `params` may be
+ * NULL if `params_len` is 0; `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -3746,15 +3752,15 @@ quorate_status quorate_pool_query_first(const struct quorate_pool *pool,
  * Rows in bulk
  * ============
  *
- * These functions read many rows in one call, into memory of the caller: by column, each with one type
+ * These functions read many rows in one call, into the caller's buffers: by column, each with one type
  * (`quorate_rows_fetch_columns`), or as values, each with its own type (`quorate_rows_fetch_values`).
  *
- * A call reads up to `max_rows` rows. It returns fewer at the end of the rows (`out_done`), when a buffer for
- * bytes is full, and before a row that cannot be converted. The row that did not fit or could not be converted is
- * kept, and the next call begins with it. So no row is lost, and the rows before an error are returned before the
- * error. If not even one row fits, the call returns `QUORATE_STATUS_BUFFER_TOO_SMALL`, and `bytes_needed` says
- * how much room the row needs. To skip a row that was kept, or to read its columns one by one, call
- * `quorate_rows_next`, which makes it the current row. One timeout covers the whole call.
+ * A call reads up to `max_rows` rows. It returns fewer at the end of the rows (`out_done`), when a buffer for bytes is
+ * full, and before a row that cannot be converted. The row that did not fit or could not be converted is kept, and the
+ * next call begins with it. So no row is lost, and the rows before an error are returned before the error. If not even
+ * one row fits, the call returns `QUORATE_STATUS_BUFFER_TOO_SMALL`, and `bytes_needed` says how many bytes the row
+ * needs. To skip a row that was kept, or to read its columns one by one, call `quorate_rows_next`, which makes it the
+ * current row. One timeout covers the whole call.
  */
 
 /**
@@ -3781,13 +3787,13 @@ quorate_status quorate_rows_fetch_values(const struct quorate_rows *rows,
                                          struct quorate_error **out_error);
 
 /**
- * Runs one statement and writes its first row to `buffer`, which has room for `values_len` values: a query of one
- * row in one call. Further rows are dropped. `out_columns` gets the number of values written. `params` may be
- * NULL if `params_len` is 0; `cancel` may be NULL.
+ * Runs one statement and writes its first row to `buffer`, which has room for `values_len` values. This is a
+ * single-row query in one call. Further rows are discarded. `out_columns` gets the number of values written. `params`
+ * may be NULL if `params_len` is 0; `cancel` may be NULL.
  *
- * Returns `QUORATE_STATUS_NO_ROWS` if there is no row. After `QUORATE_STATUS_BUFFER_TOO_SMALL` the statement was
- * run, and `bytes_needed` says how much room its row needs. If the row has more columns than `values_len`,
- * returns `QUORATE_STATUS_MISUSE`, and the statement was run too.
+ * Returns `QUORATE_STATUS_NO_ROWS` if there is no row. After `QUORATE_STATUS_BUFFER_TOO_SMALL` the statement was run,
+ * and `bytes_needed` says how many bytes its row needs. If the row has more columns than `values_len`, returns
+ * `QUORATE_STATUS_MISUSE`, and the statement was run too.
  */
 quorate_status quorate_pool_query_row(const struct quorate_pool *pool,
                                       const char *sql,
@@ -3802,8 +3808,8 @@ quorate_status quorate_pool_query_row(const struct quorate_pool *pool,
                                       struct quorate_error **out_error);
 
 /**
- * As `quorate_pool_query_row`, on a connection. Ends rows and results that are being read on it. `params` may be
- * NULL if `params_len` is 0; `cancel` may be NULL.
+ * Like `quorate_pool_query_row`, on a connection. Invalidates rows and results that are being read on it. `params` may
+ * be NULL if `params_len` is 0; `cancel` may be NULL.
  */
 quorate_status quorate_connection_query_row(const struct quorate_connection *connection,
                                             const char *sql,
@@ -3818,7 +3824,7 @@ quorate_status quorate_connection_query_row(const struct quorate_connection *con
                                             struct quorate_error **out_error);
 
 /**
- * As `quorate_pool_query_row`, in a transaction. Ends rows and results that are being read on its connection.
+ * Like `quorate_pool_query_row`, in a transaction. Invalidates rows and results that are being read on its connection.
  * `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  */
 quorate_status quorate_transaction_query_row(const struct quorate_transaction *transaction,
@@ -3833,18 +3839,20 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
                                              size_t *out_columns,
                                              struct quorate_error **out_error);
 
-/* ===============================
- * Results as the server sent them
- * ===============================
+/* ===========
+ * Raw results
+ * ===========
  *
  * These functions are for a binding that decodes the values of Picodata and PostgreSQL itself, with a library that
- * knows their protocol. They return `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
+ * supports their wire formats. They return `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option
+ * `exactly_once`.
  */
 
 /**
- * Sets the numbers of the types whose binary form the caller can decode. PostgreSQL is then asked for these in binary, and
- * for all others as text. Without this call, the formats are those that the library decodes best, and so they are on
- * Picodata. Functions that decode a value return a blob for a listed type that the library does not know.
+ * Sets the OIDs of the types that the caller can decode in binary format. The library then requests these types from
+ * PostgreSQL in binary format, and all others in text format. Without this call, and always on Picodata, it requests
+ * the formats that it decodes best. Functions that decode a value return a blob for a listed type that the library
+ * does not support.
  *
  * Since 0.3.0.
  */
@@ -3854,7 +3862,7 @@ quorate_status quorate_config_set_binary_types(const struct quorate_config *conf
                                                struct quorate_error **out_error);
 
 /**
- * Gets what the server has said about a column.
+ * Gets the server's description of a column.
  *
  * Since 0.2.0.
  */
@@ -3864,8 +3872,9 @@ quorate_status quorate_rows_raw_column(const struct quorate_rows *rows,
                                        struct quorate_error **out_error);
 
 /**
- * As `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the form
- * that `quorate_rows_raw_column` names. Returns `QUORATE_STATUS_MISUSE` for rows that were received into memory.
+ * Like `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the
+ * format that `quorate_rows_raw_column` reports. Returns `QUORATE_STATUS_MISUSE` for rows that were buffered in
+ * memory.
  *
  * Since 0.2.0.
  */
@@ -3877,8 +3886,8 @@ quorate_status quorate_rows_fetch_raw(const struct quorate_rows *rows,
                                       struct quorate_error **out_error);
 
 /**
- * Gets the command tag of the statement, once its rows have ended or were closed. It is empty before that, for an empty
- * statement, and if the server was told to stop.
+ * Gets the command tag of the statement, once all its rows have been read or the rows were closed. It is empty before
+ * that, for an empty statement, and if the server was asked to stop the statement early.
  *
  * Since 0.2.0.
  */
@@ -3900,15 +3909,15 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  * ===============
  *
  * These functions exchange rows and parameters in the format of Python's pickle, protocol 4. `pickle.loads` and
- * `pickle.dumps` convert between pickles and objects in compiled code of the interpreter. So a binding that is
- * written only in Python pays for no call and no step of its own for each value. The format is documented and
- * does not change with the version of Python (Lib/pickletools.py).
+ * `pickle.dumps` convert between pickles and objects in compiled code of the interpreter. So a pure Python binding
+ * needs no foreign call and runs no Python code for each value. The format is documented and does not change with the
+ * version of Python (Lib/pickletools.py).
  *
- * The result of a statement is the pickle of a tuple of six:
+ * The result of a statement is the pickle of a tuple with six items:
  *
- * - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its
- * name, its `quorate_type` and the server's number for its type, as in `quorate_rows_column_type` and
- * `quorate_rows_column_detail`. A reader that has seen the same bytes before need not read them again;
+ * - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
+ * `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. A
+ * reader that has seen the same bytes before need not read them again;
  * - a list of rows, each a tuple of values;
  * - whether these were the last rows;
  * - the size in bytes of the buffer that the next row needs, if this buffer had no room for even one row; else
@@ -3916,19 +3925,20 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  * - the number of rows that a statement without rows has inserted, changed or deleted, and the row id of the
  * last one, as in `quorate_result`.
  *
- * Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`,
- * `decimal.Decimal`, and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so
- * that no digits are lost. The time zone of a timestamp is its offset, or None in a column without time zone. A text
- * that is not UTF-8 becomes bytes. A value that these types cannot hold, such as a year after 9999, makes
- * `pickle.loads` fail. A time that dqlite stores in an unusual form is made by the package `quorate`, with that form.
+ * Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`, `decimal.Decimal`,
+ * and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so that no digits are
+ * lost. The time zone of a timestamp is its offset, or None in a column without time zone. A string that is not UTF-8
+ * becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A
+ * timestamp that dqlite stores in an unusual format, for example as a number, is constructed by the Python package
+ * `quorate`, which preserves the stored form.
  */
 
 /**
  * Runs one statement on the connection, and writes its first rows to `query->buffer` as a pickle: those that
  * arrived with the reply, up to `query->max_rows`, as many as fit. Does not wait for more rows.
  *
- * `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are
- * none. Ends rows and results that are being read on the connection.
+ * `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are none.
+ * Invalidates rows and results that are being read on the connection.
  *
  * Returns `QUORATE_STATUS_MISUSE` also if the buffer is too small for any result. In that case nothing was run.
  *
@@ -3940,8 +3950,8 @@ quorate_status quorate_connection_query_pickle(const struct quorate_connection *
                                                struct quorate_error **out_error);
 
 /**
- * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in
- * another way. The rows that it returned end.
+ * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
+ * The rows handle that it returned is invalidated.
  *
  * Returns `QUORATE_STATUS_MISUSE` if the connection has been used for something else since, or if more rows
  * were read.
@@ -3967,13 +3977,12 @@ quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows,
                                          struct quorate_error **out_error);
 
 /**
- * Runs one statement once with each of many sets of parameters, in one round trip, and drops any rows that it
- * returns. `sets` is the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool,
- * int, float, str or bytes.
+ * Runs one statement once for each parameter set, in one round trip, and discards any rows that it returns. `sets` is
+ * the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool, int, float, str or bytes.
  *
- * `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The
- * first error ends the call. So call it in a transaction: outside of one, dqlite and Picodata have applied
- * everything before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
+ * `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The call
+ * stops at the first error, so call it in a transaction: outside of one, dqlite and Picodata have applied everything
+ * before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
  *
  * Returns `QUORATE_STATUS_CONVERSION` if a value cannot be sent. In that case nothing was run.
  *
@@ -3990,8 +3999,8 @@ quorate_status quorate_connection_exec_pickle(const struct quorate_connection *c
                                               struct quorate_error **out_error);
 
 /**
- * Like `quorate_connection_exec_pickle`, for the next sets of many rows. Adds them to `many`, and returns an error as
- * `quorate_connection_exec_many` does. `cancel` may be NULL.
+ * Like `quorate_connection_exec_pickle`, for the next parameter sets of a bulk write. Adds their results to `many`,
+ * and returns an error as `quorate_connection_exec_many` does. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4006,11 +4015,11 @@ quorate_status quorate_connection_exec_many_pickle(const struct quorate_connecti
                                                    struct quorate_error **out_error);
 
 /**
- * Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle is that of
- * `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+ * Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle has the same format
+ * as for `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
  *
- * `out_written` is false if the pickle has something that the library does not read. Nothing was written then, and the
- * COPY goes on.
+ * `out_written` is false if the pickle contains something that the library cannot decode. In that case nothing was
+ * written, and the COPY continues.
  *
  * Since 0.2.0.
  */
@@ -4032,8 +4041,8 @@ quorate_status quorate_connection_copy_write_pickle(const struct quorate_connect
  */
 
 /**
- * Moves the remaining rows into `out_stream`, a structure of the caller, whose `release` the caller must call.
- * Afterwards `rows` can only be freed, which may happen at once. Like the rows, the stream is used by one thread
+ * Moves the remaining rows into `out_stream`, a struct that the caller provides, and whose `release` the caller must
+ * call. Afterwards `rows` can only be freed, which may happen at once. Like the rows, the stream is used by one thread
  * at a time.
  *
  * A batch has up to `batch_rows` rows; 0 means 4096. `types` has a `quorate_type` for each column, which the
@@ -4071,9 +4080,9 @@ quorate_status quorate_rows_export_arrow(const struct quorate_rows *rows,
  * Arrow in Python
  * ===============
  *
- * Arrow streams and schemas in memory of the library, and the destructor for a Python capsule that holds one.
- * The destructor runs whenever Python releases the capsule, even while an exception is being raised, when no
- * Python code may run.
+ * Arrow streams and schemas that the library allocates, and the destructor for a Python capsule that holds one. The
+ * destructor runs whenever Python releases the capsule, even while an exception is being raised, when no Python code
+ * may run.
  */
 
 /**
@@ -4106,8 +4115,8 @@ quorate_status quorate_arrow_schema_new(struct ArrowArrayStream *stream,
 /**
  * The destructor for a Python capsule: pass it as the third argument of `PyCapsule_New`. Frees the stream of
  * `quorate_arrow_stream_new` in the capsule or, if the capsule's name is `arrow_schema`, the schema of
- * `quorate_arrow_schema_new`. Must be called with the interpreter's lock, which is released while a stream is
- * freed. NULL is allowed.
+ * `quorate_arrow_schema_new`. Must be called while holding the global interpreter lock (GIL), which is released while
+ * a stream is freed. NULL is allowed.
  *
  * Since 0.2.0.
  */
@@ -4121,14 +4130,14 @@ void quorate_arrow_capsule_free(void *capsule);
  */
 
 /**
- * Makes an empty batch.
+ * Creates an empty batch.
  */
 quorate_status quorate_batch_new(struct quorate_batch **out_batch,
                                  struct quorate_error **out_error);
 
 /**
- * Appends a statement. Its text and parameters are copied. `params` may be NULL if `params_len` is 0. An error
- * in the text shows when the batch is sent.
+ * Appends a statement. Its SQL string and parameters are copied. `params` may be NULL if `params_len` is 0. An error
+ * in the SQL is reported when the batch is sent.
  */
 quorate_status quorate_batch_queue(const struct quorate_batch *batch,
                                    const char *sql,
@@ -4138,9 +4147,10 @@ quorate_status quorate_batch_queue(const struct quorate_batch *batch,
                                    struct quorate_error **out_error);
 
 /**
- * Makes the server run no statement after one that fails, until the batch is cleared. PostgreSQL also undoes those
- * before it, unless the batch has committed them: it runs in one transaction, and only the last result tells that it is
- * committed. On Picodata they stay. The statements that are not run fail with the SQLSTATE 25P02.
+ * Makes the server skip all statements after the first one that fails. This applies until the batch is cleared.
+ * PostgreSQL also rolls back the earlier statements, unless the batch itself has committed them: the batch runs in one
+ * transaction, and only the last result confirms the commit. On Picodata the earlier statements stay applied. The
+ * skipped statements fail with the SQLSTATE 25P02.
  *
  * Sending such a batch returns `QUORATE_STATUS_UNSUPPORTED` with dqlite, and with the option `exactly_once`.
  *
@@ -4166,13 +4176,13 @@ quorate_status quorate_batch_clear(const struct quorate_batch *batch,
 void quorate_batch_free(struct quorate_batch *batch);
 
 /**
- * Returns the number of results that were not requested yet. Returns 0 for NULL, and after the results have
- * ended.
+ * Returns the number of results that were not requested yet. Returns 0 for NULL, and after the results were
+ * invalidated.
  */
 size_t quorate_results_left(const struct quorate_results *results);
 
 /**
- * Gets the result of the next statement, and drops its rows, if any. `out_result` may be NULL. Returns
+ * Gets the result of the next statement, and discards its rows, if any. `out_result` may be NULL. Returns
  * `QUORATE_STATUS_MISUSE` if no result is left.
  */
 quorate_status quorate_results_exec(const struct quorate_results *results,
@@ -4199,8 +4209,8 @@ quorate_status quorate_results_close(const struct quorate_results *results,
                                      struct quorate_error **out_error);
 
 /**
- * Reports whether a statement of the batch was applied for good, or may have been. Returns true until all results are
- * read, after they have ended, and for NULL.
+ * Reports whether a statement of the batch was, or may have been, permanently applied. Also returns true until all
+ * results are read, after they were invalidated, and for NULL.
  *
  * Since 0.2.0.
  */
@@ -4211,18 +4221,19 @@ bool quorate_results_applied(const struct quorate_results *results);
  */
 void quorate_results_free(struct quorate_results *results);
 
-/* ===========================
- * Steps for loops of your own
- * ===========================
+/* =============================================
+ * Helpers for custom retry and bulk write loops
+ * =============================================
  *
- * For a binding that retries a transaction, or writes many rows, in a loop of its own language. These functions make
- * the decisions of such a loop, and call nothing back.
+ * These functions are for a binding that retries a transaction, or writes many rows, in a loop written in its own
+ * language. They make the decisions for such a loop, and use no callbacks.
  */
 
 /**
- * Decides as `quorate_pool_transaction` does. `status` and `outcome` are the `quorate_status` and the
- * `quorate_outcome` of a whole attempt; see `quorate_connection_can_roll_back`. `retries` is the number of attempts
- * before it. A number that is not known means `QUORATE_RETRY_STOP`.
+ * Decides whether to retry a failed transaction, by the same rules as `quorate_pool_transaction`. `status` and
+ * `outcome` are the `quorate_status` and the `quorate_outcome` of a whole attempt; see
+ * `quorate_connection_can_roll_back`. `retries` is the number of earlier attempts. Returns `QUORATE_RETRY_STOP` for an
+ * unrecognized status or outcome.
  *
  * Since 0.2.0.
  */
@@ -4231,8 +4242,8 @@ quorate_retry quorate_retry_next(int32_t status,
                                  uint32_t retries);
 
 /**
- * Returns the pause, in microseconds, after an attempt that had `retries` others before it. It grows with them, and
- * has a random part, so that transactions that have conflicted do not meet again.
+ * Returns the backoff delay, in microseconds, after a failed attempt. `retries` is the number of attempts before that
+ * one. The delay grows with `retries`, and has random jitter, so that conflicting transactions do not collide again.
  *
  * Since 0.2.0.
  */
@@ -4250,8 +4261,8 @@ bool quorate_status_is_transient(int32_t status);
  * is rolled back has applied nothing, whatever the outcome of its failed statement. If not, a statement or an error has
  * ended the transaction early, and the outcome of the attempt is unknown.
  *
- * Ends rows and results that are being read on the connection. After an error in a batch it may ask the server.
- * `cancel` may be NULL.
+ * Invalidates rows and results that are being read on the connection. After an error in a batch it may need a round
+ * trip to the server. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4262,15 +4273,15 @@ quorate_status quorate_connection_can_roll_back(const struct quorate_connection 
                                                 struct quorate_error **out_error);
 
 /**
- * Sends the next batch of many rows, reads all its results, and adds them to `many`. Ends rows and results that are
- * being read on the connection. `cancel` may be NULL.
+ * Sends the next batch of a bulk write, reads all its results, and adds them to `many`. Invalidates rows and results
+ * that are being read on the connection. `cancel` may be NULL.
  *
  * Returns the first error, with the outcome of all batches together: `QUORATE_OUTCOME_UNKNOWN` if another statement
  * was applied. The statements after it in the batch may have run too, and are counted. On Picodata,
- * `quorate_error_row_range` tells which have.
+ * `quorate_error_row_range` reports which ones have run.
  *
- * From Picodata 26.1 on, a batch that repeats one INSERT goes to the masters of its rows, many rows in one statement,
- * over further connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
+ * From Picodata 26.1 on, a batch that repeats one INSERT is sent as multi-row statements to the masters that store the
+ * rows, over additional connections of the pool. The size of the batch takes the place of the option `rows_in_flight`.
  *
  * Since 0.2.0.
  */
@@ -4282,31 +4293,32 @@ quorate_status quorate_connection_exec_many(const struct quorate_connection *con
                                             struct quorate_error **out_error);
 
 /**
- * Reports whether rows stay written if an error of your own ends the loop now. If so, the outcome of that error is
- * unknown. Returns false for NULL.
+ * Reports whether any rows would stay written if your loop stopped now with an error of its own. If so, the outcome of
+ * that error is unknown. Returns false for NULL.
  *
  * Since 0.2.0.
  */
 bool quorate_many_stays(const struct quorate_many *many);
 
-/* ==================================================
- * Sharing connections without waiting in the library
- * ==================================================
+/* ===============================
+ * Multiplexing with an event loop
+ * ===============================
  *
- * The calls of a pool share connections by themselves; see the option `multiplexing`. These functions are for a host that
- * schedules its own threads, such as Go, and keeps the callers that would wait for a connection outside of the library. It
- * queues their statements, waits for one descriptor, and takes the results.
+ * Calls on a pool share connections automatically; see the option `multiplexing`. These functions are for a runtime
+ * that schedules its own threads, such as Go's, whose callers should not block inside the library while they wait for
+ * a connection. The binding queues their statements, polls one file descriptor, and collects the results.
  */
 
 /**
- * Reports whether statements of the pool may share a connection at all, as far as is known yet. Returns false for NULL.
+ * Reports whether the pool can multiplex statements on a shared connection, as far as is known so far. Returns false
+ * for NULL.
  *
  * Since 0.3.0.
  */
 bool quorate_pool_multiplexes(const struct quorate_pool *pool);
 
 /**
- * Makes a handle without statements. It takes a file descriptor.
+ * Creates an empty set of pending statements. It uses a file descriptor.
  *
  * Since 0.3.0.
  */
@@ -4314,19 +4326,21 @@ quorate_status quorate_pending_new(struct quorate_pending **out_pending,
                                    struct quorate_error **out_error);
 
 /**
- * Returns a descriptor that becomes readable when `quorate_pending_ended` has tags. It does not block and belongs to
- * `pending`: register a duplicate in an event loop. Returns -1 for NULL.
+ * Returns a file descriptor that becomes readable when `quorate_pending_ended` has tags to return. It is non-blocking
+ * and belongs to `pending`. In an event loop, register a duplicate of it (`dup`). Returns -1 for NULL.
  *
  * Since 0.3.0.
  */
 int32_t quorate_pending_descriptor(const struct quorate_pending *pending);
 
 /**
- * Queues a statement that would wait for a connection of the pool, to share one. Never blocks. If `out_queued` gets
- * false, nothing was done, and the statement is to be run as usual. Otherwise `quorate_pending_finish` must follow.
+ * Queues a statement to run on a shared connection, if it would otherwise have to wait for a connection of the pool.
+ * Never blocks. If `out_queued` gets false, nothing was done, and you should run the statement in the usual way.
+ * Otherwise you must call `quorate_pending_finish` later.
  *
- * `tag` is the host's number for the statement, which no other one in `pending` may have. `wants_rows` says whether the
- * call stands for `quorate_pool_query` or for `quorate_pool_exec`. `params` may be NULL if `params_len` is 0.
+ * `tag` is a number that you choose to identify the statement; it must be unique in `pending`. Set `wants_rows` to
+ * true to run it like `quorate_pool_query`, or to false to run it like `quorate_pool_exec`. `params` may be NULL if
+ * `params_len` is 0.
  *
  * Since 0.3.0.
  */
@@ -4343,9 +4357,9 @@ quorate_status quorate_pool_queue(const struct quorate_pool *pool,
                                   struct quorate_error **out_error);
 
 /**
- * Moves up to `tags_len` tags of statements that have ended into `tags`, and their number into `out_count`. Never blocks.
- * Call it until it gives fewer than that, before you wait again. A tag may come before `quorate_pool_queue` has
- * returned, and after its statement was finished.
+ * Moves up to `tags_len` tags of completed statements into `tags`, and their number into `out_count`. Never blocks.
+ * Before you wait again, call it until it returns fewer than `tags_len` tags. A tag may be reported before
+ * `quorate_pool_queue` has returned, or after `quorate_pending_finish` was called for it.
  *
  * Since 0.3.0.
  */
@@ -4356,10 +4370,12 @@ quorate_status quorate_pending_ended(const struct quorate_pending *pending,
                                      struct quorate_error **out_error);
 
 /**
- * Returns the result of a queued statement as rows, or its error. Waits for it if it has not ended, within the timeout of
- * `quorate_pool_queue`. The rows are in memory and hold no connection. `cancel` may be NULL.
+ * Returns the result of a queued statement as rows, or its error. Waits for the statement if it has not completed,
+ * within the timeout given to `quorate_pool_queue`. The rows are in memory and hold no connection. `cancel` may be
+ * NULL.
  *
- * If `out_rows` gets NULL without an error, the statement was not applied, and is to be run as usual in the time that is left.
+ * If `out_rows` gets NULL without an error, the statement was not applied, and you should run it in the usual way with
+ * the remaining timeout.
  *
  * Since 0.3.0.
  */
@@ -4370,7 +4386,8 @@ quorate_status quorate_pending_finish(const struct quorate_pending *pending,
                                       struct quorate_error **out_error);
 
 /**
- * Frees a handle. Its statements that were not sent never are; the outcome of the others is unknown. NULL is allowed.
+ * Frees a handle. Statements that have not been sent yet will never be sent; the outcome of the others is unknown.
+ * NULL is allowed.
  *
  * Since 0.3.0.
  */
@@ -4383,17 +4400,16 @@ void quorate_pending_free(struct quorate_pending *pending);
  * PostgreSQL's `COPY … FROM STDIN` and `COPY … TO STDOUT` run on a connection: begin one, write or read its data, and
  * finish it. Meanwhile the connection refuses other statements, except a rollback. dqlite and Picodata have no COPY.
  *
- * Nothing is applied before `quorate_connection_copy_finish`, so only there can the outcome of a COPY FROM be unknown.
- * Data is sent in parts of 64 KiB, so the server's error for a row comes from a later call. An error ends the COPY, and
- * the later calls return it again.
+ * Nothing is applied before `quorate_connection_copy_finish`, so only that call can fail with an unknown outcome for a
+ * COPY FROM. Data is sent in chunks of 64 KiB, so the server's error for a row is returned by a later call. An error
+ * aborts the COPY, and later calls return it again.
  */
 
 /**
  * Begins a `COPY … FROM STDIN` or a `COPY … TO STDOUT`; `direction` is a `quorate_copy_direction`.
  *
- * `out_writes` tells whether it is the former, `out_binary` whether
- * its format is binary, and `out_columns` the number of its columns. `cancel`, `out_writes`, `out_binary` and
- * `out_columns` may be NULL.
+ * `out_writes` says whether it is a COPY FROM, `out_binary` whether its format is binary, and `out_columns` the number
+ * of its columns. `cancel`, `out_writes`, `out_binary` and `out_columns` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4423,8 +4439,8 @@ quorate_status quorate_connection_copy_rows(const struct quorate_connection *con
                                             struct quorate_error **out_error);
 
 /**
- * Returns the OID of the type of a column that a COPY FROM writes, counted from 0, or that of the type beneath its domain.
- * Returns 0 if there is no such column, and for NULL.
+ * Returns the OID of the type of a column that a COPY FROM writes; for a domain, that of its base type. Columns are
+ * counted from 0. Returns 0 if there is no such column, and for NULL.
  *
  * Since 0.2.0.
  */
@@ -4432,7 +4448,7 @@ uint32_t quorate_connection_copy_column_type(const struct quorate_connection *co
                                              size_t column);
 
 /**
- * Writes data in the format of the COPY. It need not end with a row. `cancel` may be NULL.
+ * Writes data in the format of the COPY. It need not end at a row boundary. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4444,8 +4460,8 @@ quorate_status quorate_connection_copy_write(const struct quorate_connection *co
                                              struct quorate_error **out_error);
 
 /**
- * Writes `rows` rows, whose values follow each other in `values`. They are converted like parameters of the columns'
- * types. The format must be `binary`, or `text` without options. `cancel` may be NULL.
+ * Writes `rows` rows, whose values are stored row by row in `values`. They are converted like parameters of the
+ * columns' types. The format must be `binary`, or `text` without options. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4458,8 +4474,8 @@ quorate_status quorate_connection_copy_write_rows(const struct quorate_connectio
                                                   struct quorate_error **out_error);
 
 /**
- * Gets the next data of a COPY TO: one or more whole rows, valid until the next call on the connection. `out_data_len` is
- * 0 once the statement has succeeded. `cancel` may be NULL.
+ * Gets the next chunk of a COPY TO: one or more whole rows, valid until the next call on the connection.
+ * `out_data_len` is 0 once the statement has succeeded. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4472,7 +4488,7 @@ quorate_status quorate_connection_copy_read(const struct quorate_connection *con
 
 /**
  * Ends the data of a COPY FROM, which commits it outside of a transaction, or discards the rest of a COPY TO. Gets the
- * number of all rows. `cancel` and `out_rows` may be NULL.
+ * total number of rows. `cancel` and `out_rows` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4483,8 +4499,9 @@ quorate_status quorate_connection_copy_finish(const struct quorate_connection *c
                                               struct quorate_error **out_error);
 
 /**
- * Aborts the COPY, if one runs, as closing the connection does. Nothing of a COPY FROM is applied, and an open transaction
- * fails. A COPY TO is cancelled, so what its query writes may be applied or not. Blocks for up to a second.
+ * Aborts the COPY, if one is in progress, as closing the connection does. Nothing of a COPY FROM is applied, and an
+ * open transaction fails. A COPY TO is cancelled, so what its query writes may or may not be applied. Blocks for up to
+ * a second.
  *
  * Since 0.2.0.
  */
@@ -4495,8 +4512,8 @@ quorate_status quorate_connection_copy_abort(const struct quorate_connection *co
  * Notices
  * =======
  *
- * PostgreSQL and Picodata send messages that are no errors, such as that of `RAISE NOTICE`. Without a callback for them,
- * they go to the log callback: warnings at `QUORATE_LOG_LEVEL_WARN`, all others at `QUORATE_LOG_LEVEL_DEBUG`.
+ * PostgreSQL and Picodata send messages that are not errors, for example from `RAISE NOTICE`. Without a callback for
+ * them, they go to the log callback: warnings at `QUORATE_LOG_LEVEL_WARN`, all others at `QUORATE_LOG_LEVEL_DEBUG`.
  */
 
 /**
@@ -4511,8 +4528,8 @@ quorate_status quorate_config_set_notice(const struct quorate_config *config,
                                          struct quorate_error **out_error);
 
 /**
- * Sets the callback that receives the notices of one connection, in place of that of its pool, until the connection is
- * closed. `notice` may be NULL, which removes it. `user_data` and `destroy` may be NULL.
+ * Sets the callback that receives the notices of one connection, in place of the pool's callback, until the connection
+ * is closed. `notice` may be NULL, which removes it. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4531,7 +4548,7 @@ quorate_status quorate_connection_set_notice(const struct quorate_connection *co
  */
 
 /**
- * Listens to a channel, whose name is taken as it is, as by `pg_notify`. The statement LISTEN does the same. `cancel` may
+ * Listens on a channel. The name is used verbatim, as in `pg_notify`. The statement LISTEN does the same. `cancel` may
  * be NULL.
  *
  * Since 0.2.0.
@@ -4544,8 +4561,8 @@ quorate_status quorate_connection_listen(const struct quorate_connection *connec
                                          struct quorate_error **out_error);
 
 /**
- * Has the connection refuse the statement LISTEN, as a pool does, for a pool of your own that may give each statement
- * another connection. `quorate_connection_listen` still works. Never blocks.
+ * Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
+ * run each statement on a different connection. `quorate_connection_listen` still works. Never blocks.
  *
  * Since 0.2.0.
  */
@@ -4553,16 +4570,17 @@ quorate_status quorate_connection_refuse_listen(const struct quorate_connection 
                                                 struct quorate_error **out_error);
 
 /**
- * Gets the next notification, and waits for it for `timeout_ms`. Succeeds, with `out_notification` set to NULL, if there
- * is none by then. `cancel` may be NULL.
+ * Gets the next notification, and waits up to `timeout_ms` for one. Succeeds, with `out_notification` set to NULL, if
+ * there is none by then. `cancel` may be NULL.
  *
- * Notifications that arrive during other calls are kept for this one, up to 64 MiB. In an event loop, call it with a
- * timeout of 0 until it gives NULL: after each other call, and whenever the socket of `quorate_connection_socket` is
- * readable.
+ * Notifications that arrive during other calls are buffered for this function, up to 64 MiB. In an event loop, call it
+ * with a timeout of 0 until it yields NULL. Do that after every other call, and whenever the socket of
+ * `quorate_connection_socket` is readable.
  *
- * Returns `QUORATE_STATUS_DISCONNECTED` if the connection was lost, after all notifications that were received before,
- * and until it listens again. Later ones were missed: run LISTEN again, which reconnects, and then read what has changed.
- * Returns `QUORATE_STATUS_MISUSE` for a wait in a transaction, where the server sends none.
+ * If the connection was lost, first returns the notifications that were already received, and then
+ * `QUORATE_STATUS_DISCONNECTED` until the connection listens again. Notifications sent in the meantime are missed: run
+ * LISTEN again, which reconnects, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
+ * transaction, where the server sends none.
  *
  * Since 0.2.0.
  */
@@ -4605,16 +4623,16 @@ int32_t quorate_notification_process_id(const struct quorate_notification *notif
 void quorate_notification_free(struct quorate_notification *notification);
 
 /* ================================
- * The outcome of each of many rows
+ * Per-row outcomes of a bulk write
  * ================================
  *
  * Picodata has no transactions, so some rows stay written after an error of `quorate_connection_exec_many`. The error
- * tells which. Rows are counted from 1, over all batches that were added to the same `quorate_many`.
+ * reports which. Rows are counted from 1, over all batches that were added to the same `quorate_many`.
  */
 
 /**
  * Returns the number of ranges into which the error divides the rows that were given. Returns 0 for NULL, and for an
- * error whose own outcome is that of all rows, as on a database with transactions.
+ * error whose own outcome applies to all rows, as on a database with transactions.
  *
  * Since 0.2.0.
  */
@@ -4622,8 +4640,8 @@ size_t quorate_error_row_ranges(const struct quorate_error *error);
 
 /**
  * Returns the outcome of the rows in the range `index`, counted from 0, and gets the numbers of its first and its last
- * row. The ranges follow each other without a gap, and rows after the last one are not written. For NULL, and if there
- * is no such range, both numbers are 0. `out_first` may be NULL; `out_last` may be NULL.
+ * row. The ranges are contiguous, and rows after the last one are not written. For NULL, and if there is no such
+ * range, both numbers are 0. `out_first` may be NULL; `out_last` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -4636,22 +4654,22 @@ quorate_row_outcome quorate_error_row_range(const struct quorate_error *error,
  * Cancel handles
  * ==============
  *
- * A cancel handle ends calls from another thread. Pass it to calls as their `cancel`. Once fired it stays
- * fired, and every call that has it, running or later, fails promptly with `QUORATE_STATUS_CANCELLED`,
- * whatever the server does. Rows and results obey the handle of their query or batch. Any thread may use a
- * cancel handle at any time, but a signal handler must not.
+ * A cancel handle lets another thread cancel calls. Pass it to calls as their `cancel`. Once fired it stays fired, and
+ * every running or future call that uses it fails promptly with `QUORATE_STATUS_CANCELLED`, whatever the server does.
+ * Rows and results use the handle of their query or batch. Any thread may use a cancel handle at any time, but a
+ * signal handler must not.
  */
 
 /**
- * Makes a handle that can be passed to calls.
+ * Creates a handle that can be passed to calls.
  */
 quorate_status quorate_cancel_new(struct quorate_cancel **out_cancel,
                                   struct quorate_error **out_error);
 
 /**
- * Makes a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a
- * flag. Once `ask` has returned true, the handle is fired and stays fired. A call that need not wait does not
- * call `ask`, and costs no more than one without a handle. `user_data` and `destroy` may be NULL.
+ * Creates a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a flag.
+ * Once `ask` has returned true, the handle is fired and stays fired. A call that need not wait does not call `ask`,
+ * and costs no more than one without a handle. `user_data` and `destroy` may be NULL.
  */
 quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
                                             void *user_data,
@@ -4660,9 +4678,10 @@ quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
                                             struct quorate_error **out_error);
 
 /**
- * Has the function of a handle of `quorate_cancel_new_interrupt` called once more: by the first call with the handle that waits
- * when `delay_ms` have passed. Of several requests, the earliest counts. A binding thus runs its own code on a thread that
- * waits. Never blocks. Returns `QUORATE_STATUS_MISUSE` for a handle without such a function.
+ * Schedules one extra call of the `ask` callback of a handle from `quorate_cancel_new_interrupt`. The first call that
+ * is waiting with this handle once `delay_ms` have passed runs the callback. If there are several requests, the
+ * earliest time applies. This lets a binding run its own code on a waiting thread. Never blocks. Returns
+ * `QUORATE_STATUS_MISUSE` for a handle without such a callback.
  *
  * Since 0.3.0.
  */
@@ -4671,14 +4690,14 @@ quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
                                   struct quorate_error **out_error);
 
 /**
- * Makes another handle to the same object: firing one fires both.
+ * Creates another handle to the same object: firing one fires both.
  */
 quorate_status quorate_cancel_clone(const struct quorate_cancel *cancel,
                                     struct quorate_cancel **out_cancel,
                                     struct quorate_error **out_error);
 
 /**
- * Cancels all calls that have the handle. Never blocks, and may be called any number of times.
+ * Cancels all calls that use the handle. Never blocks, and may be called any number of times.
  */
 quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel,
                                    struct quorate_error **out_error);
@@ -4689,8 +4708,7 @@ quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel,
 bool quorate_cancel_is_fired(const struct quorate_cancel *cancel);
 
 /**
- * Frees a handle. Calls that have it continue, and can then be cancelled only through a clone of it. NULL is
- * allowed.
+ * Frees a handle. Calls that use it continue, and can then be cancelled only through a clone of it. NULL is allowed.
  */
 void quorate_cancel_free(struct quorate_cancel *cancel);
 
@@ -4698,8 +4716,8 @@ void quorate_cancel_free(struct quorate_cancel *cancel);
  * The statement hook
  * ==================
  *
- * A function of the program that gets a report of each statement of a pool when it has ended, however it was run: for
- * logs, metrics and traces. A pool without one does no work for it.
+ * The statement hook is a callback for logs, metrics and traces. It receives a report when a statement of a pool
+ * completes, however the statement was run. A pool without a hook has no overhead for it.
  */
 
 /**
@@ -4715,17 +4733,17 @@ quorate_status quorate_config_set_statement_hook(const struct quorate_config *co
                                                  struct quorate_error **out_error);
 
 /**
- * Describes the statement of a report as a span, which is valid as long as the report. It has no literal, parameter or
- * message of the server, unless the option `report_values` is on. Call it on the thread of the hook. Returns NULL for
- * NULL.
+ * Describes the statement of a report as a span, which is valid as long as the report. It contains no literals,
+ * parameters or server messages, unless the option `report_values` is on. Call it on the thread of the hook. Returns
+ * NULL for NULL.
  *
  * Since 0.2.0.
  */
 const struct quorate_trace_span *quorate_report_span(const struct quorate_report *report);
 
 /**
- * For a host whose callers wait for a connection outside of the library: adds `waited_ns` to the duration and the wait of
- * the next call on a pool that has this handle. Never blocks.
+ * For a binding whose callers wait for a connection outside of the library: adds `waited_ns` to the reported duration
+ * and wait time of the next call on a pool that uses this cancel handle. Never blocks.
  *
  * Since 0.2.0.
  */
@@ -4734,8 +4752,9 @@ quorate_status quorate_cancel_set_waited(const struct quorate_cancel *cancel,
                                          struct quorate_error **out_error);
 
 /**
- * For such a host: reports a statement that it has given up after `waited_ns`, without a call. `status` is the
- * `quorate_status` of its error, such as `QUORATE_STATUS_POOL_TIMEOUT`.
+ * For a binding whose callers wait for a connection outside of the library: reports a statement that was abandoned
+ * after waiting for `waited_ns`, and was never passed to the library. `status` is the `quorate_status` of its error,
+ * such as `QUORATE_STATUS_POOL_TIMEOUT`.
  *
  * Since 0.2.0.
  */
@@ -4750,15 +4769,15 @@ quorate_status quorate_pool_report_unsent(const struct quorate_pool *pool,
  * Callbacks
  * =========
  *
- * Threads of the library may call a callback until its `destroy` function has been called, which may be a
- * moment after its pool was closed. A host that cannot be called from some point on, such as an interpreter
- * that shuts down, revokes its callbacks before that point.
+ * Threads of the library may call a callback until its `destroy` function has been called, which may be a moment after
+ * its pool was closed. If your code cannot be called after some point, as in an interpreter that shuts down, revoke
+ * its callbacks before that point.
  */
 
 /**
- * Revokes all callbacks that this process has set with the function `destroy` so far, and waits for those
- * that are running. The library never calls them again, nor `destroy` for them. Messages and events are
- * dropped from then on, dialling and node stores fail, and the first instance is chosen.
+ * Revokes all callbacks that this process has registered so far with this `destroy` function, and waits for those that
+ * are running. The library never calls them again, nor `destroy` for them. From then on, log messages and events are
+ * dropped, dialling and node stores fail, and load balancing chooses the first instance.
  *
  * Returns `QUORATE_STATUS_TIMEOUT` if a callback still runs after `timeout_ms`; all are revoked nevertheless.
  * `QUORATE_TIMEOUT_DEFAULT` means no limit. Do not call it from one of these callbacks.
@@ -4773,8 +4792,8 @@ quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy,
  * Buffers
  * =======
  *
- * A function that returns a text or bytes that no other object holds returns a buffer, which the caller
- * frees. Any thread may read a buffer.
+ * A string or bytes that no other object owns are returned in a buffer, which the caller frees. Any thread may read a
+ * buffer.
  */
 
 /**
@@ -4793,11 +4812,11 @@ void quorate_buffer_free(struct quorate_buffer *buffer);
  * Lists of nodes
  * ==============
  *
- * The nodes of a cluster, as described by its leader or a store. One thread at a time changes a list.
+ * The nodes of a cluster, as described by its leader or a store. Only one thread at a time may change a list.
  */
 
 /**
- * Makes an empty list.
+ * Creates an empty list.
  */
 quorate_status quorate_nodes_new(struct quorate_nodes **out_nodes,
                                  struct quorate_error **out_error);
@@ -4819,8 +4838,8 @@ quorate_status quorate_nodes_add(const struct quorate_nodes *nodes,
 size_t quorate_nodes_len(const struct quorate_nodes *nodes);
 
 /**
- * Gets the node `index`, counted from 0. The address ends with a NUL and is valid until the list is freed.
- * Returns `QUORATE_STATUS_MISUSE` if there is no such node.
+ * Gets the node `index`, counted from 0. The address is NUL-terminated and valid until the list is freed. Returns
+ * `QUORATE_STATUS_MISUSE` if there is no such node.
  */
 quorate_status quorate_nodes_get(const struct quorate_nodes *nodes,
                                  size_t index,
@@ -4845,7 +4864,7 @@ void quorate_nodes_free(struct quorate_nodes *nodes);
  */
 
 /**
- * Makes a store in memory. `nodes` is its initial content, which is copied, and may be NULL.
+ * Creates a store in memory. `nodes` is its initial content, which is copied, and may be NULL.
  */
 quorate_status quorate_store_new(const struct quorate_nodes *nodes,
                                  struct quorate_store **out_store,
@@ -4861,7 +4880,7 @@ quorate_status quorate_store_open(const char *path,
                                   struct quorate_error **out_error);
 
 /**
- * Makes a store from callbacks. `user_data` and `destroy` may be NULL.
+ * Creates a store from callbacks. `user_data` and `destroy` may be NULL.
  */
 quorate_status quorate_store_new_callbacks(quorate_store_get_fn get,
                                            quorate_store_set_fn set,
@@ -4885,7 +4904,7 @@ quorate_status quorate_store_set(const struct quorate_store *store,
                                  struct quorate_error **out_error);
 
 /**
- * Makes another handle to the same store.
+ * Creates another handle to the same store.
  */
 quorate_status quorate_store_clone(const struct quorate_store *store,
                                    struct quorate_store **out_store,
@@ -4900,25 +4919,26 @@ void quorate_store_free(struct quorate_store *store);
  * Clusters
  * ========
  *
- * Administration of a dqlite cluster: its leader, its nodes, their roles, and copies of its databases. Each call
- * finds the leader, as a pool does, and uses a connection of its own. A change that the cluster refused because the
- * node was not the leader is retried on the leader. A change whose outcome is unknown is not retried. Any thread may
- * use a client.
+ * Administration of a dqlite cluster: its leader, its nodes, their roles, and dumps of its databases. Each call finds
+ * the leader, as a pool does, and uses a connection of its own. A change that the cluster refused because the node was
+ * not the leader is retried on the leader. A change whose outcome is unknown is not retried. Any thread may use a
+ * client.
  */
 
 /**
- * Makes a client from a configuration, which is copied. Makes no connection yet. Returns
- * `QUORATE_STATUS_UNSUPPORTED` if the configuration is for Picodata.
+ * Creates a client from a configuration, which is copied. Does not connect yet. Returns `QUORATE_STATUS_UNSUPPORTED`
+ * if the configuration is for Picodata.
  */
 quorate_status quorate_cluster_new(const struct quorate_config *config,
                                    struct quorate_cluster **out_cluster,
                                    struct quorate_error **out_error);
 
 /**
- * Makes a client that sends the requests for the leader to the node at `address`, once, and keeps its connection to it.
- * This is for a node that others know by an address that this process cannot use. The leader, the nodes and a dump are
- * then what that node knows, and a change returns `QUORATE_STATUS_NOT_LEADER` unless it leads. Only
- * `quorate_cluster_restore` still looks for the leader. Makes no connection yet. Both clients must be freed.
+ * Creates a client that talks to the node at `address` instead of the leader. It sends each request once, without
+ * retries, and keeps its connection open. Use it if this process cannot reach the node at the address that the cluster
+ * knows it by. The leader, the list of nodes and a dump then reflect that node's view, and a change returns
+ * `QUORATE_STATUS_NOT_LEADER` unless that node is the leader. Only `quorate_cluster_restore` still looks for the
+ * leader. Does not connect yet. Both clients must be freed.
  *
  * Since 0.2.0.
  */
@@ -5060,7 +5080,7 @@ quorate_status quorate_cluster_dump_from(const struct quorate_cluster *cluster,
  * all of it or nothing. The timeout covers the whole operation. `cancel` and `out_rows`, which gets the number of
  * rows, may be NULL.
  *
- * Returns `QUORATE_STATUS_STORE` if the file is not an SQLite database or is damaged, and `QUORATE_STATUS_MISUSE` if
+ * Returns `QUORATE_STATUS_STORE` if the file is not an SQLite database or is corrupt, and `QUORATE_STATUS_MISUSE` if
  * the database `name` is not empty.
  *
  * Since 0.2.0.
@@ -5081,7 +5101,7 @@ quorate_status quorate_cluster_restore(const struct quorate_cluster *cluster,
 size_t quorate_dump_len(const struct quorate_dump *dump);
 
 /**
- * Gets the file `index`, counted from 0: its name, which ends with a NUL, and its content. Both are valid until the
+ * Gets the file `index`, counted from 0: its name, which is NUL-terminated, and its content. Both are valid until the
  * dump is freed. Returns `QUORATE_STATUS_MISUSE` if there is no such file.
  */
 quorate_status quorate_dump_get(const struct quorate_dump *dump,
@@ -5106,20 +5126,21 @@ void quorate_cluster_free(struct quorate_cluster *cluster);
  * Nodes
  * =====
  *
- * A dqlite server inside this process: the node of libdqlite. The library is loaded at run time
- * (`libdqlite.so.0`, or the file named by the environment variable `QUORATE_LIBDQLITE` or the option `library`),
- * so a program that is only a client does not need it. Describe a node with a `quorate_node_config`, then start
- * it. Its threads run with all signals blocked, except those for faults. Any thread may use a node.
+ * A node is a dqlite server that runs inside this process, using libdqlite. That library is loaded at run time, so a
+ * program that is only a client does not need it. It is the file named by the option `library` or the environment
+ * variable `QUORATE_LIBDQLITE`, or else quorate's engine, or else the system's `libdqlite.so.0`. Configure a node with
+ * a `quorate_node_config`, then start it. Its threads run with all signals blocked, except those for faults. Any
+ * thread may use a node.
  */
 
 /**
- * Describes the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an abstract Unix socket
- * inside this process). With the option `bind_address`, that may be any text that their dial functions know. It keeps
- * its data in `directory`, which is created if it is missing.
+ * Creates the configuration of the node `id`. Other nodes reach it at `address` (`host:port`, or `@name` for an
+ * abstract Unix socket inside this process). With the option `bind_address`, the address may be any string that their
+ * dial callbacks accept. The node keeps its data in `directory`, which is created if it is missing.
  *
  * Start a node with the same id, address and directory every time. Otherwise starting it returns
- * `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 begins a cluster; for a node that joins one,
- * `quorate_node_generate_id` makes an id.
+ * `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 bootstraps a new cluster; for a node that joins one,
+ * generate an id with `quorate_node_generate_id`.
  */
 quorate_status quorate_node_config_new(uint64_t id,
                                        const char *address,
@@ -5130,13 +5151,13 @@ quorate_status quorate_node_config_new(uint64_t id,
                                        struct quorate_error **out_error);
 
 /**
- * Sets an option by its name. Durations are written as `500ms` or, as a number alone, in seconds; truth values as
- * `true` and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older
- * libdqlite, starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
+ * Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds, and booleans as `true`
+ * and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older libdqlite,
+ * starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
  *
  * - `bind_address`: where the node listens, if that is not its address
- * - `moved`: allow another address than the one noted in the data directory
- * - `stop_timeout` (default 10s): how long stopping the node may take before it is given up
+ * - `moved`: allow an address that differs from the one recorded in the data directory
+ * - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
  * - `failure_domain`: the number of the failure domain that the node reports
  * - `network_latency`: the average one-way latency to the other nodes, 1ms to 1h
  * - `fast_election`: start an election as soon as the leader accepts no connections; the default in a new directory
@@ -5147,8 +5168,8 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `block_size`: the size in bytes of a block of the log (1.15.0)
  * - `role_management`: let the leader assign and withdraw roles (1.15.0)
  * - `disk_mode`: keep the databases in files, not in memory, if libdqlite can (1.13.0 to 1.18.2)
- * - `target_voters`, `target_standbys`: the numbers that role management aims at (1.15.0)
- * - `auto_recovery`: whether damaged files may be removed at the start (1.16.0)
+ * - `target_voters`, `target_standbys`: the numbers of voters and stand-bys that role management maintains (1.15.0)
+ * - `auto_recovery`: whether corrupt files may be removed at startup (1.16.0)
  * - `snapshot_compression`: whether snapshots are compressed (1.16.2)
  * - `pool_threads`: the number of threads for SQLite's work on disk (1.16.5)
  * - `busy_timeout`: how long a write waits for another transaction (1.18.2)
@@ -5157,7 +5178,7 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
  *   other nodes
  * - `sslservername`: the name to expect in those certificates instead of the host
- * - `library`: the file of libdqlite
+ * - `library`: the path of the libdqlite shared library
  */
 quorate_status quorate_node_config_set(const struct quorate_node_config *config,
                                        const char *option,
@@ -5167,9 +5188,9 @@ quorate_status quorate_node_config_set(const struct quorate_node_config *config,
                                        struct quorate_error **out_error);
 
 /**
- * Sets the callback that connects the node to other nodes. The connections that it returns carry plain text. It
- * is called on threads of libdqlite, and should keep its timeout of 5 seconds, because stopping the node waits
- * for it. `user_data` and `destroy` may be NULL.
+ * Sets the callback that connects the node to other nodes. The library does not add TLS to the connections that it
+ * returns. The callback is called on libdqlite's threads, and should return within its timeout of 5 seconds, because
+ * stopping the node waits for it. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -5180,22 +5201,21 @@ quorate_status quorate_node_config_set_dial(const struct quorate_node_config *co
                                             struct quorate_error **out_error);
 
 /**
- * Frees a description. Nodes that were started from it continue to run. NULL is allowed.
+ * Frees a configuration. Nodes that were started from it continue to run. NULL is allowed.
  */
 void quorate_node_config_free(struct quorate_node_config *config);
 
 /**
  * Starts a node. Blocks without a timeout until the node accepts connections, which includes reading its log.
- * Several starts in one process wait for each other.
+ * Concurrent starts in one process run one after the other.
  */
 quorate_status quorate_node_start(const struct quorate_node_config *config,
                                   struct quorate_node **out_node,
                                   struct quorate_error **out_error);
 
 /**
- * As `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If
- * the node is still starting when the call ends, it is stopped once it has started, and uses its directory until
- * then.
+ * Like `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
+ * node is still starting when the call returns, it is stopped once it has started, and uses its directory until then.
  *
  * Since 0.2.0.
  */
@@ -5211,22 +5231,22 @@ quorate_status quorate_node_start_within(const struct quorate_node_config *confi
 uint64_t quorate_node_id(const struct quorate_node *node);
 
 /**
- * Returns the address at which clients and other nodes reach a node. It ends with a NUL and is valid until the
- * node is freed. `out_len` may be NULL. Returns NULL for NULL.
+ * Returns the address at which clients and other nodes reach a node. It is NUL-terminated and valid until the node is
+ * freed. `out_len` may be NULL. Returns NULL for NULL.
  */
 const char *quorate_node_address(const struct quorate_node *node,
                                  size_t *out_len);
 
 /**
- * Returns the address that a node listens on, with host names resolved. It ends with a NUL and is valid until the
- * node is freed. `out_len` may be NULL. Returns NULL for NULL.
+ * Returns the address that a node listens on, with host names resolved. It is NUL-terminated and valid until the node
+ * is freed. `out_len` may be NULL. Returns NULL for NULL.
  */
 const char *quorate_node_bind_address(const struct quorate_node *node,
                                       size_t *out_len);
 
 /**
- * Returns the address at which only this process reaches a node, in plain text: the address that the node listens
- * on or, if the node uses TLS, an abstract Unix socket. Otherwise as `quorate_node_address`.
+ * Returns the address at which only this process reaches a node, without TLS: the address that the node listens on or,
+ * if the node uses TLS, an abstract Unix socket. Otherwise the same as `quorate_node_address`.
  *
  * Since 0.2.0.
  */
@@ -5234,18 +5254,18 @@ const char *quorate_node_local_address(const struct quorate_node *node,
                                        size_t *out_len);
 
 /**
- * Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node.
- * Blocks without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and
- * `QUORATE_STATUS_NODE` if not everything could be handed over. The node may be stopped even so.
+ * Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node. Blocks
+ * without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and `QUORATE_STATUS_NODE` if not
+ * everything could be handed over. You can still stop the node.
  */
 quorate_status quorate_node_handover(const struct quorate_node *node,
                                      struct quorate_error **out_error);
 
 /**
  * Stops a node. It closes its connections, and its data is on disk when this call returns. Blocks until running
- * requests have ended, for up to the option `stop_timeout`. After `QUORATE_STATUS_TIMEOUT` the node is given up
- * and runs until the process ends; everything that it has acknowledged is on disk. Stopping a second time does
- * nothing. The handle must still be freed.
+ * requests have completed, for up to the option `stop_timeout`. After `QUORATE_STATUS_TIMEOUT` the node is abandoned
+ * and keeps running until the process exits; everything that it has acknowledged is on disk. Stopping a second time
+ * does nothing. The handle must still be freed.
  */
 quorate_status quorate_node_stop(const struct quorate_node *node,
                                  struct quorate_error **out_error);
@@ -5256,7 +5276,7 @@ quorate_status quorate_node_stop(const struct quorate_node *node,
 void quorate_node_free(struct quorate_node *node);
 
 /**
- * Makes a node id from an address and the clock. Two calls return two different ids.
+ * Generates a node id from an address and the clock. Two calls return two different ids.
  */
 quorate_status quorate_node_generate_id(const char *address,
                                         size_t address_len,
@@ -5264,12 +5284,12 @@ quorate_status quorate_node_generate_id(const char *address,
                                         struct quorate_error **out_error);
 
 /**
- * Replaces the members of the cluster in a data directory by force, for a cluster that has lost the majority of
- * its voters. Data that other nodes have and this one does not have is lost.
+ * Forcibly replaces the cluster membership in a data directory, to recover a cluster that has lost the majority of its
+ * voters. Data that other nodes have and this one does not have is lost.
  *
  * 1. Stop all nodes of the cluster.
- * 2. Find the directory whose last entry (`quorate_node_last_entry`) has the greatest term and, among equal
- *    terms, the greatest index.
+ * 2. Find the directory whose last entry (`quorate_node_last_entry`) has the highest term and, among equal terms, the
+ *    highest index.
  * 3. Call this function once, on that directory, with the nodes that will remain.
  * 4. Copy the directory to each of the other nodes in place of their own. An app keeps its own `info.yaml`.
  * 5. Start the nodes.
@@ -5312,14 +5332,14 @@ quorate_status quorate_node_sqlite_version(uint32_t *out_version,
  * Apps
  * ====
  *
- * An app is a node that manages itself: it joins its cluster and gets a role, and the cluster replaces it when it
- * is gone. Describe an app with a `quorate_app_config`, then start it. Its directory has the files of go-dqlite's
- * `app`, and programs of both kinds can be in one cluster. Everything that applies to nodes applies to the node of
- * an app too. Any thread may use an app, and several threads at once.
+ * An app is a node that manages itself: it joins its cluster and gets a role, and the cluster replaces it when it is
+ * gone. Configure an app with a `quorate_app_config`, then start it. Its data directory has the same files as that of
+ * go-dqlite's `app`, and apps of both libraries can be in one cluster. Everything that applies to nodes applies to the
+ * node of an app too. Any thread may use an app, and several threads at once.
  */
 
 /**
- * Describes an app that keeps its data in `directory`, which is created if it is missing.
+ * Creates the configuration of an app that keeps its data in `directory`, which is created if it is missing.
  *
  * Since 0.2.0.
  */
@@ -5329,20 +5349,21 @@ quorate_status quorate_app_config_new(const char *directory,
                                       struct quorate_error **out_error);
 
 /**
- * Sets an option by its name. Durations are written as `500ms` or, as a number alone, in seconds.
+ * Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds.
  *
- * - `address`: `host:port`, at which other nodes and clients reach the node. If it is not set, the address noted in
- *   the directory is used, or, for a new directory, that of the network interface with port 9000. A node that is
- *   alone may get another address later
- * - `cluster`: the addresses of voters or stand-bys of the cluster to join, separated by commas; without it the
- *   node begins a cluster. Only for the first start
- * - `voters` (default 3): how many voters the cluster should have, an odd number from 3 on; the same for all its
+ * - `address`: `host:port`, at which other nodes and clients reach the node. If it is not set, the address recorded in
+ *   the data directory is used, or, for a new directory, the address of the network interface with port 9000. The only
+ *   node of a cluster may change its address later
+ * - `cluster`: the addresses of voters or stand-bys of the cluster to join, separated by commas; without it the node
+ *   bootstraps a new cluster. Only for the first start
+ * - `voters` (default 3): how many voters the cluster should have, an odd number, at least 3; the same for all its
  *   apps
  * - `standbys` (default 3): how many stand-bys the cluster should have; the same for all its apps
- * - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a copy of the
- *   data; otherwise it stays a spare until a third one joins, as in go-dqlite
- * - `socket_file` (default true): whether the socket for other processes of the machine is a file of the directory;
- *   otherwise the directory has only regular files, as in go-dqlite, and these processes need the same network namespace
+ * - `early_standby` (default true): whether the second node of a cluster becomes a stand-by, which has a replica of
+ *   the data; otherwise it stays a spare until a third one joins, as in go-dqlite
+ * - `socket_file` (default true): whether the socket for other processes of the machine is a file in the data
+ *   directory; otherwise the directory has only regular files, as in go-dqlite, and these processes need the same
+ *   network namespace
  * - `roles_interval` (default 30s): how often the leader checks whether roles have to change
  * - `weight` (default 0): among several candidates for a role, the one with the lowest weight gets it
  * - `failure_domain` (default 0): the number of the node's failure domain; voters are spread over the failure
@@ -5365,10 +5386,10 @@ quorate_status quorate_app_config_set(const struct quorate_app_config *config,
                                       struct quorate_error **out_error);
 
 /**
- * Sets the callback that connects to other nodes, for the app's node and for its clients. The connections that it
- * returns carry plain text. The node then listens only on an abstract Unix socket (`quorate_app_local_address`),
- * and the caller forwards the connections of other nodes to it. For programs that do TLS themselves. `user_data`
- * and `destroy` may be NULL.
+ * Sets the callback that connects to other nodes, for the app's node and for its clients. The library does not add TLS
+ * to the connections that it returns. The node then listens only on an abstract Unix socket
+ * (`quorate_app_local_address`), and the caller forwards the connections of other nodes to it. For programs that do
+ * TLS themselves. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -5390,8 +5411,8 @@ quorate_status quorate_app_config_set_roles(const struct quorate_app_config *con
                                             struct quorate_error **out_error);
 
 /**
- * Sets the callback that receives the app's messages. Without one there are no messages. `user_data` and `destroy`
- * may be NULL.
+ * Sets the callback that receives the app's log messages. Without one they are discarded, except for a few important
+ * warnings, which go to standard error, for example about an old libdqlite. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
@@ -5402,16 +5423,16 @@ quorate_status quorate_app_config_set_log(const struct quorate_app_config *confi
                                           struct quorate_error **out_error);
 
 /**
- * Frees a description. Apps that were started from it continue to run. NULL is allowed.
+ * Frees a configuration. Apps that were started from it continue to run. NULL is allowed.
  *
  * Since 0.2.0.
  */
 void quorate_app_config_free(struct quorate_app_config *config);
 
 /**
- * Starts an app. Blocks without a timeout until its node accepts connections, which includes reading its log.
- * `quorate_app_ready` waits for the rest. Returns `QUORATE_STATUS_CONFIG` if an option is invalid or contradicts
- * the data directory.
+ * Starts an app. Blocks without a timeout until its node accepts connections, which includes reading its log. Use
+ * `quorate_app_ready` to wait until it has joined its cluster and has its role. Returns `QUORATE_STATUS_CONFIG` if an
+ * option is invalid or contradicts the data directory.
  *
  * Since 0.2.0.
  */
@@ -5420,8 +5441,8 @@ quorate_status quorate_app_start(const struct quorate_app_config *config,
                                  struct quorate_error **out_error);
 
 /**
- * As `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
- * app is still starting when the call ends, it is closed once it has started, and uses its directory until then.
+ * Like `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
+ * app is still starting when the call returns, it is closed once it has started, and uses its directory until then.
  *
  * Since 0.2.0.
  */
@@ -5439,8 +5460,8 @@ quorate_status quorate_app_start_within(const struct quorate_app_config *config,
 uint64_t quorate_app_id(const struct quorate_app *app);
 
 /**
- * Returns the address at which clients and other nodes reach an app's node. It ends with a NUL and is valid until
- * the app is freed. `out_len` may be NULL. Returns NULL for NULL.
+ * Returns the address at which clients and other nodes reach an app's node. It is NUL-terminated and valid until the
+ * app is freed. `out_len` may be NULL. Returns NULL for NULL.
  *
  * Since 0.2.0.
  */
@@ -5448,7 +5469,8 @@ const char *quorate_app_address(const struct quorate_app *app,
                                 size_t *out_len);
 
 /**
- * Returns the address that an app's node listens on, with host names resolved. Otherwise as `quorate_app_address`.
+ * Returns the address that an app's node listens on, with host names resolved. Otherwise the same as
+ * `quorate_app_address`.
  *
  * Since 0.2.0.
  */
@@ -5456,8 +5478,8 @@ const char *quorate_app_bind_address(const struct quorate_app *app,
                                      size_t *out_len);
 
 /**
- * Returns the address at which only this process reaches an app's node, in plain text: `@name` for an abstract Unix
- * socket, or `host:port`. Otherwise as `quorate_app_address`.
+ * Returns the address at which only this process reaches an app's node, without TLS: `@name` for an abstract Unix
+ * socket, or `host:port`. Otherwise the same as `quorate_app_address`.
  *
  * Since 0.2.0.
  */
@@ -5490,8 +5512,7 @@ quorate_status quorate_app_client(const struct quorate_app *app,
 
 /**
  * Hands over the node's duties before the app is closed: its role to a node with a lesser one, and leadership to
- * another voter. The default timeout is 30 seconds. `cancel` may be NULL. After an error the app may be closed even
- * so.
+ * another voter. The default timeout is 30 seconds. `cancel` may be NULL. After an error you can still close the app.
  *
  * Since 0.2.0.
  */
@@ -5533,8 +5554,9 @@ void quorate_app_free(struct quorate_app *app);
  * Version
  * =======
  *
- * The macros are the version of the header, and the functions return that of the library. If their first
- * numbers differ, the program was compiled for another interface. Otherwise a newer library serves it.
+ * The `QUORATE_VERSION_…` macros are the version of the header, and these functions return the version of the library.
+ * If the major versions differ, the program was compiled for an incompatible interface. Otherwise it also works with a
+ * newer library.
  */
 
 /**
@@ -5543,8 +5565,7 @@ void quorate_app_free(struct quorate_app *app);
 uint32_t quorate_version(void);
 
 /**
- * Returns the version of the library at run time as a string such as `0.1.0`, which ends with a NUL and is
- * always valid.
+ * Returns the version of the library at run time as a string such as `0.1.0`, which is static and NUL-terminated.
  */
 const char *quorate_version_text(void);
 

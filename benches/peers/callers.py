@@ -99,8 +99,8 @@ def loads(stack: ExitStack) -> Iterator[Load]:
             for work, sql in (("point SELECT", POINT), ("INSERT", INSERT)):
                 yield from (Load(f"{work}, {place}{security}", url, sql, callers) for callers in (1, 8, 64))
     url = f"postgres://postgres@{postgres.address(0)}/postgres?sslmode=disable"
-    yield Load("1 in 100 takes 100 ms, another text", url, POINT, 64, SLOW)
-    yield Load("1 in 100 takes 100 ms, the same text", url, SLOW, 64, SLOW)
+    yield Load("1 in 100 takes 100 ms, other SQL", url, POINT, 64, SLOW)
+    yield Load("1 in 100 takes 100 ms, the same SQL", url, SLOW, 64, SLOW)
     dqlite = stack.enter_context(running_servers("dqlite", 1))
     run(os.environ["QUORATE_PROGRAM"], "sql", dqlite.url(), ITEMS)
     for callers in (8, 64):

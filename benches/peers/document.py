@@ -78,7 +78,7 @@ def beside_sqlite(page: Path, quick: bool) -> str:
     page.with_name("reads.svg").write_text(embedded.chart(figures))
     cells = []
     for one in figures:
-        row = f"{one.work}, beside {one.peer}"
+        row = f"{one.work}, vs. {one.peer}"
         cells += [(row, "quorate", embedded.duration(one.ours)), (row, "the other", embedded.duration(one.theirs))]
         cells.append((row, "ratio", f"{one.ratio:.2f}"))
     return table("work", cells)
@@ -96,7 +96,7 @@ def beside_peers(language: str, works: list[str], databases: list[str], quick: b
     cells = []
     for row in rows:
         work = row["work"] + f", {row['callers']} callers" * (row["callers"] > 1)
-        column = f"{DATABASES[row['database']]}, beside {row['peer']}"
+        column = f"{DATABASES[row['database']]}, vs. {row['peer']}"
         cells.append((work, column, f"{row['wall']['median']:.2f} ({row['cpu']['median']:.2f})"))
     return table("work", cells)
 
@@ -112,7 +112,7 @@ def many_callers(_: Path, quick: bool) -> str:
             rate = row.drivers[row.peer].rate
             if row.peer != "off":
                 text = f"{on.rate / rate:.2f} ({off.rate / rate:.2f})"
-                cells.append((f"{row.callers}: {row.name}", f"{column}, beside {row.peer}", text))
+                cells.append((f"{row.callers}: {row.name}", f"{column}, vs. {row.peer}", text))
     return f"{table('callers: work', cells)}\n\n{table('99th percentile of the others, 64 callers', tails)}"
 
 

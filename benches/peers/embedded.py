@@ -107,7 +107,7 @@ class Bench:
         yield Figure.of("point read from C", "SQLite", *self.from_c(both, "read {} 10000", is_local=True))
         with self.process(LANGUAGES["python"](None)[0], HERE / "python/embedded.py", "write", 0, *both):
             times = self.from_c(both, "read {} 10000", processes=4, is_local=True)
-        yield Figure.of("the same from 4 processes, beside a writer", "SQLite", *times)
+        yield Figure.of("the same from 4 processes, with a writer", "SQLite", *times)
         yield Figure.of("Django page of 50 queries", "its sqlite3 backend", *self.from_python("django", 3 * self.rounds, *both))
 
     def follower(self) -> Iterator[Figure]:

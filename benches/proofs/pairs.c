@@ -101,7 +101,7 @@ int main(int argc, char **argv)
                          "CREATE FUNCTION own(n int) RETURNS int LANGUAGE sql AS 'SELECT n'";
     ok(quorate_pool_exec(pool, TEXT(schema), NULL, 0, DEFAULT, NULL, &error));
 
-    compare("a function of the user / a built-in one", function, 1000);
+    compare("a user-defined function / a built-in one", function, 1000);
     compare("point SELECT, session_reset=always / auto", reset, 1000);
     compare("batch of 100 SELECTs, outside of a transaction / in one", commits, 40);
     compare("INSERT into a real, 0.1 / 0.5", rounded, 200);

@@ -47,9 +47,9 @@ const SOURCES: &[&str] = &[
 ];
 
 /// Definitions that can only be written in C.
-const NUL_TERMINATED: &str = "/**\n * The length of a text that ends at its first NUL. It may be given wherever a \
-    function takes a text with its\n * length.\n */\n#define QUORATE_NUL_TERMINATED SIZE_MAX\n\n\
-    /**\n * A text that ends at its first NUL, with its length: two arguments in one word.\n */\n\
+const NUL_TERMINATED: &str = "/**\n * Pass this as the length of a NUL-terminated string, wherever a \
+    function takes a string and its length.\n */\n#define QUORATE_NUL_TERMINATED SIZE_MAX\n\n\
+    /**\n * Expands to two arguments: a NUL-terminated string and `QUORATE_NUL_TERMINATED`.\n */\n\
     #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED";
 
 /// A source that has names in the header but no group.

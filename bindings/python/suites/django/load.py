@@ -111,7 +111,7 @@ def main() -> int:
         databases = {
             "sqlite3, WAL": {**sqlite, "OPTIONS": {"init_command": "PRAGMA journal_mode=WAL", "timeout": 30}},
             "PostgreSQL, psycopg": start_postgres(site),
-            "quorate, a directory": {"NAME": f"{folder}/alone"},
+            "quorate, embedded": {"NAME": f"{folder}/alone"},
         }
         served = {}
         for name, database in databases.items():
