@@ -1,4 +1,4 @@
-"""Checks the Markdown pages: their links and tables, the table of contents, the README's length, and the texts of errors."""
+"""Checks the Markdown pages: their links and tables, the table of contents, the README's length, and the errors that they name."""
 
 from __future__ import annotations
 
@@ -59,12 +59,19 @@ def unknown_errors() -> Iterator[str]:
         yield from (text for text in texts or [heading] if text not in code)
 
 
+def unlisted_kinds() -> set[str]:
+    """Return the kinds of errors that only one of the source and the manual has."""
+    declared = re.findall(r"(?m)^    (\w+) = \d+,$", (ROOT / "src/error/kind.rs").read_text("utf-8").partition("\n}")[0])
+    return set(declared) ^ set(re.findall(r"(?m)^\| `(\w+)` \|", prose(ROOT / "docs/errors.md")))
+
+
 def faults() -> Iterator[str]:
     for page in all_pages():
         yield from (f"{page.relative_to(ROOT)}: {fault}" for fault in faults_of(page))
     for page in set((ROOT / "docs").glob("*.md")) - {SUMMARY, *chapters()}:
         yield f"docs/SUMMARY.md lacks {page.name}"
     yield from (f"docs/questions.md: the source has no error {text!r}" for text in unknown_errors())
+    yield from (f"docs/errors.md and ErrorKind differ in {kind}" for kind in unlisted_kinds())
     if len((ROOT / "README.md").read_text("utf-8").splitlines()) > README_LINES:
         yield f"README.md has more than {README_LINES} lines"
 

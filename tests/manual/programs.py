@@ -29,6 +29,9 @@ URL = '"dqlite://./fruit/shop"'
 POSTGRES_URL = '"postgres://app@localhost/shop"'
 PICODATA_URL = '"picodata://app:secret@10.0.0.1:4327"'
 GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
+EVERYDAY = (
+    "1 1\n(1, 5)\n(5,)\n[('apple',), ('pear',)]\nconstraint\n2024-03-01 10:00:00+00:00\nread-only\n('ripe pears',)\n"
+)
 
 
 class Page(NamedTuple):
@@ -58,6 +61,7 @@ PAGES = [
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
     Page("docs/python-porting.md", "python", "apple\n"),
     Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\n(1,)\n")),
+    Page("docs/sql.md", "python", re.escape(EVERYDAY)),
     Page("docs/directory.md", "python", re.escape("(1,)\n(0,)\n")),
     Page("docs/functions.md", "python", re.escape("(1, '007')\n")),
     Page("docs/postgres.md", "python", re.escape("(19.99,)\n(2,)\n('5s',)\n('0',)\n")),
