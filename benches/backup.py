@@ -106,7 +106,7 @@ def main() -> None:
     program = options.program
     with tempfile.TemporaryDirectory() as name:
         top = Path(name)
-        print("| command | time | its processor time | its peak memory | memory of the leader |\n|" + " --- |" * 5)
+        print("| command | time | its CPU time | its peak memory | memory of the leader |\n|" + " --- |" * 5)
         with cluster(program, top, 9001, options.nodes) as (url, node):
             for name in NAMES:
                 make(top / name, options.megabytes / len(NAMES))

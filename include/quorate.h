@@ -2190,7 +2190,7 @@ quorate_status quorate_config_new(const char *url,
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
  * - `probe_delay` (default 250ms): how long the last known leader may take before other nodes are asked too
- * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the exponential backoff between leader lookups, with jitter, and its maximum; in the first two seconds the delay doubles only once
+ * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the first delay between leader lookups, which doubles with jitter, and its maximum; in the first two seconds, as during an election, it doubles only once
  * - `retry_limit` (default 0): how often a lookup that found no leader is retried; 0 is until the deadline
  *
  * Options of the node of an embedded database:
@@ -2198,7 +2198,7 @@ quorate_status quorate_config_new(const char *url,
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
  * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
- * - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as in `1024,8192`. Without it, the log follows the size of the data
+ * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
  * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
@@ -2210,8 +2210,8 @@ quorate_status quorate_config_new(const char *url,
  * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
  * - `roles_interval`: how often the leader checks the roles; 30s without it
- * - `failure_domain`, `weight`: numbers by which roles are assigned: voters are spread over the domains, and lower weights are preferred
- * - `role_management`, `target_voters`, `target_standbys`: libdqlite's own management of roles, and the numbers that it aims for (1.15)
+ * - `failure_domain`, `weight`: numbers by which [roles](cluster.md#roles) are assigned: voters are spread over the domains, such as availability zones, and lower weights are preferred
+ * - `role_management`, `target_voters`, `target_standbys`: whether libdqlite assigns roles by itself, and how many voters and stand-bys it aims for; rarely needed, since quorate does that by `voters` and `standbys` (1.15)
  *
  * Options of Picodata and PostgreSQL:
  *

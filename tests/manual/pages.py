@@ -1,4 +1,4 @@
-"""Checks the Markdown pages: their links and tables, the table of contents, the README's length, and the errors that they name."""
+"""Checks the Markdown pages: links and tables, the table of contents, the README's length, and the errors that they name."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ POSTGRES_URL = '"postgres://app@localhost/shop"'
 PICODATA_URL = '"picodata://app:secret@10.0.0.1:4327"'
 GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
 EVERYDAY = (
-    "1 1\n(1, 5)\n(5,)\n[('apple',), ('pear',)]\nconstraint\n2024-03-01 10:00:00+00:00\nread-only\n('ripe pears',)\n"
+    "1 1\n(1, 5)\n(5,)\n(1,)\n[('apple',), ('pear',)]\nconstraint\n2024-03-01 10:00:00+00:00\nread-only\n('ripe pears',)\n"
 )
 
 
