@@ -488,11 +488,24 @@ impl Channel {
     /// Like [`leader_with_id`](Channel::leader_with_id), for a request that is queued or sent already.
     pub(crate) fn await_leader(&mut self, call: &Call<'_>) -> Result<(u64, String)> {
         let answered = self.flush(call).and_then(|()| self.receive(call));
+        let answered = answered.map_err(|error| self.suggest_tls(error));
         (self.break_on_error(answered)).map_err(|error| error.with_outcome(Outcome::NotSent))?;
         match self.response().map_err(as_not_sent)? {
             Response::Node { id, address } => Ok((id, address.to_owned())),
             Response::NodeLegacy { address } => Ok((0, address.to_owned())),
             _ => Err(as_not_sent(self.unexpected("NODE"))),
+        }
+    }
+
+    /// A node with TLS closes a plain-text connection, after an alert or without a word. So does one that stops, hence the "if".
+    fn suggest_tls(&mut self, error: Error) -> Error {
+        // The type and the major version of an alert's record (RFC 8446, section 5.1).
+        let is_alert = self.stream.unread().starts_with(&[21, 3]);
+        let is_refused =
+            error.kind() == ErrorKind::Disconnected && (is_alert || self.stream.reads() == 0);
+        match is_refused && self.watch.is_none() && !self.stream.socket().is_encrypted() {
+            true => error.and("if the node uses TLS, set sslmode, sslrootcert, sslcert and sslkey"),
+            false => error,
         }
     }
 

@@ -167,6 +167,26 @@ fn a_node_that_returns_after_a_recover_is_told_by_its_history() {
 }
 
 #[test]
+fn a_client_without_tls_is_told_the_options_that_a_node_with_tls_needs() {
+    let directory = TempDir::new();
+    let certificates = Certificates::new(directory.path());
+    let [ca, cert, key] =
+        ["ca.crt", "cluster.crt", "cluster.key"].map(|name| certificates.path(name));
+    let mut apps = Apps::new(&[]);
+    apps.set_tls(&ca, &cert, &key);
+    apps.add();
+    let plain = format!("dqlite://{}/app", apps.address(0));
+    let checked = end(quorate().args(["check", "--json", "--timeout", "10s", &plain])).out;
+    assert!(!checked.contains("start the node"), "{checked}");
+    let once = format!("{plain}?retry_limit=1");
+    let refused = end(quorate().args(["sql", &once, "SELECT 1"])).err;
+    assert!(refused.contains("no leader available: "), "{refused}");
+    for told in [checked, refused] {
+        assert!(told.contains("if the node uses TLS, set sslmode"), "{told}");
+    }
+}
+
+#[test]
 fn the_figures_have_role_size_and_certificates_and_the_text_fits_a_terminal() {
     let directory = TempDir::new();
     let certificates = Certificates::new(directory.path());

@@ -115,12 +115,12 @@ fn certificate(problem: &CertificateError, name: &ServerName<'_>) -> String {
              with one, or use sslmode `verify-ca`"
         ),
         CertificateError::NotValidForNameContext { presented, .. } => format!(
-            "the peer's certificate is for {}, not `{name}`: set the tls server name to one of its names, or \
-             connect by it",
+            "the peer's certificate is for {}, not `{name}`: set the tls server name (sslservername) to one of its \
+             names, or connect by such a name",
             names(presented)
         ),
         CertificateError::NotValidForName => format!(
-            "the peer's certificate is not for `{name}`: set the tls server name to one of its names"
+            "the peer's certificate is not for `{name}`: set the tls server name (sslservername) to one of its names"
         ),
         CertificateError::ApplicationVerificationFailure => {
             "the application's verifier refuses the peer's certificate".to_owned()

@@ -214,12 +214,13 @@ impl TlsSession {
     }
 
     fn broken(&self, error: io::Error) -> Error {
-        let phase = if self.connection.is_handshaking() {
-            "the connection broke during the tls handshake"
-        } else {
-            "the connection broke"
+        let message = match self.connection.is_handshaking() {
+            true => format!(
+                "the connection broke during the tls handshake: {error}; check that the peer uses tls on this port"
+            ),
+            false => format!("the connection broke: {error}"),
         };
-        Error::new(ErrorKind::Disconnected, format!("{phase}: {error}")).with_source(error)
+        Error::new(ErrorKind::Disconnected, message).with_source(error)
     }
 
     fn ended_in_handshake(&self) -> Error {

@@ -93,6 +93,10 @@ fn text(error: &Error, with_facts: bool) -> String {
         message => message,
     };
     let mut out = escape(message);
+    if error.kind() == ErrorKind::NoLeader && !error.message().is_empty() {
+        // Its message only says how the leader was looked for.
+        out = format!("{}: {out}", error.kind().as_str());
+    }
     let mut push = |name: &str, text: &str| {
         // Writing to a string never fails.
         let _ = write!(out, "\n  {name}: {}", lines(text));

@@ -134,6 +134,12 @@ fn report_unreachable(
             format!("the server there is not a dqlite node: {}", error.message()),
             "correct the port, or set sslmode=require if the nodes use TLS",
         ),
+        ErrorKind::Disconnected => report.problem(
+            "unreachable",
+            address,
+            format!("cannot connect: {}", error.message()),
+            "something accepts connections there: check that the TLS options match the node's, and see its log messages",
+        ),
         _ => report.problem(
             "unreachable",
             address,
