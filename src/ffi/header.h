@@ -1,5 +1,5 @@
 /*
- * quorate: a blocking database driver for databases that replicate their data with raft.
+ * quorate: a blocking database driver for dqlite, Picodata and PostgreSQL, with an embedded dqlite.
  *
  * This header is the whole interface of the library. A program includes it, links with the output of
  * `pkg-config --libs quorate` (`quorate-static` for the static library), and needs nothing else.

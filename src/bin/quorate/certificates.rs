@@ -70,7 +70,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Stop> {
     let [ca, node, node_key, client, client_key] = paths.each_ref().map(|path| path.display());
     say(&format!(
         "quorate node:        --ca {ca} --cert {node} --key {node_key}\n\
-         a directory's node:  sslmode=verify-ca&sslrootcert={ca}&sslcert={node}&sslkey={node_key}\n\
+         an embedded node:    sslmode=verify-ca&sslrootcert={ca}&sslcert={node}&sslkey={node_key}\n\
          a client:            sslmode=verify-ca&sslrootcert={ca}&sslcert={client}&sslkey={client_key}"
     ))
 }

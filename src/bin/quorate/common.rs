@@ -116,7 +116,8 @@ pub(crate) fn config(given: Option<String>) -> Result<Config, Stop> {
     });
     let url = url.ok_or_else(|| {
         Stop::Usage(
-            "the connection string is missing: give dqlite://host:port/database, or set QUORATE_URL; see --help".into(),
+            "the connection string is missing: give dqlite://host:port/database, dqlite://./directory/database or \
+             dqlite://:memory:, or set QUORATE_URL; see --help".into(),
         )
     })?;
     Config::parse(&url).map_err(|error| Stop::Usage(error.to_string()))

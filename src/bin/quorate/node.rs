@@ -80,20 +80,21 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N")]
     failure_domain: Option<u64>,
     /// Average one-way latency between nodes, in milliseconds (default 200). An unresponsive leader is replaced after
-    /// 15 to 30 times this value. Without this option, nodes with new data directories replace a dead leader
-    /// immediately
+    /// 15 to 30 times this value. Setting it turns off fast elections, by which a dead leader is otherwise replaced
+    /// immediately (except in data directories of go-dqlite or quorate 0.1)
     #[arg(long, value_name = "MS")]
     network_latency: Option<u64>,
-    /// Number of log entries between snapshots (default 1024, or fewer if the entries are large)
+    /// Number of log entries between snapshots (by default, it follows the size of the data)
     #[arg(long, value_name = "N")]
     snapshot_threshold: Option<u32>,
-    /// Number of log entries kept after a snapshot (default 8192, or fewer if the entries are large)
+    /// Number of log entries kept after a snapshot (by default, it follows the size of the data)
     #[arg(long, value_name = "N")]
     snapshot_trailing: Option<u32>,
     /// Size of a log block (libdqlite 1.15+)
     #[arg(long, value_name = "BYTES")]
     block_size: Option<usize>,
-    /// Let the leader promote and demote nodes (libdqlite 1.15+)
+    /// Turn on libdqlite's own role management (libdqlite 1.15+). Rarely needed: quorate manages roles by itself, see
+    /// the option --voters
     #[arg(long)]
     role_management: bool,
     /// Target number of voters for --role-management (libdqlite 1.15+)

@@ -220,7 +220,7 @@ fn show(found: &Inspection) -> Result<(), Stop> {
     }
     say(&match found.history {
         Some(history) => format!("history     {history}"),
-        None => "history     not recorded: begun by an earlier release or by go-dqlite".to_owned(),
+        None => "history     not recorded".to_owned(),
     })?;
     let last = found.last_entry;
     say(&format!(

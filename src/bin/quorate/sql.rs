@@ -39,6 +39,8 @@ backslash, such as .tables, .schema, .import, \\d and \\x; .help lists them.
 
 URL is one of:
   dqlite://host:port,host:port/database
+  dqlite:///directory/database, or dqlite://./directory/database
+  dqlite://:memory:
   picodata://user@host:port/database
   postgres://user@host:port/database
 

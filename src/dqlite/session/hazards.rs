@@ -44,7 +44,7 @@ impl DqliteSession {
                 "PRAGMA auto_vacuum would have no effect on this new database in a batch or a transaction: run it by itself",
             ),
             Some(Hazard::VacuumInto) => refused(
-                "VACUUM INTO writes no file on a dqlite node: use `quorate dump`, or the dump method of the cluster client",
+                "VACUUM INTO writes no file on a dqlite node: use `quorate backup` or `quorate dump`, or the dump method of the cluster client",
             ),
             Some(Hazard::WideRows | Hazard::WritingQuery) => {
                 // The buffer doubles for this row, and never shrinks.

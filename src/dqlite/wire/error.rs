@@ -160,7 +160,7 @@ impl fmt::Display for Problem {
             }
             Problem::InteriorNul(position) => write!(
                 f,
-                "has a NUL after {position} bytes, which the protocol would end the text at; \
+                "has a NUL after {position} bytes, where the server would truncate the string; \
                  a blob can carry it"
             ),
             Problem::TooManyParams { count, limit } => {
@@ -206,8 +206,8 @@ mod tests {
         );
         assert_eq!(
             error.to_string(),
-            "request EXEC: parameter 2 has a NUL after 4 bytes, which the protocol would end the text \
-             at; a blob can carry it"
+            "request EXEC: parameter 2 has a NUL after 4 bytes, where the server would truncate the \
+             string; a blob can carry it"
         );
     }
 }

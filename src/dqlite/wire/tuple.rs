@@ -299,8 +299,8 @@ mod tests {
         let nul = [ValueRef::Int(1), ValueRef::Json("a\0b")];
         assert_eq!(
             body(0, &nul).unwrap_err().to_string(),
-            "request EXEC: parameter 2 has a NUL after 1 bytes, which the protocol would end the text \
-             at; a blob can carry it"
+            "request EXEC: parameter 2 has a NUL after 1 bytes, where the server would truncate the \
+             string; a blob can carry it"
         );
         let date = ValueRef::Date(NaiveDate::from_ymd_opt(10_000, 1, 1).unwrap());
         assert_eq!(

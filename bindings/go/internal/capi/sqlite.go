@@ -29,7 +29,7 @@ func warnOfOlderSQLite() {
 		text := func(n int) string { return fmt.Sprintf("%d.%d.%d", n/1000000, n/1000%1000, n%1000) }
 		// The last part of a version adds no feature.
 		if own := int(C.qg_linked_sqlite()); own/1000 > int(ofNode)/1000 {
-			log.Printf("quorate: the dqlite node runs on SQLite %s, not on the program's %s: avoid SQL that needs the newer version",
+			log.Printf("quorate: the dqlite node runs on SQLite %s, not on the program's %s: use no SQL that needs the later one",
 				text(int(ofNode)), text(own))
 		}
 	})

@@ -1,4 +1,4 @@
-"""A blocking driver for dqlite and Picodata: DB-API 2.0 (PEP 249), a pool, Arrow, and dialects for SQLAlchemy.
+"""A blocking driver for dqlite, Picodata and PostgreSQL: DB-API 2.0 (PEP 249), a pool, Arrow, and dialects for SQLAlchemy.
 
     import quorate
 
@@ -221,7 +221,8 @@ def connect(
     check_same_thread: Literal[False] = False,
     **keywords: Unpack[ConnectKeywords],
 ) -> Connection:
-    """Open a connection: `dqlite://host:port,host:port/database?option=value` or `picodata://user:password@host/`.
+    """Open a connection: `dqlite://host:port,host:port/database?option=value`, `picodata://user:password@host/` or
+    `postgres://user:password@host/database`.
 
     `dqlite:///directory/database` opens an embedded database, which needs no server: its node runs for as long as the
     database is open; see Pool. `dqlite://./directory/database` is a relative path, and `:memory:` is a temporary

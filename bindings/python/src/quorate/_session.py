@@ -193,7 +193,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
     def _end(self, word: str, function: Any) -> None:
         self._check()
         if self._blocks:
-            raise ProgrammingError(f"a `transaction` block is open; do not call {word.lower()}() until the block has ended")
+            raise ProgrammingError(f"a `transaction` block is open, which allows no {word.lower()}: leave the block instead")
         with self._turn:
             if self._open is not None and self._open.reader.awaits_commit:
                 self._keep_open_rows()

@@ -86,7 +86,7 @@ def _put_str(slot: c.Value, value: str) -> None:
     try:
         _put_bytes(slot, c.TYPE_TEXT, value.encode())
     except UnicodeEncodeError as error:
-        raise DataError(f"the string cannot be encoded as UTF-8: {error}") from None
+        raise DataError(f"the text cannot be sent as UTF-8: {error}") from None
 
 
 def _put_typed(slot: c.Value, value: tuple[int, str]) -> None:

@@ -68,7 +68,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let Checked { count, ignored, .. } = checked;
     if let Some((line, count)) = checked.short {
         shell.note(&format!(
-            "rows with fewer fields than line {} names columns: {count}, the first in line {line}; their missing fields \
+            "rows with fewer fields than the header in line {}: {count}, the first in line {line}; their missing fields \
              are NULL. Check them: a field that contains a line break must be in double quotes",
             layout.header
         ));

@@ -239,9 +239,14 @@ impl Layout {
         // Spreadsheets omit empty fields at the end of a row, or add some.
         let beyond = record.fields.iter().skip(expected).any(Option::is_some);
         if beyond || found < expected && found == 1 {
+            let cure = match beyond {
+                true => "a field that contains the delimiter must be in double quotes",
+                false => {
+                    "use the same delimiter in all lines, and put a field that contains a line break in double quotes"
+                }
+            };
             return Err(format!(
-                "line {line} has {found} fields, but line {} names {expected} columns; a field that contains the \
-                 delimiter must be in double quotes",
+                "line {line} has {found} fields, but line {} names {expected} columns; {cure}",
                 self.header
             ));
         }

@@ -127,7 +127,7 @@ static int authorize(void *client, int action, const char *first, const char *se
 	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {
 		return SQLITE_OK;
 	}
-	quorate_refuse(client, "not authorized: ATTACH and VACUUM INTO reach no file and no other database of the node; attach ':memory:'");
+	quorate_refuse(client, "not authorized: ATTACH and VACUUM INTO cannot open a file or another database of the node; attach ':memory:'");
 	return SQLITE_DENY;
 }
 

@@ -20,7 +20,7 @@
 #define SOCKET_PREFIX "quorate-callbacks-"
 /* The milliseconds between two looks at whether a waiting statement has to stop. */
 #define LOOK_INTERVAL 10
-#define LOST "the program has not answered the call of its function"
+#define LOST "the application has not responded to the call of its user-defined function"
 
 enum kind { SCALAR, AGGREGATE, WINDOW, COLLATION };
 enum method { DEFINED, CALL, STEP, FINALIZE, VALUE, INVERSE, COMPARE };

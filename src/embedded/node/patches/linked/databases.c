@@ -25,7 +25,7 @@ static const char *fault_of(const char *name)
 		return "the name of a database has at most 240 bytes: choose another name";
 	}
 	if (sqlite3_strglob("*-wal", name) == 0 || sqlite3_strglob("*-journal", name) == 0) {
-		return "a name that ends in -wal or -journal is that of a file of another database: choose another name";
+		return "a name that ends in -wal or -journal is reserved for the files of another database: choose another name";
 	}
 	return NULL;
 }

@@ -57,12 +57,12 @@ const char *quorate_fault_of_name(const char *name)
 		bool is_first = (const char *)rest == name;
 		int32_t code = take_character(&rest);
 		if (code < 0 || is_invisible(code) || (is_blank(code) && (is_first || *rest == '\0'))) {
-			return "the name of a database is UTF-8, with no control character and no blank at its ends: choose another name";
+			return "the name of a database is UTF-8, with no control character and no space at its ends: choose another name";
 		}
 		length += is_plain(code, is_first) ? 0 : 2;
 	}
 	if (length > LONGEST_FILE_NAME) {
-		return "the name of a database has at most 240 bytes, where a blank or a punctuation mark counts as 3: choose another name";
+		return "the name of a database has at most 240 bytes, where a space or a punctuation mark counts as 3: choose another name";
 	}
 	return NULL;
 }

@@ -38,7 +38,7 @@ RULE(FUNCTION, ALLOWED, "django_time_extract django_time_trunc django_timestamp_
 RULE(FUNCTION, ALLOWED, "quorate_callback quorate_callback_socket rand regexp repeat reverse rpad sha1 sha224 sha256", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sha384 sha512 stddev_pop stddev_samp uuidv4 uuidv7 var_pop var_samp", NULL, NULL)
 RULE(FUNCTION, REFUSED, "fts3_tokenizer", NULL,
-     "tells and takes addresses in the memory of the node; name a built-in tokenizer")
+     "would expose memory addresses of the node; use a built-in tokenizer")
 RULE(FUNCTION, REFUSED, "load_extension", NULL,
      "would run code from a file of the node")
 
