@@ -57,7 +57,7 @@ func newProxy(o *options) (*proxy, error) {
 	case !hasTLS && !isExternal:
 		return nil, nil
 	case hasTLS && isExternal:
-		return misuse("WithTLS and WithExternalConn cannot be combined: set up TLS in the dial function of WithExternalConn")
+		return misuse("WithTLS and WithExternalConn exclude each other: set up TLS in the dial function of WithExternalConn")
 	case hasTLS:
 		if o.listen == nil || o.dialTLS == nil {
 			return misuse("WithTLS needs two configurations: one to listen with, and one to dial with")
