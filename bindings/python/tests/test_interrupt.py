@@ -433,3 +433,31 @@ def test_ctrl_c_ends_the_wait_of_a_pool_for_its_connections(dqlite: str) -> None
         held.close()
     """
     assert programs.run(program, dqlite) == "interrupted\n"
+
+
+def test_a_signal_as_a_call_takes_its_turn_does_not_leave_the_connection_locked():
+    program = """
+        import random, quorate
+        from quorate._interrupt import ConnectionLock
+
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        with quorate.connect(":memory:") as connection:
+            interrupted = orphaned = 0
+            for _ in range(1000):
+                turn = ConnectionLock(connection._limit)
+                with turn:
+                    pass
+                try:
+                    signal.setitimer(signal.ITIMER_REAL, random.uniform(1e-5, 6e-5))
+                    for _ in range(3000):
+                        with turn:
+                            pass
+                    signal.setitimer(signal.ITIMER_REAL, 0)
+                    signal.getitimer(signal.ITIMER_REAL)
+                except KeyboardInterrupt:
+                    interrupted += 1
+                    orphaned += turn.busy.locked() and turn._owner is None
+        print(interrupted > 0, orphaned)
+    """
+    output, errors = run(program, "").communicate(timeout=120)
+    assert output == "True 0\n", errors

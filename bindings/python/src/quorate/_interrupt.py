@@ -315,9 +315,12 @@ class ConnectionLock:
             self._depth += 1
             return
         began = monotonic()
-        if not self.busy.acquire(False):
-            self._wait()
+        # A signal handler may raise as soon as `acquire` returns, before its result is stored. Within `extend`, none runs.
+        taken: list[bool] = []
         try:
+            taken.extend(map(self.busy.acquire, (False,)))
+            if not taken[0]:
+                self._wait(taken)
             if self._fired:
                 self._renew()
             asker = None
@@ -333,7 +336,8 @@ class ConnectionLock:
                 if self._errands:
                     self.ask_after(0)
         except BaseException:
-            self.busy.release()
+            if any(taken):
+                self.busy.release()
             raise
         self._owner, self._depth, self.began = thread, 1, began
 
@@ -344,14 +348,16 @@ class ConnectionLock:
         invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, _no_destroy, byref(handle))
         return handle
 
-    def _wait(self) -> None:
+    def _wait(self, taken: list[bool]) -> None:
         # In a forked child there may be no thread left that would release the lock. The library refuses the call
         # there.
         if self._process != os.getpid():
             return
         method = self._wait_limit()
         wait_limit = method() if method else None
-        if not self.busy.acquire(timeout=-1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)):
+        timeout = -1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
+        taken.extend(map(self.busy.acquire, (True,), (timeout,)))
+        if not taken[-1]:
             error = OperationalError(
                 f"timeout: another thread has used the connection for {wait_limit:g} s; give each thread a "
                 "connection of its own (Pool.connection)"
