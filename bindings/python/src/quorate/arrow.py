@@ -124,8 +124,9 @@ class ArrowRows:
 
     def fetch_arrow_table(self) -> Any:
         """Return all rows of the last statement as a `pyarrow.Table`. This needs pyarrow 14 or later."""
-        pyarrow = importlib.import_module("pyarrow")
         with self._inside():
+            # The first import is slow, and `cancel` reaches only a call that is inside.
+            pyarrow = importlib.import_module("pyarrow")
             # pyarrow waits already when it takes the stream, for the first batch.
             capsule = self.__arrow_c_stream__()
             stream = SimpleNamespace(__arrow_c_stream__=lambda requested_schema=None: capsule)
