@@ -144,7 +144,7 @@ struct ArrowArrayStream {
 /**
  * The minor version of this header.
  */
-#define QUORATE_VERSION_MINOR 3
+#define QUORATE_VERSION_MINOR 4
 
 /**
  * The patch version of this header.
@@ -2023,7 +2023,7 @@ const char *quorate_error_message(const struct quorate_error *error,
  * Returns the message that came with `quorate_error_code`, such as SQLite's, without the context and the advice that
  * `quorate_error_message` adds. Returns NULL if there is no code. `out_len` may be NULL.
  *
- * Since 0.3.0.
+ * Since 0.4.0.
  */
 const char *quorate_error_code_message(const struct quorate_error *error,
                                        size_t *out_len);
@@ -3235,7 +3235,7 @@ quorate_status quorate_sql_read(const char *sql,
  * Reports whether an SQL string changes the state of its session, for example by changing a setting or creating a
  * temporary table. `dialect` is a `quorate_dialect`.
  *
- * Since 0.3.0.
+ * Since 0.4.0.
  */
 quorate_status quorate_sql_changes_session(const char *sql,
                                            size_t sql_len,
@@ -4683,7 +4683,7 @@ quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
  * earliest time applies. This lets a binding run its own code on a waiting thread. Never blocks. Returns
  * `QUORATE_STATUS_MISUSE` for a handle without such a callback.
  *
- * Since 0.3.0.
+ * Since 0.4.0.
  */
 quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
                                   uint32_t delay_ms,

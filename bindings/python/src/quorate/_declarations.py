@@ -8,7 +8,7 @@ from ctypes import c_uint64, c_void_p
 from typing import Any
 
 VERSION_MAJOR = 0
-VERSION_MINOR = 3
+VERSION_MINOR = 4
 VERSION_PATCH = 0
 TIMEOUT_DEFAULT = -1
 TIMEOUT_NONE = 2**63 - 1
