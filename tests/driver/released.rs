@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
+use crate::common::shell::quorate;
 use chrono::DateTime;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::App;
@@ -273,16 +274,13 @@ fn assert_cluster_opens(directory: &TempDir, hosts: &str, check: fn(&Pool)) {
     }
 }
 
-/// Checks the rows of `fruit` as 0.2.0 has written them.
-fn assert_has_later_fruit(pool: &Pool) {
+/// Checks the rows of `fruit` as the releases from 0.2.0 on have written them on `day`.
+fn assert_has_later_fruit(pool: &Pool, day: &str) {
     let count: i64 = pool.query_row("SELECT count(*) FROM fruit", ()).unwrap();
     assert_eq!(count, 2);
     let sql = "SELECT id, at, ok + 0 FROM fruit WHERE name = ? AND at = ? AND day = ? AND data = ?";
-    for (id, at, ok) in [
-        (1, "2026-12-26T10:00:00+02:00", Some(1)),
-        (2, "2026-12-26T10:00:00.25Z", None),
-    ] {
-        let at = DateTime::parse_from_rfc3339(at).unwrap();
+    for (id, time, ok) in [(1, "10:00:00+02:00", Some(1)), (2, "10:00:00.25Z", None)] {
+        let at = DateTime::parse_from_rfc3339(&format!("{day}T{time}")).unwrap();
         let values = params![
             "Äpfel 🍎",
             at,
@@ -299,7 +297,7 @@ fn a_released_directory_with_a_virtual_table_opens_whole() {
     let directory = directories("4169360e");
     let url = format!("dqlite://{}/alone/main", directory.path().display());
     let pool = Pool::open(&url).unwrap();
-    assert_has_later_fruit(&pool);
+    assert_has_later_fruit(&pool, "2026-12-26");
     let sql = "SELECT count(DISTINCT n), (SELECT count(*) FROM words('apple')) FROM counted";
     assert_eq!(pool.query_row::<(i64, i64)>(sql, ()).unwrap(), (1100, 1));
     pool.close().unwrap();
@@ -308,35 +306,65 @@ fn a_released_directory_with_a_virtual_table_opens_whole() {
 #[test]
 fn a_released_cluster_with_receipts_opens_whole() {
     assert_cluster_opens(&directories("4169360e"), "127.9.8.2", |pool| {
-        assert_has_later_fruit(pool);
+        assert_has_later_fruit(pool, "2026-12-26");
         let receipts = pool.query_row::<i64>("SELECT count(*) FROM quorate_receipts", ());
         assert!(receipts.unwrap() > 0);
     });
 }
 
+/// Checks the tables that the samples have from format 4 on.
+fn assert_has_tables(pool: &Pool, day: &str) {
+    assert_has_later_fruit(pool, day);
+    let sql =
+        "SELECT count(*), count(DISTINCT n), (SELECT count(*) FROM words('apple')) FROM counted";
+    let counts: (i64, i64, i64) = pool.query_row(sql, ()).unwrap();
+    assert_eq!(counts, (1100, 1100, 1));
+    let verdict: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
+    assert_eq!(verdict, "ok");
+}
+
+/// Opens `alone` and a directory into which its backup is restored, and has `check` read `main` of each.
+fn assert_directory_and_backup_open(directory: &TempDir, check: fn(&Pool)) {
+    let url = |path: &str| format!("dqlite://{}/{path}", directory.path().display());
+    let restored = quorate()
+        .args(["restore", "backups", "./restored"])
+        .current_dir(directory.path())
+        .output()
+        .unwrap();
+    assert!(restored.status.success(), "{restored:?}");
+    for name in ["alone", "restored"] {
+        let main = Pool::open(&url(&format!("{name}/main"))).unwrap();
+        check(&main);
+        let other = Pool::open(&url(&format!("{name}/other"))).unwrap();
+        assert_eq!(other.query_row::<i64>("SELECT * FROM t", ()).unwrap(), 7);
+        other.close().unwrap();
+        main.close().unwrap();
+    }
+}
+
 #[test]
 fn the_directories_of_the_first_engine_open_whole() {
-    fn check(pool: &Pool) {
-        let counts =
-            "SELECT (SELECT count(*) FROM fruit WHERE name = 'Äpfel 🍎' AND day = '2026-12-28'),
-                      (SELECT count(*) FROM counted), (SELECT count(*) > 0 FROM words('apple'))";
-        let counts: (i64, i64, i64) = pool.query_row(counts, ()).unwrap();
-        assert_eq!(counts, (2, 1100, 1));
-    }
+    let check = |pool: &Pool| assert_has_tables(pool, "2026-12-28");
     let directory = directories("9393329b");
-    let open = |path: &str| Pool::open(&format!("dqlite://{}/{path}", directory.path().display()));
-    check(&open("alone/main").unwrap());
-    // Without its collation, the table can be read but for its index.
-    for (path, sql, expected) in [
-        ("alone/other", "SELECT * FROM t", 7),
-        (
-            "locked/main",
-            "SELECT count(rowid) FROM counted NOT INDEXED",
-            1100,
-        ),
-    ] {
-        let found: i64 = open(path).unwrap().query_row(sql, ()).unwrap();
-        assert_eq!(found, expected, "{path}");
-    }
+    assert_directory_and_backup_open(&directory, check);
     assert_cluster_opens(&directory, "127.9.8.3", check);
+
+    // Without its collation, the table can be read but for its index.
+    let url = format!("dqlite://{}/locked/main", directory.path().display());
+    let locked = Pool::open(&url).unwrap();
+    let sql = "SELECT count(rowid) FROM counted NOT INDEXED";
+    assert_eq!(locked.query_row::<i64>(sql, ()).unwrap(), 1100);
+    locked.close().unwrap();
+}
+
+#[test]
+fn directories_whose_snapshots_follow_the_size_of_the_log_open_whole() {
+    fn check(pool: &Pool) {
+        assert_has_tables(pool, "2026-12-30");
+        let sql = "SELECT count(*), sum(a = zeroblob(20000000)) FROM filler";
+        assert_eq!(pool.query_row::<(i64, i64)>(sql, ()).unwrap(), (1, 1));
+    }
+    let directory = directories("237977ac");
+    assert_directory_and_backup_open(&directory, check);
+    assert_cluster_opens(&directory, "127.9.8.4", check);
 }
