@@ -7,15 +7,11 @@ set -eu
 
 cd "$(dirname "$0")/.."
 root=$PWD
-# The last release first.
-releases="4169360e c965487 b44d805"
+releases=$(tests/released/list.sh all)
+last=$(tests/released/list.sh last)
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorate-released-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 for released in $releases; do
-    git cat-file -e "$released^{commit}" 2>/dev/null || {
-        echo "the released commit $released is not in this clone; fetch the whole history" >&2
-        exit 1
-    }
     mkdir "$work/$released"
     git archive "$released" | tar -x -C "$work/$released"
 done
@@ -24,13 +20,14 @@ done
 
 check_rust() {
     # Each comparison compiles all dependencies. The last release has passed it against those before.
-    [ "$released" = "${releases%% *}" ] || return 0
+    [ "$released" = "$last" ] || return 0
     cargo semver-checks --version >/dev/null 2>&1 || cargo install --locked cargo-semver-checks
     cargo semver-checks --package quorate --baseline-root "$old" --release-type minor
 }
 
 # Every function is still there, and the C programs of the release compile against the header of today without a warning.
 check_c() {
+    cmp "tests/released/symbols/$released.txt" "$old/include/symbols.txt"
     gone=$(sort include/symbols.txt | comm -13 - "$old/include/symbols.txt")
     if [ -n "$gone" ]; then
         printf 'the library has lost these functions:\n%s\n' "$gone" >&2

@@ -6,6 +6,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::releases::{released, since};
+
 /// The sources of the groups, in the order of the header, which begins with those that a reader needs first.
 const SOURCES: &[&str] = &[
     "status",
@@ -172,33 +174,13 @@ fn with_heading(header: &str, group: &str) -> String {
     format!("{}{heading}{}", &header[..start], &header[start..])
 }
 
-/// Returns the functions of each release, the oldest first. The current version is not among them until it is released.
-fn released() -> Vec<(String, String)> {
-    let files = fs::read_dir(root().join("tests/released/symbols")).unwrap();
-    let mut releases: Vec<_> = files
-        .map(|file| {
-            let path = file.unwrap().path();
-            let version = path.file_stem().unwrap().to_str().unwrap().to_owned();
-            (version, fs::read_to_string(path).unwrap())
-        })
-        .collect();
-    releases.sort_by_key(|(version, _)| {
-        let numbers = version.split('.').map(|number| number.parse().unwrap());
-        numbers.collect::<Vec<u32>>()
-    });
-    releases
-}
-
 /// Ends the comment of each function that the first release lacks with the version that added it.
 fn with_versions(header: &str) -> String {
     let releases = released();
     let mut text = header.to_owned();
     for name in functions(header) {
-        let since = releases
-            .iter()
-            .find(|(_, names)| names.lines().any(|released| released == name))
-            .map_or(env!("CARGO_PKG_VERSION"), |(version, _)| version);
-        if since != releases[0].0 {
+        let since = since(&releases, name);
+        if since != releases[0].version {
             let end = text[..declaration(&text, name)].rfind(" */\n").unwrap();
             text.insert_str(end, &format!(" *\n * Since {since}.\n"));
         }
@@ -295,15 +277,16 @@ fn the_header_and_the_symbols_are_those_of_the_sources() {
 fn released_functions_stay_and_later_ones_name_their_version() {
     let header = header();
     let (today, releases) = (functions(&header), released());
-    for (version, names) in &releases {
-        for name in names.lines() {
-            assert!(today.contains(&name), "{name} of {version} is gone");
+    for release in &releases {
+        for name in &release.functions {
+            let commit = &release.commit;
+            assert!(today.contains(&&name[..]), "{name} of {commit} is gone");
         }
     }
     for name in today {
         let before = &header[..declaration(&header, name)];
         let comment = &before[before.rfind("/**").unwrap()..];
-        let is_later = !releases[0].1.lines().any(|released| released == name);
+        let is_later = !releases[0].has(name);
         let versions = comment.to_lowercase().matches("since 0.").count();
         assert_eq!(
             versions,

@@ -2,5 +2,6 @@
 
 mod dependencies;
 mod header;
+mod releases;
 mod retries;
 mod rooms;
