@@ -7,7 +7,8 @@ import socket
 import sqlite3
 import struct
 import tempfile
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -89,16 +90,24 @@ def roles(address: str) -> dict[str, str]:
     return {member: ROLES[role] for _, member, role in members}
 
 
-def copy(address: str) -> Copy | None:
-    """Return the copy that a node has, whether or not it leads."""
+@contextmanager
+def dumped(address: str) -> Iterator[Path | None]:
+    """Yield a temporary file with a node's copy, or None if the node sends none."""
     body = ask(address, DUMP, DATABASE.encode().ljust(8, b"\0"))
     if body is None:
-        return None
+        yield None
+        return
     with tempfile.TemporaryDirectory() as folder:
         for _ in range(body.number()):
             name = Path(body.text()).name
             Path(folder, name).write_bytes(body.take(body.number()))
-        return read(Path(folder, DATABASE))
+        yield Path(folder, DATABASE)
+
+
+def copy(address: str) -> Copy | None:
+    """Return the copy that a node has, whether or not it leads."""
+    with dumped(address) as file:
+        return read(file) if file else None
 
 
 def read(file: Path) -> Copy:
@@ -107,11 +116,14 @@ def read(file: Path) -> Copy:
             (verdict,) = database.execute("PRAGMA integrity_check(1)").fetchone()
             if verdict != "ok":
                 return Copy(flaw=" ".join(verdict.split()))
-            names = [name for (name,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY 1")]
-            tables = {name: database.execute(f"SELECT rowid, * FROM {name} ORDER BY 1").fetchall() for name in names}
+            found = "SELECT name, sql LIKE '%WITHOUT ROWID' FROM sqlite_master WHERE type = 'table' ORDER BY 1"
+            tables = {
+                name: database.execute(f"SELECT {'*' if lacks_rowid else 'rowid, *'} FROM {name} ORDER BY 1").fetchall()
+                for name, lacks_rowid in database.execute(found)
+            }
         except sqlite3.DatabaseError as error:
             return Copy(flaw=str(error))
-    digest = hashlib.sha256(repr(names).encode())
+    digest = hashlib.sha256(repr(list(tables)).encode())
     for value in (value for rows in tables.values() for row in rows for value in row):
         digest.update(value if isinstance(value, bytes) else repr(value).encode())
     return Copy(
