@@ -13,7 +13,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate 
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check lint check-workflows check-toolchains check-released test-released directory-load bench bench-backup bench-proofs fuzz install-deps nightly-rust
+.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-backup bench-proofs fuzz install-deps nightly-rust
 
 help:
 	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
@@ -59,10 +59,6 @@ check-toolchains:
 check-released:
 	@scripts/install-deps.sh check
 	scripts/check-released.sh
-
-test-released:
-	@scripts/install-deps.sh all
-	tests/released/run.sh
 
 directory-load: engine
 	@scripts/install-deps.sh rust

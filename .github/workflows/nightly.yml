@@ -27,6 +27,8 @@ jobs:
         with:
           # The comparisons with the releases read their commits.
           fetch-depth: 0
+      # In a container the checkout belongs to another user, and git would refuse to read it.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make nightly-rust
       - run: make ${{ matrix.target }} SKIPS=fail
   macos:

@@ -28,7 +28,7 @@ test-online:
 # The long runs. Each is a target of its own, and a failure does not stop the others.
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
 	equivalence test-old-engine test-portable test-damage \
-	test-logins libraries suites check-released test-released
+	test-logins libraries suites check-released test-released test-upgrades
 test-nightly:
 	$(MAKE) --keep-going $(NIGHTLY)
 
@@ -113,6 +113,30 @@ test-installs: engine
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh wheel
 	$(PYTHON) -m pytest -v -p no:cacheprovider tests/builds/test_installs.py
+
+# The tests of a release on today's code: make test-released RELEASE=9393329b LANGUAGES='c python'. The last release and all
+# languages unless set.
+.PHONY: test-released test-released-quick test-upgrades
+test-released: engine
+	@scripts/install-deps.sh all
+	$(DEBUG_BUILD)
+	tests/released/run.sh $(or $(RELEASE),last) $(LANGUAGES)
+
+test-released-quick:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	tests/released/run.sh --quick last c python
+
+# A rolling upgrade from each release that has an engine, or from RELEASE. Each is built once, into RELEASE_BUILDS.
+RELEASE_BUILDS ?= target/released/builds
+UPGRADE := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so \
+	PYTHONPATH=bindings/python/src:bindings/testing:tests/faults:tests/faults/operations python3 tests/released/upgrade.py
+test-upgrades: engine
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	releases=$$(tests/released/list.sh $(or $(RELEASE),engine)) && status=0 && for release in $$releases; do \
+		old=$$(tests/released/build.sh $$release '$(RELEASE_BUILDS)') && $(UPGRADE) "$$old" || status=1; \
+	done && exit $$status
 
 # The wheel and the archive for Go, each in a place that has nothing else.
 package-test: python-package-test go-package-test

@@ -103,6 +103,7 @@ REST = [
     test("go", f"{MAKE} --assume-old=go-compile go-own GO_SKIP='{selection.go_alone()}'", "go-compile"),
     test("c", f"{RELEASE} {MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
     test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),
+    test("released", f"{MAKE} test-released-quick"),
     *rust_stages(LATER_RUST),
     test("rust-later", rust(",".join(ALL_RUST), only("later"), without("alone")), "test-programs"),
     test("equivalence", f"{MAKE} equivalence-quick"),
