@@ -68,7 +68,6 @@ fn is_engine_wanted(out: &Path) -> Result<bool, String> {
 
 fn build_engine(out: &Path) -> Result<(), String> {
     println!("cargo::rerun-if-changed=engine");
-    println!("cargo::rerun-if-changed=src/embedded/node/patches/linked");
     variable("QUORATE_ENGINE_SOURCES");
     // A build script writes only to its own folder, unless the user names another.
     let cache = variable("QUORATE_ENGINE_CACHE").map(PathBuf::from);

@@ -10,7 +10,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
 [ $# = 1 ] && [ "${1#-}" = "$1" ] || fail "usage: $0 FOLDER" 2
 folder=$1
-linked=$here/../src/embedded/node/patches/linked
 cc=${ENGINE_CC:-cc}
 for tool in "${cc%% *}" sha256sum flock tar awk; do
     command -v "$tool" >/dev/null || fail "its build needs the program $tool; install that"
@@ -32,7 +31,6 @@ rm -rf "$work"
 mkdir -p "$work/result/licenses/source/engine"
 licenses=$work/result/licenses
 own_files "$licenses/source/engine"
-cp -R "$linked" "$licenses/source"
 built=$cache/library-$({ sums_in "$licenses" && echo "${cc##*/}" && $cc --version && uname -m; } | short_sum)
 
 is_whole() {
@@ -43,7 +41,7 @@ if ! is_whole "$built"; then
     cp -R "$sources" "$work/tree"
     chmod -R u+w "$work/tree"
     sh "$here/change.sh" apply "$work/tree"
-    cp -R "$linked" "$work/tree/quorate"
+    cp -R "$here/src" "$work/tree/quorate"
     cp "$here/exports.map" "$work/tree"
     (cd "$work/tree" && sh "$here/compile.sh" "$cache/objects" >&2) || fail "it does not compile with $cc"
     mv "$work/tree/libdqlite.so.0" "$work/result"

@@ -47,7 +47,7 @@ apply() {
 # Prints a change with our lines, and only the numbers of those that they replace.
 record() {
     [ "$(cd "$sources" && find . -type f | sort)" = "$(cd "$1" && find . -type f ! -path ./.opened | sort)" ] ||
-        fail "$1 has other files than the sources; a new file belongs in src/embedded/node/patches/linked"
+        fail "$1 has other files than the sources; a new file belongs in engine/src"
     (cd "$sources" && find . -type f | sort | cut -c 3-) | while read -r file; do
         ! cmp -s "$sources/$file" "$1/$file" || continue
         printf '\nfile %s %s\n' "$file" "$(short_sum <"$sources/$file")"

@@ -30,7 +30,7 @@ if [ $# = 2 ]; then
     case $part in
     sqlite) flags="-w $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM)" ;;
     dqlite) flags="-Werror=implicit-function-declaration -include quorate/hooks.h $DQLITE_FLAGS" ;;
-    quorate) flags="-Wall -Wextra -isystem dqlite $DQLITE_FLAGS" ;;
+    quorate) flags="-Wall -Wextra -iquote quorate -iquote quorate/readers -isystem dqlite $DQLITE_FLAGS" ;;
     libuv) flags='-w -std=gnu11 -Ilibuv/include -Ilibuv/src' ;;
     lz4) flags=-w ;;
     esac
@@ -70,7 +70,7 @@ files="sqlite/sqlite3.c
     $(sed -n '/^basic_dqlite_sources *=/,/[^\\]$/p; /^libraft_la_SOURCES *=/,/[^\\]$/p' dqlite/Makefile.am |
         grep -o 'src/[^ ]*\.c' | sed 's|^|dqlite/|')
     $(echo libuv/src/*.c) $(printf ' libuv/src/unix/%s.c' $LIBUV_UNIX)
-    $(printf ' lz4/lib/%s.c' lz4 lz4frame lz4hc xxhash) $(echo quorate/*.c)"
+    $(printf ' lz4/lib/%s.c' lz4 lz4frame lz4hc xxhash) $(echo quorate/*.c quorate/*/*.c)"
 mkdir -p "$objects"
 echo $files | xargs -n 1 -P "${NUM_JOBS:-$(nproc)}" sh "$here/compile.sh" "$objects"
 
@@ -78,4 +78,4 @@ echo $files | xargs -n 1 -P "${NUM_JOBS:-$(nproc)}" sh "$here/compile.sh" "$obje
 # The library has a name of its own, so that a program that also links the system's libdqlite gets that one.
 $cc -shared -s -o libdqlite.so.0 $(printf ' %s.o' $files) -Wl,-soname,libquorate-engine.so.0 -Wl,--version-script=exports.map \
     -Wl,-Bsymbolic -Wl,--gc-sections -Wl,-z,defs -Wl,-z,relro -Wl,-z,now \
-    $(cat quorate/*.o | grep -ao '__wrap_[A-Za-z0-9_]*' | sort -u | sed 's/__wrap_/-Wl,--wrap=/') -lpthread -ldl -lrt -lm
+    $(cat quorate/*.o quorate/*/*.o | grep -ao '__wrap_[A-Za-z0-9_]*' | sort -u | sed 's/__wrap_/-Wl,--wrap=/') -lpthread -ldl -lrt -lm

@@ -191,10 +191,6 @@ mod tests {
                 if name == "bin" || name == "thread.rs" || name.contains("test") {
                     continue;
                 }
-                // The engine has the same function, in C.
-                if name == "embedded/node/patches/linked/threads.c" {
-                    continue;
-                }
                 if path.is_dir() {
                     folders.push(path);
                     continue;

@@ -54,8 +54,7 @@ class Checkout:
 
     def __init__(self, folder, site):
         self.root, self.site = folder / "a checkout", site
-        for part in ("engine", "src/embedded/node/patches/linked"):
-            shutil.copytree(ROOT / part, self.root / part)
+        shutil.copytree(ROOT / "engine", self.root / "engine")
         self.versions = self.root / "engine/versions"
         self.versions.write_text(self.versions.read_text().replace("https://", f"{site.url}/"))
         self.cache = folder / "cache/quorate/engine"

@@ -204,5 +204,5 @@ def test_each_change_and_each_linked_file_has_its_reason_and_its_row():
     for file in (ROOT / "engine/changes").iterdir():
         assert file.read_text().startswith("# "), file
         assert re.search(rf"^\|.*`{re.escape(file.name)}`", table, re.M), file
-    for file in (patches / "linked").glob("*.c"):
+    for file in (ROOT / "engine/src").rglob("*.c"):
         assert f"`{file.name}`" in table

@@ -12,7 +12,7 @@ use crate::common::cluster::{Cluster, DEADLINE, spawn};
 use crate::common::raw::{Cell, Raw, RawError, text};
 use crate::common::{program_path, wait_for};
 
-const TABLE: &str = include_str!("../../src/embedded/node/patches/linked/surface.h");
+const TABLE: &str = include_str!("../../engine/src/requests/surface.h");
 
 pub(crate) fn start() -> Option<(Cluster, Raw)> {
     let cluster = Cluster::start(1);

@@ -11,7 +11,7 @@ open_cache
 cp -R "$sources" "$1"
 chmod -R u+w "$1"
 sh "$here/change.sh" apply "$1"
-cp -R "$here/../src/embedded/node/patches/linked" "$1/quorate"
+cp -R "$here/src" "$1/quorate"
 cp "$here/exports.map" "$1"
 # As one file, so that the cached objects of the engine stay valid.
 for file in "$simulation"/*.h "$simulation"/*.c; do

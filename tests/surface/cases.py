@@ -11,7 +11,7 @@ from random import Random
 import wire
 from wire import text, word
 
-TABLE = (Path(__file__).resolve().parents[2] / "src/embedded/node/patches/linked/surface.h").read_text()
+TABLE = (Path(__file__).resolve().parents[2] / "engine/src/requests/surface.h").read_text()
 SCHEMA = """BEGIN IMMEDIATE; CREATE TABLE t (a UNIQUE, b BOOLEAN, c DATETIME);
     INSERT INTO t VALUES (1, 'x', 1.5), ('a', 2, x'00');
     CREATE VIRTUAL TABLE f4 USING fts4 (a); INSERT INTO f4 VALUES ('a b a'); CREATE VIRTUAL TABLE f5 USING fts5 (a);

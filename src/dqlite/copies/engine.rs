@@ -1,4 +1,4 @@
-//! The request COPY of this project's libdqlite (`embedded/node/patches/linked/copies.c`).
+//! The request COPY of this project's libdqlite (`engine/src/storage/copies.c`).
 //! `extensions.h` beside it describes the actions.
 
 use std::io;

@@ -1,6 +1,6 @@
 //! `consistency=linearizable` in a session: who has the voters confirm the leader before a statement.
 //!
-//! A node with this project's engine does it itself, for a client whose id asks for it (`embedded/node/patches/linked/lease.c`).
+//! A node with this project's engine does it itself, for a client whose id asks for it (`engine/src/raft/lease.c`).
 //! For any other server the driver does (`dqlite/confirmation`). A transaction is confirmed when it begins.
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Our extensions of the protocol. The engine's `extensions.h` defines and describes them, for C and for Rust.
 
-const HEADER: &[u8] = include_bytes!("../../embedded/node/patches/linked/extensions.h");
+const HEADER: &[u8] = include_bytes!("../../../engine/src/extensions.h");
 
 macro_rules! from_header {
     ($($name:ident: $type:ty,)*) => {

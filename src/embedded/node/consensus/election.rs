@@ -5,7 +5,7 @@
 //! keeps its timeout, and skips the rest of it only if the leader accepts no connection, or says that it does not lead.
 //!
 //! A leader behind a firewall accepts no connection either, and may still answer its clients. So the follower first waits
-//! for the end of its lease (`patches/linked/lease.c`). Of a leader that has no lease, it needs a sign that the process has
+//! for the end of its lease (`engine/src/raft/lease.c`). Of a leader that has no lease, it needs a sign that the process has
 //! ended. A leader that finds itself cut off steps down before the timeout of its followers ends.
 
 use std::fs::{self, File};

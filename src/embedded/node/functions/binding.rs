@@ -87,7 +87,7 @@ interface! {
 }
 
 static SQLITE: OnceLock<Sqlite> = OnceLock::new();
-/// Only the engine has it (`patches/linked/statements.c`).
+/// Only the engine has it (`engine/src/requests/statements.c`).
 static MUST_STOP: OnceLock<unsafe extern "C" fn() -> bool> = OnceLock::new();
 
 /// Reports whether the client of the statement on this thread has gone. SQLite cannot interrupt a function.

@@ -1,4 +1,4 @@
-//! The interface of the C code in `linked/`, which is part of the libdqlite that this project builds.
+//! The interface of the C code in `engine/src`, which is part of the libdqlite that this project builds.
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
@@ -51,7 +51,7 @@ unsafe extern "C" fn warn(text: *const c_char) {
     drop(start_thread("quorate-warn", "for a warning", tell));
 }
 
-/// The functions of `linked/node.c`.
+/// The functions of `engine/src/node.c`.
 pub(crate) struct Functions {
     attach: unsafe extern "C" fn(*mut c_void, *const c_char, bool) -> *mut c_void,
     /// The engine of an earlier release does not have it.
@@ -74,7 +74,7 @@ impl Functions {
         library: &'static libloading::Library,
         (major, minor, release): Version,
     ) -> Option<Functions> {
-        // SAFETY: the types are those of `linked/node.c`, and the library is never unloaded.
+        // SAFETY: the types are those of `engine/src/node.c`, and the library is never unloaded.
         unsafe {
             if let Ok(set) =
                 library.get::<unsafe extern "C" fn(Warn)>(b"quorate_engine_on_warning\0")

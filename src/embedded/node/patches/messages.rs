@@ -1,6 +1,6 @@
 //! Raft's messages and progress, in one form for all versions, and the filter that sees them on the node's thread.
 //!
-//! `linked/messages.c` has the same types, and `system/messages.rs` makes them of those of raft 0.15.
+//! `engine/src/raft/messages.c` has the same types, and `system/messages.rs` makes them of those of raft 0.15.
 #![allow(unsafe_code)]
 
 use std::borrow::Cow;

@@ -1,5 +1,5 @@
 //! Reads the pages of a node on the thread of the program, in the node's process or in another. `README.md` in this folder is the
-//! design, and `patches/linked/reader.c` does the work.
+//! design, and `engine/src/readers/reader.c` does the work.
 #![allow(unsafe_code)]
 
 use std::ffi::{CString, c_char, c_int, c_void};

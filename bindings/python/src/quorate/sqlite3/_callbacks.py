@@ -1,6 +1,6 @@
 """The functions, aggregates and collations of a program, which the node of a directory calls back over a Unix socket.
 
-The other end is src/embedded/node/patches/linked/callbacks.c, which describes the messages. The node stays in its own process,
+The other end is engine/src/requests/callbacks.c, which describes the messages. The node stays in its own process,
 and each connection has its own functions, in whichever process it is.
 
 A thread reads the socket, and passes each call to the thread that waits for the statement. Under gevent, it

@@ -1,4 +1,4 @@
-//! Ends the statement of a client that has gone. `../linked/statements.c` does the same for this project's libdqlite.
+//! Ends the statement of a client that has gone. `engine/src/requests/statements.c` does the same for this project's libdqlite.
 //!
 //! libdqlite does not read from a connection while it works for it, so it notices no hang-up. SQLite's progress handler looks
 //! at the socket instead. libdqlite stops reading just before it handles a request (`read_done` in `src/lib/transport.c`), so
