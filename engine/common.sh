@@ -50,3 +50,13 @@ open_cache() {
     exec 9>"$cache/lock"
     flock 9
 }
+
+# lay_out SOURCES FOLDER [VARIANT]: makes the folder in which compile.sh runs.
+lay_out() {
+    cp -R "$1" "$2"
+    chmod -R u+w "$2"
+    cp "$here/exports.map" "$2"
+    [ "${3:-}" != upstream ] || return 0
+    sh "$here/apply.sh" "$2"
+    cp -R "$here/src" "$2/quorate"
+}

@@ -2,42 +2,57 @@
 # Compiles and links the engine in the current folder, which has the sources and, in quorate/, our C files. Run by build.sh.
 # The sources' own build systems would need autotools and CMake, and take longer to configure than this takes to compile.
 #
-#     compile.sh OBJECTS          OBJECTS keeps each object under a hash of its inputs, with a hash of itself
-#     compile.sh OBJECTS FILE     one file, for xargs
+#     compile.sh library OBJECTS [VARIANT]    makes libdqlite.so.0, and link.flags for a program of the same objects
+#     compile.sh object OBJECTS FILE          makes FILE.o, after the above
+#     compile.sh commands                     prints the command for each file
 #
+# OBJECTS keeps each object under a hash of its inputs, with a hash of itself. build.sh lists the variants.
 # All paths that the compiler sees are relative, so the library is the same in whichever folder it is built.
 # shellcheck disable=SC2086,SC2046 # the compiler, its flags and the files are lists of words
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
-objects=$1
+objects=${2:-}
 cc=${ENGINE_CC:-cc}
 
 # Those of Debian 12's SQLite, which the first releases ran on. tests/nodes/engine.rs compares them with the system's.
 SQLITE_OPTIONS='ALLOW_ROWID_IN_VIEW ENABLE_COLUMN_METADATA ENABLE_DBSTAT_VTAB ENABLE_FTS3 ENABLE_FTS3_PARENTHESIS
     ENABLE_FTS3_TOKENIZER ENABLE_FTS4 ENABLE_FTS5 ENABLE_LOAD_EXTENSION ENABLE_MATH_FUNCTIONS ENABLE_PREUPDATE_HOOK ENABLE_RTREE
-    ENABLE_SESSION ENABLE_STMTVTAB ENABLE_UNLOCK_NOTIFY LIKE_DOESNT_MATCH_BLOBS MAX_DEFAULT_PAGE_SIZE=32768 MAX_SCHEMA_RETRY=25
-    MAX_VARIABLE_NUMBER=250000 SECURE_DELETE SOUNDEX THREADSAFE=1 USE_URI'
+    ENABLE_SESSION ENABLE_STMTVTAB ENABLE_UNLOCK_NOTIFY ENABLE_UPDATE_DELETE_LIMIT LIKE_DOESNT_MATCH_BLOBS MAX_DEFAULT_PAGE_SIZE=32768
+    MAX_SCHEMA_RETRY=25 MAX_VARIABLE_NUMBER=250000 SECURE_DELETE SOUNDEX THREADSAFE=1 USE_URI'
 SQLITE_SYSTEM='FDATASYNC GMTIME_R ISNAN LOCALTIME_R MALLOC_H MALLOC_USABLE_SIZE STDINT_H STRCHRNUL USLEEP'
+# Some versions of gcc give these two for SQLite's own lines, and clang does not know them.
+SQLITE_WARNINGS='-Wno-stringop-overread -Wno-return-local-addr -Wno-unknown-warning-option'
 # zig defines NDEBUG when it optimises, and dqlite relies on its assertions.
 DQLITE_FLAGS='-std=c11 -UNDEBUG -fvisibility=hidden -DRAFT_API= -DHAVE_LINUX_AIO_ABI_H -DLZ4_AVAILABLE -DLZ4_ENABLED
     -Isqlite -Ilibuv/include -Ilz4/lib'
 LIBUV_UNIX='async core dl fs getaddrinfo getnameinfo linux loop loop-watcher pipe poll process procfs-exepath proctitle
     random-devurandom random-getrandom random-sysctl-linux signal stream tcp thread tty udp'
 
-if [ $# = 2 ]; then
-    file=$2 part=${2%%/*}
-    case $part in
-    sqlite) flags="-w $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM)" ;;
-    dqlite) flags="-Werror=implicit-function-declaration -include quorate/hooks.h $DQLITE_FLAGS" ;;
-    quorate) flags="-Wall -Wextra -iquote quorate -iquote quorate/readers -isystem dqlite $DQLITE_FLAGS" ;;
-    libuv) flags='-w -std=gnu11 -Ilibuv/include -Ilibuv/src' ;;
-    lz4) flags=-w ;;
+# Prints the flags of one file. The parts that we hardly change have only their lines in the debug information.
+flags_of() {
+    case $1 in
+    sqlite/*) echo -g1 $SQLITE_WARNINGS $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM) ;;
+    dqlite/test/*) echo -O0 -g1 -w $DQLITE_FLAGS ;;
+    dqlite/*) echo -g -Wall -Wextra $([ ! -e quorate ] || echo -include quorate/hooks.h) $DQLITE_FLAGS ;;
+    quorate/*) echo -g -Wall -Wextra -iquote quorate -iquote quorate/readers -isystem dqlite $DQLITE_FLAGS ;;
+    libuv/*) echo -g1 -std=gnu11 -Ilibuv/include -Ilibuv/src ;;
+    lz4/*) echo -g1 ;;
     esac
-    object=$objects/$({ echo "$file $flags" && cat common.flags compiler "$part.included" "$file"; } | short_sum).o
-    if [ ! -e "$object" ] || [ ! -e "$object.sum" ] || [ "$(sha256sum <"$object")" != "$(cat "$object.sum")" ]; then
+}
+
+if [ "$1" = object ]; then
+    file=$3 part=${3%%/*}
+    flags="$(cat common.flags) $(flags_of "$file")"
+    object=$objects/$({ echo "$file $flags" && cat compiler "$part.included" "$file"; } | short_sum).o
+    # An object that had warnings is kept only for the builds that allow them.
+    strict=-Werror
+    [ "${ENGINE_WARNINGS:-}" = error ] || strict=
+    if [ ! -e "$object" ] || [ ! -e "$object.sum" ] || [ "$(sha256sum <"$object")" != "$(cat "$object.sum")" ] ||
+        { [ -n "$strict" ] && [ -s "$object.log" ]; }; then
         [ "$part" != sqlite ] || echo "compiling the engine, once, which takes about two minutes" >&2
-        $cc $(cat common.flags) $flags -c -o "$file.o" "$file" || exit 255
+        $cc $flags $strict "-ffile-prefix-map=$PWD=." -c -o "$file.o" "$file" 2>"$object.log" || { cat "$object.log" >&2 && exit 255; }
+        cat "$object.log" >&2
         sha256sum <"$file.o" >"$object.sum"
         mv "$file.o" "$object"
     fi
@@ -45,37 +60,59 @@ if [ $# = 2 ]; then
     exit
 fi
 
-{ echo "${cc##*/}" && $cc --version && $cc -dM -E -x c /dev/null | sort; } >compiler
-branches=
-! grep -q ' __x86_64__ ' compiler || branches=-fcf-protection
-! grep -q ' __aarch64__ ' compiler || branches=-mbranch-protection=standard
-echo -O2 -fPIC -fno-strict-aliasing -fno-semantic-interposition -ffunction-sections -fdata-sections -D_GNU_SOURCE \
-    -D_FILE_OFFSET_BITS=64 -fstack-protector-strong -fstack-clash-protection $branches -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 \
-    >common.flags
+macros=$($cc -dM -E -x c /dev/null | sort)
+case $macros in
+*' __x86_64__ '*) branches=-fcf-protection ;;
+*' __aarch64__ '*) branches=-mbranch-protection=standard ;;
+*) branches= ;;
+esac
+case ${3:-} in
+address) instrument='-O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all' ;;
+thread) instrument='-O1 -fsanitize=thread -Wno-tsan' ;;
+# The counters are mapped from their file, so those of a node that is killed count too.
+coverage) instrument='-O1 -fprofile-instr-generate -fcoverage-mapping -mllvm -runtime-counter-relocation -Qunused-arguments' ;;
+*) instrument= ;;
+esac
+common="-fPIC -fno-strict-aliasing -fno-semantic-interposition -ffunction-sections -fdata-sections -D_GNU_SOURCE
+    -D_FILE_OFFSET_BITS=64 -fstack-protector-strong -fstack-clash-protection $branches -fasynchronous-unwind-tables
+    -Werror=implicit-function-declaration -U_FORTIFY_SOURCE ${instrument:--O2 -D_FORTIFY_SOURCE=2}"
 
-# included PART FOLDER...: what the files of a part can include.
-included() {
-    part=$1
-    shift
-    find "$@" -name '*.h' -o -name lz4.c | sort | xargs sha256sum >"$part.included"
-}
-included sqlite sqlite
-included libuv libuv
-included lz4 lz4
-included dqlite dqlite quorate/hooks.h sqlite libuv lz4
-included quorate quorate dqlite sqlite libuv lz4
-
+own=$([ ! -e quorate ] || find quorate/ -name '*.c' | sort)
 # SQLite is first because it takes longer than all the others. dqlite's own Makefile lists the files of its library.
 files="sqlite/sqlite3.c
     $(sed -n '/^basic_dqlite_sources *=/,/[^\\]$/p; /^libraft_la_SOURCES *=/,/[^\\]$/p' dqlite/Makefile.am |
         grep -o 'src/[^ ]*\.c' | sed 's|^|dqlite/|')
     $(echo libuv/src/*.c) $(printf ' libuv/src/unix/%s.c' $LIBUV_UNIX)
-    $(printf ' lz4/lib/%s.c' lz4 lz4frame lz4hc xxhash) $(echo quorate/*.c quorate/*/*.c)"
+    $(printf ' lz4/lib/%s.c' lz4 lz4frame lz4hc xxhash) $own"
+
+if [ "$1" = commands ]; then
+    for file in $files; do
+        echo $cc $common $(flags_of "$file") -c "$file"
+    done
+    exit
+fi
+
+{ echo "${cc##*/}" && $cc --version && echo "$macros"; } >compiler
+echo $common >common.flags
+
+# included PART FOLDER...: what the files of a part can include.
+included() {
+    part=$1
+    shift
+    find "$@" -path dqlite/test -prune -o \( -name '*.h' -o -name lz4.c \) -print | sort | xargs sha256sum >"$part.included"
+}
+included sqlite sqlite
+included libuv libuv
+included lz4 lz4
+included dqlite dqlite ${own:+quorate/hooks.h} sqlite libuv lz4
+included quorate ${own:+quorate} dqlite sqlite libuv lz4
+
 mkdir -p "$objects"
-echo $files | xargs -n 1 -P "${NUM_JOBS:-$(nproc)}" sh "$here/compile.sh" "$objects"
+echo $files | xargs -n 1 -P "${NUM_JOBS:-$(nproc)}" sh "$here/compile.sh" object "$objects"
 
 # Each __wrap_NAME of our files gets the calls of NAME from all other objects.
+wrapped=$(for file in $own; do cat "$file.o"; done | grep -ao '__wrap_[A-Za-z0-9_]*' | sort -u | sed 's/__wrap_/-Wl,--wrap=/')
+echo $instrument $(printf ' %s.o' $files) $wrapped -lpthread -ldl -lrt -lm >link.flags
 # The library has a name of its own, so that a program that also links the system's libdqlite gets that one.
-$cc -shared -s -o libdqlite.so.0 $(printf ' %s.o' $files) -Wl,-soname,libquorate-engine.so.0 -Wl,--version-script=exports.map \
-    -Wl,-Bsymbolic -Wl,--gc-sections -Wl,-z,defs -Wl,-z,relro -Wl,-z,now \
-    $(cat quorate/*.o quorate/*/*.o | grep -ao '__wrap_[A-Za-z0-9_]*' | sort -u | sed 's/__wrap_/-Wl,--wrap=/') -lpthread -ldl -lrt -lm
+$cc -shared -o libdqlite.so.0 -Wl,-soname,libquorate-engine.so.0 -Wl,--version-script=exports.map -Wl,--build-id=sha1 \
+    -Wl,-Bsymbolic -Wl,--gc-sections -Wl,-z,defs -Wl,-z,relro -Wl,-z,now $(cat link.flags)

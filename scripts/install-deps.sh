@@ -303,6 +303,11 @@ case $purpose in
 engine)
     need_engine
     ;;
+engine-tree)
+    need_engine
+    has git || need git git
+    has python3 || need python3 python3
+    ;;
 demo)
     need_compiler
     [ -e "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/engine" ] || need_libdqlite

@@ -19,7 +19,13 @@ export QUORATE_ENGINE := system
 # For the demonstration and the tests, which go on without the sources and say so.
 ENGINE_BUILD := scripts/install-deps.sh engine && engine/place.sh wanted
 
-.PHONY: engine engine-if-possible
+# -Werror, unless the engine is only built to be used: a newer compiler has new warnings.
+export ENGINE_WARNINGS ?= $(if $(filter-out build install demo wheel deb packages release,$(MAKECMDGOALS)),error,print)
+
+# The git repository in which the sources are changed: engine/README.md.
+TREE ?= target/engine-tree
+
+.PHONY: engine engine-if-possible engine-tree engine-save engine-rebase
 
 engine:
 	@scripts/install-deps.sh engine
@@ -27,3 +33,7 @@ engine:
 
 engine-if-possible:
 	@$(ENGINE_BUILD)
+
+engine-tree engine-save engine-rebase:
+	@scripts/install-deps.sh engine-tree
+	@python3 -B engine/tools/tree.py $(patsubst tree,open,$(@:engine-%=%)) '$(TREE)'
