@@ -42,32 +42,12 @@ from_debian() {
     /usr/lib/apt/apt-helper -o APT::Sandbox::User="$(id -un)" -o Acquire::Retries=1 download-file "$address" "$work/got" >/dev/null
 }
 
-in_cargo_home() {
-    for found in "${CARGO_HOME:-${HOME:-}/.cargo}"/registry/cache/*/"$file"; do
-        [ -f "$found" ] && cp "$found" "$work/got" && return
-    done
-    return 1
-}
-
-# cargo knows the user's registry.
-from_cargo() {
-    in_cargo_home && return
-    printf '[package]\nname = "fetch"\nedition = "2021"\n[lib]\npath = "none.rs"\n[workspace]\n[dependencies]\n%s = "=%s"\n' \
-        "${1%@*}" "${1#*@}" >"$work/Cargo.toml"
-    "${CARGO:-cargo}" fetch --quiet --manifest-path "$work/Cargo.toml" && in_cargo_home
-}
-
 from() {
-    case $1 in
+    case $1:${CARGO_NET_OFFLINE:-} in
     /*) cp "$1" "$work/got" ;;
-    *)
-        case $1:${CARGO_NET_OFFLINE:-} in
-        cargo:*) from_cargo "${1#cargo:}" ;;
-        *:true) echo "CARGO_NET_OFFLINE is set" >&2 && return 1 ;;
-        debian:*) from_debian "${1#debian:}" ;;
-        *) download "$1" ;;
-        esac
-        ;;
+    *:true) echo "CARGO_NET_OFFLINE is set" >&2 && return 1 ;;
+    debian:*) from_debian "${1#debian:}" ;;
+    *) download "$1" ;;
     esac
 }
 

@@ -50,31 +50,11 @@ unpack libuv LICENSE LICENSE-extra include src
 rm -r tree/libuv/src/win
 unpack lz4 lib
 unpack sqlite
-unpack grammar
 cp "$cache/archives/$(pinned dqlite 3)" tree/package
 
-# Debian's SQLite has ORDER BY and LIMIT in UPDATE and DELETE. That is an option of the parser generator, and the crate has the
-# parser without it. So the parser is generated anew, from a grammar that gives the crate's parser without the option.
-"${HOST_CC:-cc}" -w -o lemon grammar/tool/lemon.c
-# parser [OPTION]: prints it as an amalgamation has it.
-parser() {
-    (cd grammar/src && ../../lemon -q -l -T../tool/lempar.c "$@" parse.y) || exit
-    sed 's|^#include "sqliteInt.h"||' grammar/src/parse.c
-}
-code() {
-    sed -e 's/^SQLITE_PRIVATE //' -e 's/[[:space:]]*$//' -e '/#include/d' -e '/^\/\*\*.* parse\.c \*/d' -e '/^$/d'
-}
-amalgamation=sqlite/sqlite3/sqlite3.c
-in_amalgamation='/Begin file parse\.c/,/End of parse\.c/'
-[ "$(parser | code)" = "$(sed -n "${in_amalgamation}p" $amalgamation | code)" ] ||
-    fail "the grammar $(pinned grammar 2) does not give the parser of SQLite $(pinned sqlite 2); pin one that does"
-parser -DSQLITE_ENABLE_UPDATE_DELETE_LIMIT >parser.c
+(cd sqlite && sh "$here/amalgamate.sh" >&2)
 mkdir tree/sqlite
-cp sqlite/sqlite3/sqlite3.h sqlite/sqlite3/sqlite3ext.h tree/sqlite
-{
-    echo '#define SQLITE_ENABLE_UPDATE_DELETE_LIMIT 1'
-    sed -e '/Begin file parse\.c/r parser.c' -e "${in_amalgamation}d" $amalgamation
-} >tree/sqlite/sqlite3.c
+cp sqlite/sqlite3.c sqlite/sqlite3.h sqlite/src/sqlite3ext.h tree/sqlite
 
 # cargo leaves hidden files out of a crate.
 find tree -name '.*' -type f -exec rm {} +

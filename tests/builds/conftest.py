@@ -63,7 +63,6 @@ class Checkout:
             "HOME": str(folder),
             "XDG_CACHE_HOME": str(folder / "cache"),
             "DEBIAN_MIRROR": f"{site.url}/debian",
-            "CARGO": "false",
         }
 
     def run(self, script, *arguments, **variables):

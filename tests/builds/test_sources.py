@@ -83,13 +83,9 @@ def test_a_source_with_one_changed_byte_is_refused(checkout, archives, tmp_path,
 def test_the_lasting_addresses_alone_give_the_pinned_tree(checkout, archives, tmp_path):
     for _, file, places in entries():
         content, last = (archives / file).read_bytes(), places.split()[-1]
-        if last.startswith("cargo:"):
-            (tmp_path / ".cargo/registry/cache/any").mkdir(parents=True)
-            (tmp_path / ".cargo/registry/cache/any" / file).write_bytes(content)
-        else:
-            # Debian's snapshots name a file by its SHA-1.
-            assert last.endswith(f"/file/{hashlib.sha1(content).hexdigest()}")
-            checkout.site.put(last.removeprefix("https://"), content)
+        # Debian's snapshots name a file by its SHA-1.
+        assert last.endswith(f"/file/{hashlib.sha1(content).hexdigest()}")
+        checkout.site.put(last.removeprefix("https://"), content)
     done = checkout.run("sources.sh")
     assert done.returncode == 0, done.stderr
     # A tree that was changed in the cache is unpacked again.

@@ -287,7 +287,7 @@ pub fn library_version() -> Result<(u32, u32, u32)> {
     Ok(Library::open(None)?.version())
 }
 
-/// Returns the version of SQLite that libdqlite uses, such as `3.53.2`.
+/// Returns the version of SQLite that libdqlite uses, such as `3.53.4`.
 ///
 /// # Errors
 ///
