@@ -4,13 +4,8 @@
 #include <malloc.h>
 #include <stdlib.h>
 
-#include "src/raft/heap.h"
-
 /* The nanoseconds of a slice. */
 #define SLICE 2000000
-
-WRAPPED(buffer__close);
-WRAPPED(raft_aligned_free);
 
 static void *run_chore(void *argument)
 {
@@ -87,16 +82,4 @@ void quorate_free(void *block)
 	if (block == NULL || malloc_usable_size(block) <= 4 * LARGE_WORK || !quorate_start_thread(NULL, free_slowly, block)) {
 		free(block);
 	}
-}
-
-void __wrap_buffer__close(struct buffer *buffer)
-{
-	quorate_free(buffer->data);
-}
-
-/* Raft's heap is the C library's. */
-void __wrap_raft_aligned_free(size_t alignment, void *block)
-{
-	(void)alignment;
-	quorate_free(block);
 }

@@ -8,9 +8,56 @@
 
 struct buffer;
 struct conn;
+struct db;
 struct exec;
+struct gateway;
+struct handle;
+struct leader;
+struct patches;
+struct raft;
+struct raft_append_entries;
+struct raft_append_entries_result;
+struct raft_buffer;
+struct raft_entry;
+struct raft_io;
+struct raft_io_append;
+struct raft_message;
+struct raft_progress;
+struct raft_request_vote;
+struct raft_request_vote_result;
 struct registry;
 struct sqlite3;
+struct sqlite3_stmt;
+struct sqlite3_vfs;
+struct transport;
+struct tuple_encoder;
+struct uv_buf_t;
+struct value;
+struct vfsTransaction;
+
+/* node.c. The first is for leader__init. The others are called when raft becomes unavailable. */
+int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft);
+void quorate_before_end(struct raft *raft);
+void quorate_after_end(struct raft *raft);
+
+/* chores.c. Like free, but a large block is freed later. */
+void quorate_free(void *block);
+
+/* statements.c. The first two are for gateway__handle and transport__write. */
+int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
+			    void (*answer)(struct handle *, int, uint8_t, uint8_t));
+int quorate_write_answer(struct conn *connection, struct uv_buf_t *bytes, void (*written)(struct transport *, int));
+void quorate_before_close(struct gateway *gateway);
+
+/* rows.c. For query__batch and tuple_encoder__next. */
+int quorate_encode_rows(struct sqlite3_stmt *statement, struct buffer *buffer);
+int quorate_encode_value(struct tuple_encoder *encoder, struct value *value);
+
+/* load.c. Gives a COMMIT the pages of its client. With NULL, they are only dropped. */
+void quorate_take_load(struct sqlite3 *db, struct vfsTransaction *written);
+
+/* checksum.c. It calls byteCrc32 for at most eight bytes. */
+unsigned quorate_checksum(const void *data, size_t size, unsigned sum);
 
 /* prepare.c. Prepares the first statement of a request, and sets `is_prepared` and the status. Returns true if that happens later,
  * and calls `resume` on the loop then. */
@@ -34,15 +81,11 @@ void quorate_restore_keep(struct registry *registry, const char *name);
 int quorate_restore_end(struct registry *registry);
 
 /* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
-struct sqlite3_vfs;
-struct vfsTransaction;
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
 
 /* commits.c. The first reports whether a transaction may have so many pages. The second gives the entry for a commit, if the thread of its
  * statement has made it; without memory, its base is NULL. The third reports whether a commit can be applied now, and may replace its
  * pages. */
-struct db;
-struct raft_buffer;
 bool quorate_may_commit(unsigned count, unsigned page_size);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
@@ -53,12 +96,11 @@ void quorate_sum_page(void *page, unsigned size, uint32_t sum[2]);
 
 /* closing.c. The first stops a query whose client has gone, and resumes its request. The second reports whether it has taken over the
  * connection of SQLite, with its statements. */
-struct leader;
 void quorate_end_query(struct exec *query);
 bool quorate_close_later(struct leader *leader);
 
 /* tables.c. A table may be NULL, and pages then come from the heap. `name` must outlive it. */
-struct page_table *quorate_table_open(const void *configuration, const char *name);
+struct page_table *quorate_table_open(struct patches *patches, const char *name);
 void quorate_table_close(struct page_table *table);
 void *quorate_page_new(struct page_table *table, size_t size);
 void quorate_page_free(struct page_table *table, void *page);
@@ -73,12 +115,18 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 void quorate_table_write(struct page_table *table, uint32_t number, const void *page);
 void quorate_table_commit(struct page_table *table, uint32_t page_count);
 
-struct raft;
-struct raft_append_entries;
-struct raft_message;
-struct raft_progress;
+/* lease.c. The first returns false for a message that raft must not see. */
+bool quorate_before_message(struct raft *raft, const struct raft_message *message);
+void quorate_after_message(struct raft *raft);
+void quorate_before_tick(struct raft *raft);
+void quorate_after_tick(struct raft *raft);
 
-/* elections.c */
+/* elections.c. The first returns false if the node may not become a candidate now. */
+bool quorate_begin_term_alone(struct raft *raft);
+/* A candidate sees the request of another. Returns a code of raft. */
+int quorate_note_rival(struct raft *raft, uint64_t id, const struct raft_request_vote *request);
+/* Reports whether it has dealt with the answer, with the result `code`. */
+bool quorate_take_vote(struct raft *raft, uint64_t id, const struct raft_request_vote_result *answer, int *code);
 bool quorate_is_only_voter(const struct raft *raft, uint64_t id);
 bool quorate_may_campaign(struct raft *raft);
 void quorate_return_to_pre_vote(struct raft *raft);
@@ -89,19 +137,26 @@ void quorate_update_time(struct raft *raft);
 unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request);
 /* The kernel has the end of a message, or it has failed. */
 void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int status);
+/* Returns false for an answer that is only a sign of life. */
+bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer);
+/* Takes from a message what the follower's snapshot has. Returns false if it ends before that snapshot. */
+bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part);
 bool quorate_awaits_part(const struct raft_progress *follower);
 bool quorate_is_busy(const struct raft_progress *follower);
 uint64_t quorate_features(const struct raft *raft);
 /* More bytes of entries or of a snapshot have arrived, but not all. */
-void quorate_note_arriving(struct raft *raft, const struct raft_message *message);
+void quorate_note_arriving(struct raft_io *io, const struct raft_message *message);
 
 /* resources.c. Stops raft, and tells the program why. */
-void quorate_give_up(struct raft *raft, const char *cause);
+void quorate_give_up(struct raft_io *io, const char *cause);
 /* Tells the program, once a minute, that the node cannot do `what`. The cause is the last error of raft's I/O, or else `code`. */
-void quorate_warn(struct raft *raft, const char *what, int code);
-void quorate_check_resources(struct raft *raft);
+void quorate_warn(struct raft_io *io, const char *what, int code);
+void quorate_check_resources(struct raft_io *io);
+/* For UvAppend. */
+int quorate_append(struct raft_io *io, struct raft_io_append *request, const struct raft_entry *entries, unsigned count,
+		   void (*done)(struct raft_io_append *, int));
 /* Has a leader write a snapshot in place of one that it cannot read. */
-void quorate_replace_snapshot(struct raft *raft);
+void quorate_replace_snapshot(struct raft_io *io);
 
 /* snapshot_file.c. Gives `found` the path of a snapshot and the size of its content. Returns a code of raft. */
 int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed);
@@ -111,9 +166,11 @@ long quorate_snapshot_read(struct snapshot_file *file, char **piece);
 void quorate_snapshot_close(struct snapshot_file *file);
 
 /* snapshot_memory.c. `size` is that of the part of a payload which is done. If the second returns false, the payload is lost. */
-void *quorate_allocate_payload(const struct raft *raft, const char *directory, bool is_snapshot, size_t size);
+void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size);
 bool quorate_note_received(void *payload, size_t size);
 void quorate_note_stored(void *payload, size_t size);
+/* Also frees any other block of raft's heap. */
+void quorate_free_payload(void *memory);
 /* Gives back memory that is not read again before it is freed. */
 void quorate_discard(void *start, size_t size);
 

@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "src/raft/convert.h"
-
 /* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
 #define RECOVERY_WAIT 100
 
@@ -15,8 +13,6 @@ EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsign
 EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
 EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
 EXPORTED int quorate_engine_pages(struct patches *patches);
-WRAPPED(convertToUnavailable);
-WRAPPED(leader__init);
 WRAPPED(uv_loop_close);
 WRAPPED(uv_loop_init);
 
@@ -53,11 +49,6 @@ int __wrap_uv_loop_close(uv_loop_t *loop)
 	return code;
 }
 
-struct patches *quorate_patches_of(struct raft_io *io)
-{
-	return CONTAINER_OF(io, struct dqlite_node, raft_io)->loop.data;
-}
-
 struct client *quorate_client_of(struct gateway *gateway)
 {
 	return gateway->leader == NULL ? NULL : sqlite3_get_clientdata(gateway->leader->conn, CLIENT_DATA);
@@ -65,7 +56,7 @@ struct client *quorate_client_of(struct gateway *gateway)
 
 static raft_time time_with_lead(struct raft_io *io)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	return patches->time(io) + atomic_load_explicit(&patches->lead, memory_order_relaxed);
 }
 
@@ -85,7 +76,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
-	node->loop.data = patches;
+	node->loop.data = node->raft.patches = node->config.vfs.patches = patches;
 	quorate_threads_begin(patches);
 	quorate_lease_begin(patches);
 	return patches;
@@ -97,7 +88,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_threads_end(patches);
 	quorate_lease_end(patches);
 	patches->node->raft_io.time = patches->time;
-	patches->node->loop.data = NULL;
+	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);
 	quorate_commits_end(patches);
 	if (patches->arena != NULL) {
@@ -133,14 +124,18 @@ void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void 
 	patches->failure_context = context;
 }
 
-/* Raft does this after an error from which it cannot go on. The node would stay, and never again take part in its cluster. */
-void __wrap_convertToUnavailable(struct raft *raft)
+/* Raft ends after an error from which it cannot go on. The node would stay, and never again take part in its cluster. */
+void quorate_before_end(struct raft *raft)
 {
-	struct patches *patches = quorate_patches_of(raft->io);
+	struct patches *patches = raft->patches;
 	if (patches != NULL && patches->node->running && patches->on_failure != NULL) {
 		patches->on_failure(patches->failure_context, raft->errmsg[0] != '\0' ? raft->errmsg : raft->io->errmsg);
 	}
-	__real_convertToUnavailable(raft);
+}
+
+void quorate_after_end(struct raft *raft)
+{
+	struct patches *patches = raft->patches;
 	if (patches != NULL && patches->node->running) {
 		quorate_lease_publish(patches);
 	}
@@ -167,11 +162,11 @@ static int wait_for_recovery(void *argument, int attempts)
 }
 
 /* Opens the database of a client. */
-int __wrap_leader__init(struct leader *leader, struct db *db, struct raft *raft)
+int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 {
-	struct patches *patches = quorate_patches_of(raft->io);
+	struct patches *patches = raft->patches;
 	db = patches == NULL ? db : quorate_database_of_file(&patches->node->registry, db);
-	int code = __real_leader__init(leader, db, raft);
+	int code = leader__init(leader, db, raft);
 	if (code != 0 || patches == NULL) {
 		return code;
 	}

@@ -251,9 +251,7 @@ struct client {
 
 /* node.c. Whether any node has been attached. */
 extern atomic_bool quorate_is_used;
-/* Both return NULL for a node that is not attached. */
-struct patches *quorate_patches_of(struct raft_io *io);
-/* No statement of the connection may be running. */
+/* Returns NULL for a node that is not attached. No statement of the connection may be running. */
 struct client *quorate_client_of(struct gateway *gateway);
 
 /* statements.c */
@@ -385,8 +383,6 @@ void quorate_begin_chore(struct patches *patches, struct chore *chore);
 /* Has each turn of the loop call `step`, until that returns false. It should return by the time `until` of uv_hrtime. This fails if the
  * node is not running, or without memory. */
 bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);
-/* Like free, but a large block is freed later. */
-void quorate_free(void *block);
 
 /* commits.c. The first is for the thread of a statement that may have committed. */
 void quorate_make_entry(struct client *client);

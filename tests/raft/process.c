@@ -227,7 +227,6 @@ void start(struct machine *machine)
 	/* A process in a sync ends after it. */
 	process->blocked_until = time_of(before);
 	process->patches.node = node;
-	node->loop.data = &process->patches;
 	node->raft_io = (struct raft_io){
 		.version = 1, .init = init_io, .start = start_io, .send = send_to_peer, .time = loop_time, .random = random_between
 	};
@@ -235,6 +234,8 @@ void start(struct machine *machine)
 	attach_state(&node->raft_fsm);
 	node->raft_fsm.data = &process->state;
 	raft_init(&node->raft, &node->raft_io, &node->raft_fsm, machine->id, machine->address);
+	node->raft.patches = &process->patches;
+	node->raft.loop = &node->loop;
 	raft_set_election_timeout(&node->raft, ELECTION_TIMEOUT);
 	raft_set_heartbeat_timeout(&node->raft, TICK);
 	raft_set_pre_vote(&node->raft, true);

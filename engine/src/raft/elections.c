@@ -1,5 +1,5 @@
-/* Keeps a majority able to elect a leader, after any change of roles and on slow disks. engine/changes/votes.change calls the
- * functions that are no wrappers. The sections are those of Ongaro, "Consensus: Bridging Theory and Practice". */
+/* Keeps a majority able to elect a leader, after any change of roles and on slow disks. engine/changes/votes.change calls this.
+ * The sections are those of Ongaro, "Consensus: Bridging Theory and Practice". */
 #include "patches.h"
 
 #include <string.h>
@@ -9,15 +9,7 @@
 #include "src/raft/log.h"
 #include "src/raft/membership.h"
 #include "src/raft/recv.h"
-#include "src/raft/recv_request_vote.h"
-#include "src/raft/recv_request_vote_result.h"
 #include "src/raft/replication.h"
-
-WRAPPED(convertToCandidate);
-WRAPPED(raft_assign);
-WRAPPED(raft_remove);
-WRAPPED(recvRequestVote);
-WRAPPED(recvRequestVoteResult);
 
 static bool votes_in(const struct raft_configuration *members, raft_id id)
 {
@@ -48,21 +40,11 @@ bool quorate_may_campaign(struct raft *raft)
 	return votes_in(&raft->configuration, raft->id) || former_voters(raft) > 1;
 }
 
-int __wrap_raft_assign(struct raft *raft, struct raft_change *request, raft_id id, int role, raft_change_cb done)
-{
-	return quorate_is_only_voter(raft, id) ? RAFT_BADROLE : __real_raft_assign(raft, request, id, role, done);
-}
-
-int __wrap_raft_remove(struct raft *raft, struct raft_change *request, raft_id id, raft_change_cb done)
-{
-	return quorate_is_only_voter(raft, id) ? RAFT_BADID : __real_raft_remove(raft, request, id, done);
-}
-
 /* A lone voter leads without an election, and so in the term that it had. It would give an index and a term to an entry which
  * another node has for a different one: its stand-by after a failed write, or the leader that has just left. */
-int __wrap_convertToCandidate(struct raft *raft, bool disrupts_leader)
+bool quorate_begin_term_alone(struct raft *raft)
 {
-	struct patches *patches = quorate_patches_of(raft->io);
+	struct patches *patches = raft->patches;
 	bool is_alone = raft->configuration.n == 1;
 	/* With other members, the first term after a start is new already (../../lifecycle/startup.rs). */
 	if (patches != NULL && quorate_is_only_voter(raft, raft->id) && (patches->node->running || (is_alone && former_voters(raft) > 1))) {
@@ -71,15 +53,17 @@ int __wrap_convertToCandidate(struct raft *raft, bool disrupts_leader)
 			raft->voted_for = 0;
 		} else if (!is_alone) {
 			/* The next tick tries again. A node by itself serves reads from a full disk. */
-			return 0;
+			return false;
 		}
 	}
-	return __real_convertToCandidate(raft, disrupts_leader);
+	return true;
 }
 
 void quorate_update_time(struct raft *raft)
 {
-	uv_update_time(&CONTAINER_OF(raft, struct dqlite_node, raft)->loop);
+	if (raft->loop != NULL) {
+		uv_update_time(raft->loop);
+	}
 }
 
 /* Behind its votes, a candidate has those of the election of its term, if it `has_begun` that one. */
@@ -102,26 +86,28 @@ void quorate_return_to_pre_vote(struct raft *raft)
 	}
 }
 
-int __wrap_recvRequestVoteResult(struct raft *raft, raft_id id, const char *address, const struct raft_request_vote_result *answer)
+bool quorate_take_vote(struct raft *raft, uint64_t id, const struct raft_request_vote_result *answer, int *code)
 {
+	*code = 0;
 	unsigned count = configurationVoterCount(&raft->configuration), granted = 0;
 	/* The first version of the answer does not tell a vote from a pre-vote. */
 	bool is_vote = answer->version > 1 && !answer->pre_vote && answer->vote_granted && answer->term == raft->current_term;
 	if (raft->state == RAFT_CANDIDATE && raft->candidate_state.yields && answer->version > 1 && answer->pre_vote && answer->vote_granted) {
-		return 0;
+		return true;
 	}
 	if (!is_vote || raft->state != RAFT_CANDIDATE || !raft->candidate_state.in_pre_vote || !raft->candidate_state.has_begun ||
 	    !votes_in(&raft->configuration, id)) {
-		return __real_recvRequestVoteResult(raft, id, address, answer);
+		return false;
 	}
 	earlier_votes(raft)[configurationIndexOfVoter(&raft->configuration, id)] = true;
 	for (unsigned i = 0; i < count; i++) {
 		granted += earlier_votes(raft)[i];
 	}
-	return granted > count / 2 ? convertToLeader(raft) : 0;
+	*code = granted > count / 2 ? convertToLeader(raft) : 0;
+	return true;
 }
 
-int __wrap_recvRequestVote(struct raft *raft, raft_id id, const char *address, const struct raft_request_vote *request)
+int quorate_note_rival(struct raft *raft, uint64_t id, const struct raft_request_vote *request)
 {
 	int code = 0;
 	if (raft->state == RAFT_CANDIDATE && request->pre_vote && votes_in(&raft->configuration, id)) {
@@ -135,5 +121,5 @@ int __wrap_recvRequestVote(struct raft *raft, raft_id id, const char *address, c
 		 * elected. So it learns the term from the other's request. */
 		code = request->term > raft->current_term + 2 ? recvBumpCurrentTerm(raft, request->term - 1) : 0;
 	}
-	return code != 0 ? code : __real_recvRequestVote(raft, id, address, request);
+	return code;
 }

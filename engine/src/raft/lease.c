@@ -16,16 +16,12 @@
 #include "src/raft/configuration.h"
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
-#include "src/raft/recv.h"
 #include "src/raft/replication.h"
-#include "src/raft/tick.h"
 
 #define MILLISECOND UINT64_C(1000000)
 /* ../../consensus/election.rs waits for longer than this before it starts an election. */
 #define LEASE (300 * MILLISECOND)
 
-WRAPPED(recvCb);
-WRAPPED(tickCb);
 EXPORTED uint64_t quorate_engine_silence(struct patches *patches);
 EXPORTED bool quorate_engine_is_asked_to_vote(struct patches *patches);
 
@@ -218,7 +214,7 @@ static void announce_commit(struct lease *lease, struct raft *raft)
 /* Before its time, a lease ends only by a message of its own node: a transfer, a change of the voters, or a vote. */
 static int send_after_publishing(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message, raft_io_send_cb sent)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	quorate_lease_publish(patches);
 	return patches->lease.send(io, request, message, sent);
 }
@@ -226,7 +222,7 @@ static int send_after_publishing(struct raft_io *io, struct raft_io_send *reques
 /* Statements see an entry before raft counts it as applied. */
 static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *entry)
 {
-	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->loop.data;
+	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
 	raft_index index = patches->lease.visible = patches->node->raft.last_applied + 1;
 	int code = patches->lease.apply(fsm, entry);
 	if (code == 0 && patches->arena != NULL) {
@@ -344,7 +340,7 @@ static void wait_for_earlier_lease(struct lease *lease, const struct raft *raft)
 
 void quorate_note_heard(struct raft *raft)
 {
-	struct patches *patches = quorate_patches_of(raft->io);
+	struct patches *patches = raft->patches;
 	if (patches != NULL) {
 		/* The election timer would begin when the loop last read its clock, which may be before the question. */
 		quorate_update_time(raft);
@@ -353,14 +349,12 @@ void quorate_note_heard(struct raft *raft)
 	}
 }
 
-void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
+bool quorate_before_message(struct raft *raft, const struct raft_message *message)
 {
-	struct patches *patches = quorate_patches_of(io);
-	if (patches == NULL) {
-		return __real_recvCb(io, message);
+	if (raft->patches == NULL) {
+		return true;
 	}
-	struct lease *lease = &patches->lease;
-	struct raft *raft = &patches->node->raft;
+	struct lease *lease = &raft->patches->lease;
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';
 	if (message->type == RAFT_IO_APPEND_ENTRIES) {
@@ -369,27 +363,33 @@ void __wrap_recvCb(struct raft_io *io, struct raft_message *message)
 		lease->is_asked_to_vote = true;
 		wait_for_earlier_lease(lease, raft);
 	}
-	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message)) {
-		__real_recvCb(io, message);
-	}
-	quorate_lease_publish(patches);
-	announce_commit(lease, raft);
-	release(lease, raft, false);
+	return message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message);
 }
 
-void __wrap_tickCb(struct raft_io *io)
+void quorate_after_message(struct raft *raft)
 {
-	struct patches *patches = quorate_patches_of(io);
-	/* This notes a transfer before the tick ends it. */
-	if (patches != NULL) {
-		leads(&patches->lease, &patches->node->raft);
+	if (raft->patches != NULL) {
+		quorate_lease_publish(raft->patches);
+		announce_commit(&raft->patches->lease, raft);
+		release(&raft->patches->lease, raft, false);
 	}
-	((struct raft *)io->data)->errmsg[0] = '\0';
-	__real_tickCb(io);
-	quorate_replication_tick(io->data);
-	if (patches != NULL) {
-		quorate_lease_publish(patches);
-		release(&patches->lease, &patches->node->raft, true);
+}
+
+void quorate_before_tick(struct raft *raft)
+{
+	if (raft->patches != NULL) {
+		/* This notes a transfer before the tick ends it. */
+		leads(&raft->patches->lease, raft);
+		raft->errmsg[0] = '\0';
+	}
+}
+
+void quorate_after_tick(struct raft *raft)
+{
+	quorate_replication_tick(raft);
+	if (raft->patches != NULL) {
+		quorate_lease_publish(raft->patches);
+		release(&raft->patches->lease, raft, true);
 	}
 }
 

@@ -82,7 +82,7 @@ static struct filter_message summary_of(const struct raft_message *message)
 
 static void receive_message(struct raft_io *io, struct raft_message *message)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	struct filter_state state = state_of(patches);
 	struct filter_message summary = summary_of(message);
 	if (patches->filter.calls->admit(patches->filter.context, &state, &summary)) {
@@ -99,7 +99,7 @@ static void receive_message(struct raft_io *io, struct raft_message *message)
 
 static int start(struct raft_io *io, unsigned milliseconds, raft_io_tick_cb tick, raft_io_recv_cb receive)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	patches->filter.receive = receive;
 	return patches->filter.start(io, milliseconds, tick, receive_message);
 }
@@ -107,7 +107,7 @@ static int start(struct raft_io *io, unsigned milliseconds, raft_io_tick_cb tick
 static int send_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
 			raft_io_send_cb sent)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	struct filter_state state = state_of(patches);
 	struct filter_message summary = summary_of(message);
 	patches->filter.calls->amend(patches->filter.context, &state, &summary);
@@ -124,7 +124,7 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
 
 static int apply(struct raft_fsm *machine, const struct raft_buffer *entry)
 {
-	struct patches *patches = quorate_patches_of(&CONTAINER_OF(machine, struct dqlite_node, raft_fsm)->raft_io);
+	struct patches *patches = CONTAINER_OF(machine, struct dqlite_node, raft_fsm)->raft.patches;
 	struct filter_state state = state_of(patches);
 	patches->filter.calls->note_applying(patches->filter.context, &state);
 	return patches->filter.apply(machine, entry);

@@ -2,7 +2,7 @@
  *
  * dqlite sends a whole backlog as one message, and learns nothing until that is stored. Here a follower that says TAKES_PARTS gets
  * one part at a time, and says IS_BUSY for as long as it works. So the leader keeps its majority meanwhile, repeats nothing that is
- * on its way, and soon repeats what was lost. engine/changes/backlog.change calls the functions that are no wrappers. */
+ * on its way, and soon repeats what was lost. engine/changes/backlog.change calls this. */
 #include "patches.h"
 
 #include <stdlib.h>
@@ -13,9 +13,6 @@
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
 #include "src/raft/replication.h"
-
-WRAPPED(replicationAppend);
-WRAPPED(replicationUpdate);
 
 size_t quorate_part_size = 8 << 20;
 
@@ -75,24 +72,22 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	}
 }
 
-int __wrap_replicationUpdate(struct raft *raft, const struct raft_server *server, const struct raft_append_entries_result *answer)
+bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
 {
-	struct raft_progress *follower = &raft->leader_state.progress[configurationIndexOf(&raft->configuration, server->id)];
+	struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_time time = raft->io->time(raft->io);
 	raft_index end = logLastIndex(raft->log);
-	follower->recent_recv = true;
-	follower->features = answer->features;
 	if (quorate_is_busy(follower)) {
 		follower->snapshot_last_send = time;
 		if (answer->last_log_index == 0) {
 			follower->quiet_until = follower->quiet_until > time ? time + patience(raft) : 0;
-			return 0;
+			return false;
 		}
 	}
 	if (follower->state == PROGRESS__SNAPSHOT && (answer->features & TAKES_PARTS) != 0) {
 		bool has_arrived = answer->rejected == 0 && answer->last_log_index >= follower->snapshot_index;
 		if (!has_arrived && (follower->leaving != NULL || time - follower->snapshot_last_send < patience(raft))) {
-			return 0;
+			return false;
 		}
 		/* Unless it has arrived, the follower has restarted, was taking a snapshot of its own, or its answer is lost. */
 		follower->state = PROGRESS__PROBE;
@@ -106,7 +101,7 @@ int __wrap_replicationUpdate(struct raft *raft, const struct raft_server *server
 		/* dqlite goes on probing a follower that has nothing new to confirm. */
 		follower->state = PROGRESS__PIPELINE;
 	}
-	return __real_replicationUpdate(raft, server, answer);
+	return true;
 }
 
 /* The follower. */
@@ -116,28 +111,25 @@ uint64_t quorate_features(const struct raft *raft)
 	return TAKES_PARTS | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
 }
 
-int __wrap_replicationAppend(struct raft *raft, const struct raft_append_entries *message, raft_index *rejected, bool *is_later)
+bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part)
 {
-	struct raft_append_entries part = *message;
-	raft_index end = part.prev_log_index + part.n_entries;
+	raft_index end = part->prev_log_index + part->n_entries;
 	/* What the log has behind a part may be of an earlier leader. */
-	part.leader_commit = part.leader_commit < end ? part.leader_commit : end;
+	part->leader_commit = part->leader_commit < end ? part->leader_commit : end;
 	/* The leader may begin with entries that are only in this node's snapshot. dqlite would refuse them for ever, or abort. */
 	raft_index known = logSnapshotIndex(raft->log);
-	if (part.prev_log_index < known && (part.prev_log_index == 0 || logTermOf(raft->log, part.prev_log_index) == 0)) {
+	if (part->prev_log_index < known && (part->prev_log_index == 0 || logTermOf(raft->log, part->prev_log_index) == 0)) {
 		if (end < known) {
-			*rejected = 0;
-			*is_later = false;
-			return 0;
+			return false;
 		}
-		unsigned skipped = (unsigned)(known - part.prev_log_index);
-		part.prev_log_index = known;
-		part.prev_log_term = part.entries[skipped - 1].term;
-		part.n_entries -= skipped;
+		unsigned skipped = (unsigned)(known - part->prev_log_index);
+		part->prev_log_index = known;
+		part->prev_log_term = part->entries[skipped - 1].term;
+		part->n_entries -= skipped;
 		/* Any of the entries frees the data of all. */
-		memmove(part.entries, part.entries + skipped, part.n_entries * sizeof *part.entries);
+		memmove(part->entries, part->entries + skipped, part->n_entries * sizeof *part->entries);
 	}
-	return __real_replicationAppend(raft, &part, rejected, is_later);
+	return true;
 }
 
 static void free_request(struct raft_io_send *request, int status)
@@ -166,10 +158,12 @@ static void report_busy(struct raft *raft)
 	quorate_send(raft, &message);
 }
 
-void quorate_note_arriving(struct raft *raft, const struct raft_message *message)
+void quorate_note_arriving(struct raft_io *io, const struct raft_message *message)
 {
+	struct raft *raft = io->raft;
 	raft_term term = message->type == RAFT_IO_APPEND_ENTRIES ? message->append_entries.term : message->install_snapshot.term;
-	if (raft->state != RAFT_FOLLOWER || term != raft->current_term || message->server_id != raft->follower_state.current_leader.id) {
+	if (raft == NULL || raft->state != RAFT_FOLLOWER || term != raft->current_term ||
+	    message->server_id != raft->follower_state.current_leader.id) {
 		return;
 	}
 	quorate_note_heard(raft);

@@ -20,7 +20,6 @@
 
 EXPORTED void quorate_engine_on_warning(void (*tell)(const char *));
 WRAPPED(uv_accept);
-WRAPPED(UvAppend);
 
 /* The kernel gives out the lowest number that is free. dqlite closes a connection for which this fails. */
 int __wrap_uv_accept(uv_stream_t *listener, uv_stream_t *connection)
@@ -35,9 +34,10 @@ int __wrap_uv_accept(uv_stream_t *listener, uv_stream_t *connection)
 	return (rlim_t)socket + reserve >= limit.rlim_cur ? UV_EMFILE : 0;
 }
 
-void quorate_give_up(struct raft *raft, const char *cause)
+void quorate_give_up(struct raft_io *io, const char *cause)
 {
-	if (raft->state != RAFT_UNAVAILABLE) {
+	struct raft *raft = io->raft;
+	if (raft != NULL && raft->state != RAFT_UNAVAILABLE) {
 		snprintf(raft->errmsg, sizeof raft->errmsg, "%s", cause);
 		convertToUnavailable(raft);
 	}
@@ -51,27 +51,28 @@ void quorate_engine_on_warning(void (*tell)(const char *))
 	on_warning = tell;
 }
 
-void quorate_warn(struct raft *raft, const char *what, int code)
+void quorate_warn(struct raft_io *io, const char *what, int code)
 {
-	struct uv *files = raft->io->impl;
+	struct uv *files = io->impl;
 	if (on_warning != NULL && uv_now(files->loop) >= files->next_warning) {
 		files->next_warning = uv_now(files->loop) + WARNING_PAUSE;
 		char text[sizeof files->dir + 2 * RAFT_ERRMSG_BUF_SIZE];
-		const char *cause = raft->io->errmsg[0] != '\0' ? raft->io->errmsg : raft_strerror(code);
+		const char *cause = io->errmsg[0] != '\0' ? io->errmsg : raft_strerror(code);
 		snprintf(text, sizeof text, "the node in %s cannot %s: %s", files->dir, what, cause);
 		on_warning(text);
 	}
 }
 
 /* A leader that can accept no connection makes way if the others can elect one without it. */
-void quorate_check_resources(struct raft *raft)
+void quorate_check_resources(struct raft_io *io)
 {
-	struct uv *files = raft->io->impl;
+	struct raft *raft = io->raft;
+	struct uv *files = io->impl;
 	if (files->is_broken) {
-		return quorate_give_up(raft, raft->io->errmsg);
+		return quorate_give_up(io, io->errmsg);
 	}
 	bool lacks = false;
-	if (raft->state == RAFT_LEADER && configurationVoterCount(&raft->configuration) > 2) {
+	if (raft != NULL && raft->state == RAFT_LEADER && configurationVoterCount(&raft->configuration) > 2) {
 		int probe = fcntl(uv_backend_fd(files->loop), F_DUPFD_CLOEXEC, 0);
 		lacks = probe < 0 && errno == EMFILE;
 		if (probe >= 0) {
@@ -81,7 +82,7 @@ void quorate_check_resources(struct raft *raft)
 	if (!lacks || files->lacks_descriptors_since == 0) {
 		files->lacks_descriptors_since = lacks ? uv_now(files->loop) : 0;
 	} else if (uv_now(files->loop) - files->lacks_descriptors_since > PATIENCE) {
-		quorate_give_up(raft, uv_strerror(UV_EMFILE));
+		quorate_give_up(io, uv_strerror(UV_EMFILE));
 	}
 }
 
@@ -91,13 +92,14 @@ static void free_barrier(struct raft_barrier *barrier, int status)
 	free(barrier);
 }
 
-void quorate_replace_snapshot(struct raft *raft)
+void quorate_replace_snapshot(struct raft_io *io)
 {
-	if (raft->state != RAFT_LEADER || raft->is_snapshot_due || raft->snapshot.pending.term != 0) {
+	struct raft *raft = io->raft;
+	if (raft == NULL || raft->state != RAFT_LEADER || raft->is_snapshot_due || raft->snapshot.pending.term != 0) {
 		return;
 	}
-	snprintf(raft->io->errmsg, sizeof raft->io->errmsg, "the file may be damaged, and is written anew");
-	quorate_warn(raft, "send its snapshot", 0);
+	snprintf(io->errmsg, sizeof io->errmsg, "the file may be damaged, and is written anew");
+	quorate_warn(io, "send its snapshot", 0);
 	/* Raft takes a snapshot only after it has applied an entry. */
 	struct raft_barrier *barrier = malloc(sizeof *barrier);
 	raft->is_snapshot_due = barrier != NULL && raft_barrier(raft, barrier, free_barrier) == 0;
@@ -125,7 +127,7 @@ static void report_append(struct raft_io_async_work *work, int status)
 	(void)status;
 	struct failed_append *failed = CONTAINER_OF(work, struct failed_append, work);
 	bool has_cause = failed->code != RAFT_NOMEM && failed->io->errmsg[0] != '\0';
-	quorate_give_up(failed->io->data, has_cause ? failed->io->errmsg : raft_strerror(failed->code));
+	quorate_give_up(failed->io, has_cause ? failed->io->errmsg : raft_strerror(failed->code));
 	if (failed->request != NULL) {
 		failed->request->cb(failed->request, failed->code);
 	}
@@ -133,12 +135,12 @@ static void report_append(struct raft_io_async_work *work, int status)
 }
 
 /* A leader aborts if an append fails at once, for want of a descriptor or of memory. Here it fails later, and stops the node. */
-int __wrap_UvAppend(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[], unsigned count,
-		    raft_io_append_cb done)
+int quorate_append(struct raft_io *io, struct raft_io_append *request, const struct raft_entry *entries, unsigned count,
+		   raft_io_append_cb done)
 {
 	struct uv *files = io->impl;
 	raft_index next = files->append_next_index;
-	int code = __real_UvAppend(io, request, entries, count, done);
+	int code = UvAppend(io, request, entries, count, done);
 	struct failed_append *failed = code == 0 ? NULL : malloc(sizeof *failed);
 	if (failed == NULL) {
 		return code;

@@ -195,7 +195,7 @@ static bool run(struct reader *reader, struct read *read)
 	}
 	reader->deadline = reader->client.next_look + RUN_TIME;
 	reader->answer.offset = sizeof header;
-	char *place = query__batch(*read->statement, &reader->answer) == SQLITE_DONE ? buffer__advance(&reader->answer, sizeof(uint64_t)) : NULL;
+	char *place = quorate_encode_rows(*read->statement, &reader->answer) == SQLITE_DONE ? buffer__advance(&reader->answer, sizeof(uint64_t)) : NULL;
 	if (place == NULL) {
 		return false;
 	}

@@ -16,9 +16,8 @@ struct page_table {
 	uint32_t last_page;
 };
 
-struct page_table *quorate_table_open(const void *configuration, const char *name)
+struct page_table *quorate_table_open(struct patches *patches, const char *name)
 {
-	struct patches *patches = CONTAINER_OF(configuration, struct dqlite_node, config.vfs)->loop.data;
 	struct page_table *table = patches == NULL || patches->arena == NULL ? NULL : malloc(sizeof *table);
 	if (table != NULL) {
 		*table = (struct page_table){ .arena = quorate_arena_use(patches->arena), .name = name };

@@ -77,7 +77,7 @@ bool quorate_close_later(struct leader *leader)
 {
 	struct patches *patches = patches_if_large(leader);
 	struct closing *closing = patches == NULL ? NULL : malloc(sizeof *closing);
-	if (closing == NULL || leader__init(&closing->heir, leader->db, leader->raft) != 0) {
+	if (closing == NULL || quorate_open_client(&closing->heir, leader->db, leader->raft) != 0) {
 		free(closing);
 		return false;
 	}

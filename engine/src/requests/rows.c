@@ -6,10 +6,8 @@
 #include "src/protocol.h"
 #include "src/query.h"
 
-WRAPPED(query__batch);
 WRAPPED(sqlite3_column_decltype);
 WRAPPED(sqlite3_column_name);
-WRAPPED(tuple_encoder__next);
 
 /* Returns no declared type for a value that does not match it. ../system/columns.rs does the same, and has the reasons. */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
@@ -53,11 +51,11 @@ const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
 }
 
 /* dqlite expects that SQLite has the memory to expand or convert each value, and that each row fits a message. */
-int __wrap_tuple_encoder__next(struct tuple_encoder *encoder, struct value *value)
+int quorate_encode_value(struct tuple_encoder *encoder, struct value *value)
 {
 	struct client *client = quorate_running;
 	if (client == NULL || !IN(value->type, SQLITE_TEXT, SQLITE_BLOB, DQLITE_ISO8601)) {
-		return __real_tuple_encoder__next(encoder, value);
+		return tuple_encoder__next(encoder, value);
 	}
 	bool is_blob = value->type == SQLITE_BLOB;
 	bool is_empty = is_blob ? value->blob.base == NULL : value->text == NULL || value->text[0] == '\0';
@@ -68,19 +66,19 @@ int __wrap_tuple_encoder__next(struct tuple_encoder *encoder, struct value *valu
 		client->denial = OVER_LIMIT;
 		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
 	}
-	client->has_lost_row = client->has_lost_row || __real_tuple_encoder__next(encoder, value) != 0;
+	client->has_lost_row = client->has_lost_row || tuple_encoder__next(encoder, value) != 0;
 	return client->has_lost_row ? SQLITE_NOMEM : 0;
 }
 
-int __wrap_query__batch(sqlite3_stmt *statement, struct buffer *buffer)
+int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
 {
 	struct client *client = quorate_running;
 	if (client == NULL) {
-		return __real_query__batch(statement, buffer);
+		return query__batch(statement, buffer);
 	}
 	const char *sql = sqlite3_sql(statement);
 	client->wants_types = sql != NULL && strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) == 0;
-	int code = __real_query__batch(statement, buffer);
+	int code = query__batch(statement, buffer);
 	sqlite3_free(client->typed_name);
 	client->typed_name = NULL;
 	if (!client->has_lost_row) {

@@ -18,10 +18,7 @@
 #define LOOK_INTERVAL 20
 
 EXPORTED bool quorate_engine_must_stop(void);
-WRAPPED(gateway__handle);
-WRAPPED(gateway__close);
 WRAPPED(sqlite3_progress_handler);
-WRAPPED(transport__write);
 
 _Thread_local struct client *quorate_running;
 
@@ -134,7 +131,7 @@ void quorate_begin_request(struct client *client, uint64_t waited)
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
-	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && quorate_patches_of(gateway->raft->io) != NULL;
+	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && gateway->raft->patches != NULL;
 	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
 		       quorate_dumps_handle(call))) {
 		return 0;
@@ -148,14 +145,14 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 			return 0;
 		}
 	}
-	return __real_gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
+	return gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
 }
 
-int __wrap_gateway__handle(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
+int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
 			   handle_cb answer)
 {
 	struct request_call call = { gateway, request, type, schema, buffer, answer };
-	struct patches *patches = quorate_patches_of(gateway->raft->io);
+	struct patches *patches = gateway->raft->patches;
 	bool is_new = patches != NULL && gateway->req == NULL && gateway->close_cb == NULL;
 	enum hold hold = is_new ? quorate_lease_hold(patches, &call) : RUN;
 	return hold == RUN ? quorate_handle_request(&call, 0) : hold == NO_MEMORY ? DQLITE_NOMEM : 0;
@@ -174,9 +171,9 @@ void __wrap_sqlite3_progress_handler(sqlite3 *db, int instructions, int (*handle
 }
 
 /* Makes a write of rows fail that waits for a client which does not read. The close waits for that write. */
-void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
+void quorate_before_close(struct gateway *gateway)
 {
-	struct patches *patches = quorate_patches_of(gateway->raft->io);
+	struct patches *patches = gateway->raft->patches;
 	if (patches != NULL) {
 		quorate_lease_forget(patches, gateway);
 		quorate_copies_forget(patches, gateway);
@@ -184,7 +181,6 @@ void __wrap_gateway__close(struct gateway *gateway, gateway_close_cb closed)
 	if (patches != NULL && gateway->req != NULL) {
 		shutdown(quorate_socket_of(gateway), SHUT_RDWR);
 	}
-	__real_gateway__close(gateway, closed);
 }
 
 /* dqlite has one function for the end of all writes to clients. */
@@ -208,16 +204,16 @@ static void end_unsent_query(struct transport *transport, int status)
 	gateway__resume(gateway, &is_finished);
 }
 
-int __wrap_transport__write(struct transport *transport, uv_buf_t *bytes, transport_write_cb written)
+int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_write_cb written)
 {
-	if (transport->stream->loop->data == NULL) {
-		return __real_transport__write(transport, bytes, written);
+	struct transport *transport = &connection->transport;
+	if (connection->gateway.raft->patches == NULL) {
+		return transport__write(transport, bytes, written);
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
-	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
 	quorate_announce_turns(connection, bytes);
 	if (!quorate_add_state(connection, bytes)) {
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
 	}
-	return __real_transport__write(transport, bytes, end_unsent_query);
+	return transport__write(transport, bytes, end_unsent_query);
 }

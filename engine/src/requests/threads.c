@@ -240,7 +240,7 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 /* raft_io's async_work. Raft still counts the work, and so does not close before its end. */
 static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_async_work_cb done)
 {
-	struct patches *patches = quorate_patches_of(io);
+	struct patches *patches = io->raft->patches;
 	/* Raft's own work is a snapshot. All other work is that of a gateway. */
 	if (work->data != &patches->node->raft) {
 		struct exec *exec = work->data;

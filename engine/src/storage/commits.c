@@ -136,7 +136,7 @@ static bool copy_pages(void *context, uint64_t until)
 
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size)
 {
-	struct patches *patches = CONTAINER_OF(db->config, struct dqlite_node, config)->loop.data;
+	struct patches *patches = db->config->vfs.patches;
 	struct staging *staging = patches == NULL ? NULL : current_staging(patches);
 	if (staging != NULL && staging->copied == staging->count) {
 		commit->pages = staging->pages;
@@ -154,7 +154,7 @@ bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_s
 	staging->source = commit->pages[0];
 	staging->page_size = page_size;
 	staging->count = commit->n_pages;
-	staging->table = quorate_table_open(&db->config->vfs, "");
+	staging->table = quorate_table_open(patches, "");
 	staging->pages = malloc(staging->count * sizeof *staging->pages);
 	staging->sums = malloc(staging->count * sizeof *staging->sums);
 	patches->is_staging = patches->is_staging || quorate_begin_slices(patches, copy_pages, patches);

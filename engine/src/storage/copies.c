@@ -224,7 +224,7 @@ bool quorate_copies_handle(const struct request_call *call)
 	}
 	request->schema = 0;
 	size_t start = answer->offset;
-	int code = run(quorate_patches_of(gateway->raft->io), gateway, &request->cursor, answer);
+	int code = run(gateway->raft->patches, gateway, &request->cursor, answer);
 	if (code == SQLITE_OK) {
 		call->answer(request, code, REQUEST_COPY, 0);
 	} else {
@@ -242,7 +242,7 @@ void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 
 static struct patches *patches_of_fsm(struct raft_fsm *fsm)
 {
-	return CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->loop.data;
+	return CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
 }
 
 static int apply(struct raft_fsm *fsm, const struct raft_buffer *entry)

@@ -81,7 +81,7 @@ bool quorate_dumps_handle(const struct request_call *call)
 	if (dump == NULL) {
 		return false;
 	}
-	struct patches *patches = quorate_patches_of(call->gateway->raft->io);
+	struct patches *patches = call->gateway->raft->patches;
 	size_t start = call->buffer->offset;
 	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
 	if (quorate_hold(&dump->moment, db) != SQLITE_OK || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {

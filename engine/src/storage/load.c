@@ -14,8 +14,6 @@
 /* They are copied on the loop. The last step of a restore has one for each 1,000 pages of the file, so this is enough for 60 GB. */
 #define MOST_PAGES 16384
 
-WRAPPED(VfsPoll);
-
 struct load {
 	const struct leader *connection;
 	struct vfsTransaction pages;
@@ -84,19 +82,17 @@ bool quorate_is_loading(sqlite3 *db)
 }
 
 /* This is called after each statement of the connection that has the write lock, so the pages never outlast that lock. */
-int __wrap_VfsPoll(sqlite3 *db, struct vfsTransaction *written)
+void quorate_take_load(sqlite3 *db, struct vfsTransaction *written)
 {
-	int code = __real_VfsPoll(db, written);
 	struct load *load = sqlite3_get_clientdata(db, LOAD_DATA);
 	if (load == NULL) {
-		return code;
+		return;
 	}
 	const struct exec *request = load->connection->exec;
-	if (code == SQLITE_OK && written->n_pages == 0 && request != NULL && sqlite3_stricmp(sqlite3_sql(request->stmt), "COMMIT") == 0 &&
+	if (written != NULL && written->n_pages == 0 && request != NULL && sqlite3_stricmp(sqlite3_sql(request->stmt), "COMMIT") == 0 &&
 	    sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE) {
 		*written = load->pages;
 		load->pages = (struct vfsTransaction){ 0 };
 	}
 	sqlite3_set_clientdata(db, LOAD_DATA, NULL, NULL);
-	return code;
 }

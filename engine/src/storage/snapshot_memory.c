@@ -10,14 +10,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "src/raft/heap.h"
-
 /* The bytes that are moved at a time, and the size of the smallest snapshot for which that is done. */
 #define STEP (4 << 20)
 #define LARGE (32 << 20)
-
-WRAPPED(raft_free);
-WRAPPED(RaftHeapFree);
 
 /* One node of a process has it at a time. */
 static struct {
@@ -27,11 +22,11 @@ static struct {
 	int file;
 } spool;
 
-void *quorate_allocate_payload(const struct raft *raft, const char *directory, bool is_snapshot, size_t size)
+void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size)
 {
 	struct statvfs disk;
 	/* The file of the snapshot needs room too. */
-	if (!is_snapshot || size < LARGE || raft->last_applied <= 1 || statvfs(directory, &disk) != 0 ||
+	if (!is_snapshot || size < LARGE || io->raft == NULL || io->raft->last_applied <= 1 || statvfs(directory, &disk) != 0 ||
 	    (uint64_t)disk.f_bavail * disk.f_frsize / 3 < size || atomic_exchange(&spool.is_taken, true)) {
 		return raft_malloc(size);
 	}
@@ -85,7 +80,7 @@ void quorate_discard(void *start, size_t size)
 	}
 }
 
-void __wrap_raft_free(void *memory)
+void quorate_free_payload(void *memory)
 {
 	if (memory == NULL || memory != spool.base) {
 		return quorate_free(memory);
@@ -94,9 +89,4 @@ void __wrap_raft_free(void *memory)
 	munmap(memory, spool.size);
 	close_file();
 	spool.is_taken = false;
-}
-
-void __wrap_RaftHeapFree(void *memory)
-{
-	__wrap_raft_free(memory);
 }
