@@ -35,7 +35,7 @@ flags_of() {
     sqlite/*) echo -g1 $SQLITE_WARNINGS $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM) ;;
     dqlite/test/*) echo -O0 -g1 -w $DQLITE_FLAGS ;;
     dqlite/*) echo -g -Wall -Wextra $([ ! -e quorate ] || echo -include quorate/hooks.h) $DQLITE_FLAGS ;;
-    quorate/*) echo -g -Wall -Wextra -iquote quorate -iquote quorate/readers -isystem dqlite $DQLITE_FLAGS ;;
+    quorate/*) echo -g -Wall -Wextra -iquote quorate -isystem dqlite $DQLITE_FLAGS ;;
     libuv/*) echo -g1 -std=gnu11 -Ilibuv/include -Ilibuv/src ;;
     lz4/*) echo -g1 ;;
     esac

@@ -1,5 +1,7 @@
 /* Keeps work whose size a client chooses from holding up the loop: it runs on a thread of its own, or on the loop in slices. */
-#include "patches.h"
+#include "chores.h"
+#include "node.h"
+#include "requests/threads.h"
 
 #include <malloc.h>
 #include <stdlib.h>

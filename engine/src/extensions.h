@@ -63,7 +63,7 @@
 /* 2^62. A previous index from here on names no entry: the heartbeat asks a voter to confirm the leader (lease.c). */
 #define NO_ENTRY 0x4000000000000000
 /* The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the candidate
- * lacks (../../consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term. */
+ * lacks (src/embedded/node/consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term. */
 #define HAS_NO_LOG 0
 /* Bits of `features` in a follower's answer, which dqlite leaves 0 (replication.c). With the first, the follower takes entries that end
  * before the leader's commit index, and sets the second whenever it is receiving or storing something large. */

@@ -1,5 +1,10 @@
-/* The functions that ../linked.rs calls, and the setup of each client's connection. */
-#include "patches.h"
+/* The functions that src/embedded/node/patches/linked.rs calls, and the setup of each client's connection. */
+#include "node.h"
+#include "raft/raft.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
+#include "requests/threads.h"
+#include "storage/storage.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,6 @@
 /* A simulation of the engine's raft: README.md. Each seed runs in a process of its own, which frees nothing. Times are milliseconds. */
-#include "patches.h"
+#include "node.h"
+#include "requests/requests.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

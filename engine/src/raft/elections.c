@@ -1,6 +1,6 @@
 /* Keeps a majority able to elect a leader, after any change of roles and on slow disks. engine/changes/votes.change calls this.
  * The sections are those of Ongaro, "Consensus: Bridging Theory and Practice". */
-#include "patches.h"
+#include "node.h"
 
 #include <string.h>
 
@@ -46,7 +46,7 @@ bool quorate_begin_term_alone(struct raft *raft)
 {
 	struct patches *patches = raft->patches;
 	bool is_alone = raft->configuration.n == 1;
-	/* With other members, the first term after a start is new already (../../lifecycle/startup.rs). */
+	/* With other members, the first term after a start is new already (src/embedded/node/lifecycle/startup.rs). */
 	if (patches != NULL && quorate_is_only_voter(raft, raft->id) && (patches->node->running || (is_alone && former_voters(raft) > 1))) {
 		if (raft->io->set_term(raft->io, raft->current_term + 1) == 0) {
 			raft->current_term++;

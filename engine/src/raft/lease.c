@@ -7,7 +7,10 @@
  * Raft's answers do not tell which heartbeat they belong to, and one that is late would prove nothing. So the question is a
  * heartbeat of its own, whose previous index is NO_ENTRY plus the time. No follower has that entry. Each version of dqlite then
  * restarts its election timer, and refuses the heartbeat with that index and its term. */
-#include "patches.h"
+#include "node.h"
+#include "raft/raft.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -19,7 +22,7 @@
 #include "src/raft/replication.h"
 
 #define MILLISECOND UINT64_C(1000000)
-/* ../../consensus/election.rs waits for longer than this before it starts an election. */
+/* src/embedded/node/consensus/election.rs waits for longer than this before it starts an election. */
 #define LEASE (300 * MILLISECOND)
 
 EXPORTED uint64_t quorate_engine_silence(struct patches *patches);

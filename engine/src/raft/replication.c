@@ -3,7 +3,7 @@
  * dqlite sends a whole backlog as one message, and learns nothing until that is stored. Here a follower that says TAKES_PARTS gets
  * one part at a time, and says IS_BUSY for as long as it works. So the leader keeps its majority meanwhile, repeats nothing that is
  * on its way, and soon repeats what was lost. engine/changes/backlog.change calls this. */
-#include "patches.h"
+#include "raft/raft.h"
 
 #include <stdlib.h>
 #include <string.h>

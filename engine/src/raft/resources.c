@@ -1,5 +1,5 @@
 /* What a node does when it runs out of descriptors, or cannot keep the files of its log in order. */
-#include "patches.h"
+#include "common.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,9 @@
 /* The memory in which a node keeps its pages: the slots of the file in shared.h.
  *
  * If the file cannot be had or cannot grow, pages come from the heap, and reads of them go through the node. */
-#include "patches.h"
+#include "chores.h"
+#include "node.h"
+#include "readers/readers.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,10 @@
-/* Answers a QUERY on the thread of the program, from a replica (replica.c). ../../../reader/mod.rs is the caller.
+/* Answers a QUERY on the thread of the program, from a replica (replica.c). src/embedded/node/reader/mod.rs is the caller.
  *
  * It runs the node's own code, and gives the bytes that the node would send. It only ever gives a whole, successful answer. After
  * anything else the caller asks the node, so errors, limits and long statements are the node's alone. */
-#include "patches.h"
+#include "raft/raft.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +29,7 @@
 /* The instructions of SQLite between two looks at the clock. */
 #define INSTRUCTIONS 200
 
-/* The types of ../../../reader/mod.rs. */
+/* The types of src/embedded/node/reader/mod.rs. */
 struct read {
 	/* NULL until it is prepared, and after a failure. */
 	sqlite3_stmt **statement;

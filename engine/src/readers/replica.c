@@ -2,7 +2,8 @@
  *
  * The file has no WAL. Its change counter is the number of the last commit, by which SQLite sees whether its cache is valid. Pages
  * are read with pread, so the process maps two slots and no more. */
-#include "patches.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <linux/futex.h>
 #include <sched.h>

@@ -1,4 +1,4 @@
-/* The file in memory that has the pages of a node, for readers in any process of its machine. ../../../reader/README.md is the design.
+/* The file in memory that has the pages of a node, for readers in any process of its machine. src/embedded/node/reader/README.md is the design.
  *
  * It is an array of slots, and slot 0 is the node's. Only the node's loop writes. */
 #ifndef QUORATE_SHARED_H

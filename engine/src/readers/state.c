@@ -1,5 +1,7 @@
 /* Tells a client that reads a replica by itself what it has to know of its connection: see WANTS_STATE in extensions.h. */
-#include "patches.h"
+#include "node.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <string.h>
 

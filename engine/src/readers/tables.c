@@ -2,7 +2,8 @@
  * system, on the loop.
  *
  * The node never waits for a reader, and keeps nothing for one: a reader that meets a page which is newer than its snapshot gives up. */
-#include "patches.h"
+#include "node.h"
+#include "readers/readers.h"
 
 #include <stdlib.h>
 #include <string.h>

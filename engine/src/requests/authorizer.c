@@ -1,5 +1,5 @@
 /* Decides which statements a client may run, by the table in surface.h, and says why it refuses one. */
-#include "patches.h"
+#include "requests/requests.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,8 @@
  *
  * A call is a `struct call` and its values, an answer is one value. A value is a `struct datum`, and the bytes of a text or a
  * blob. Numbers are in the order of the machine. */
-#include "patches.h"
+#include "node.h"
+#include "requests/requests.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,6 +1,7 @@
 /* Ends a query, and closes a connection, on a thread if that has much to free or to roll back. engine/changes/closing.change calls
  * this. */
-#include "patches.h"
+#include "chores.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,8 @@
  *
  * SQLite gives up wherever an allocation fails. So this also ends work that looks for no interrupt, such as parsing, and recursion
  * that has no limit of its own. What the node allocates for itself, the databases among it, is never refused. */
-#include "patches.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <malloc.h>
 #include <stdlib.h>

@@ -7,7 +7,12 @@
  * To dqlite, such a run is one long request. The thread turns it into each of the requests in turn, so at any moment it can leave the
  * current one to the loop: for its error, its commit, or rows that the client is slow to read. It only peeks at a request before it
  * takes it, so the loop finds the others in the socket. */
-#include "patches.h"
+#include "node.h"
+#include "raft/raft.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
+#include "requests/threads.h"
+#include "storage/storage.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,7 +1,9 @@
 /* Prepares statements on the threads that run them, where memory.c can stop that.
  *
  * SQLite needs seconds for a statement with thousands of parameters, and a short one can take all memory. */
-#include "patches.h"
+#include "node.h"
+#include "requests/requests.h"
+#include "requests/threads.h"
 
 #include <string.h>
 

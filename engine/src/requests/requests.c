@@ -1,5 +1,5 @@
 /* Refuses the requests that are too large, or whose values dqlite only asserts. */
-#include "patches.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
 #include <string.h>

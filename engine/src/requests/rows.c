@@ -1,5 +1,5 @@
 /* Lets a node send every row that SQLite returns, or say why it cannot. */
-#include "patches.h"
+#include "requests/requests.h"
 
 #include <string.h>
 
@@ -9,7 +9,7 @@
 WRAPPED(sqlite3_column_decltype);
 WRAPPED(sqlite3_column_name);
 
-/* Returns no declared type for a value that does not match it. ../system/columns.rs does the same, and has the reasons. */
+/* Returns no declared type for a value that does not match it. src/embedded/node/patches/system/columns.rs does the same, and has the reasons. */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 {
 	const char *declared = __real_sqlite3_column_decltype(statement, column);

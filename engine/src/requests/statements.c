@@ -2,7 +2,11 @@
  *
  * dqlite does not read from a connection while it works for it, so it notices no hang-up. SQLite's progress handler looks
  * at the socket instead. SQLite rolls back the transaction of a write that is stopped. */
-#include "patches.h"
+#include "node.h"
+#include "raft/raft.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <poll.h>
 #include <sys/socket.h>

@@ -30,7 +30,7 @@ RULE(FUNCTION, ALLOWED, "bm25 changes fts5 fts5_get_locale fts5_insttoken fts5_l
 RULE(FUNCTION, ALLOWED, "last_insert_rowid match matchinfo offsets optimize rtreecheck snippet", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sqlite_compileoption_get sqlite_compileoption_used sqlite_log sqlite_source_id", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sqlite_version total_changes", NULL, NULL)
-/* Ours, in ../../functions. Only a node without a network address has those of callbacks.c. */
+/* Ours, in src/embedded/node/functions. Only a node without a network address has those of callbacks.c. */
 RULE(FUNCTION, ALLOWED, "any_value bit_and bit_or bit_xor bitxor cot declared_types django_date_extract", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "django_date_trunc django_datetime_cast_date django_datetime_cast_time", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "django_datetime_extract django_datetime_trunc django_format_dtdelta django_time_diff", NULL, NULL)

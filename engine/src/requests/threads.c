@@ -3,7 +3,9 @@
  * dqlite runs them on libuv's four threads, which also prepare the files of the log and connect to other nodes. Four slow
  * statements would stop replication, and every other client. Here a node has `pool_threads` threads of its own, and one
  * more for each statement that is slow. */
-#include "patches.h"
+#include "node.h"
+#include "requests/requests.h"
+#include "requests/threads.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Limits the time of a transaction that has the writes of several callers: see BEGINS_TURN in extensions.h. */
-#include "patches.h"
+#include "requests/requests.h"
 
 #include "src/protocol.h"
 

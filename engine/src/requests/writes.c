@@ -1,5 +1,6 @@
 /* Keeps SQLite from writing what dqlite would not replicate. Either case would keep the lock for ever, or abort the node. */
-#include "patches.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include "src/vfs.h"
 

@@ -1,5 +1,5 @@
 /* The checksum of the log, eight bytes at a time ("slicing by 8"). dqlite computes it byte by byte, on the node's loop. */
-#include "patches.h"
+#include "common.h"
 
 #include "src/raft/byte.h"
 

@@ -2,7 +2,11 @@
  *
  * The thread of the statement makes the entry of the log. Before a node applies a large entry, it copies the pages to their places, in
  * slices, and raft asks again until that is done. The WAL then only takes them over. */
-#include "patches.h"
+#include "chores.h"
+#include "node.h"
+#include "raft/raft.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <stdlib.h>
 #include <string.h>

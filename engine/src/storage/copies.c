@@ -3,7 +3,9 @@
  * dqlite tells no names, and its DUMP is one answer of at most 2 GiB.
  * Here a connection pins the pages of one moment, as raft does for a snapshot, and asks for a few of them at a time.
  * A pin delays the checkpoints of its database, and nothing else. All of this runs on the node's loop. */
-#include "patches.h"
+#include "node.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <stdlib.h>
 #include <string.h>

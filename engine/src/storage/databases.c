@@ -1,5 +1,6 @@
 /* Which databases a node has: the names that it accepts, and those that a snapshot deletes. */
-#include "patches.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,5 +1,8 @@
 /* Answers DUMP in slices. dqlite copies the whole database at once, on its loop. */
-#include "patches.h"
+#include "chores.h"
+#include "node.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <stdio.h>
 #include <stdlib.h>

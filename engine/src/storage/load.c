@@ -2,7 +2,7 @@
  *
  * The connection holds the write lock and has written nothing. At its COMMIT, dqlite gets these pages in place of none, so they are
  * an ordinary entry of the log for nodes of any version, and the leader applies it as a follower does. */
-#include "patches.h"
+#include "storage/storage.h"
 
 #include <string.h>
 

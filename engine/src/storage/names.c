@@ -1,6 +1,6 @@
 /* The names that a new database may have: those that a connection string can name (src/config/dqlite.rs), and of which `quorate dump`
  * and `quorate backup` can make the name of a file. */
-#include "patches.h"
+#include "storage/storage.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Reads a snapshot from its file in pieces. dqlite would have all of it in memory for each follower that gets it. */
-#include "patches.h"
+#include "common.h"
 
 #include <fcntl.h>
 #include <lz4frame.h>

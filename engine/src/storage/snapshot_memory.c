@@ -3,7 +3,7 @@
  * Raft needs the snapshot at one address. Its memory is given back while the pages are copied out of it. A node that still has its old
  * pages moves the snapshot to a file without a name as it arrives, and maps that in its place. Without room on the disk, it stays in
  * memory. */
-#include "patches.h"
+#include "common.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

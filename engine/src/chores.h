@@ -1,0 +1,19 @@
+/* Work that would hold up the loop. */
+#ifndef QUORATE_CHORES_H
+#define QUORATE_CHORES_H
+
+#include "common.h"
+
+/* `run` is called on a thread, and then `done` on the loop, which does not end before. */
+struct chore {
+	void (*run)(struct chore *), (*done)(struct chore *);
+	uv_async_t wake;
+	pthread_t thread;
+	bool has_thread;
+};
+void quorate_begin_chore(struct patches *patches, struct chore *chore);
+/* Has each turn of the loop call `step`, until that returns false. It should return by the time `until` of uv_hrtime. This fails if the
+ * node is not running, or without memory. */
+bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);
+
+#endif

@@ -1,0 +1,44 @@
+/* Our state of one node. */
+#ifndef QUORATE_NODE_H
+#define QUORATE_NODE_H
+
+#include "raft/raft.h"
+#include "requests/threads.h"
+
+/* What is added to a node. Its raft, its VFS and its loop point to it. */
+struct patches {
+	dqlite_node *node;
+	/* What dqlite_version() returns. */
+	char version[32];
+	bool has_exact_values;
+	/* The milliseconds by which raft's clock is ahead. */
+	_Atomic uint64_t lead;
+	/* The functions of raft_io that were replaced. */
+	__typeof__(((struct raft_io *)0)->time) time;
+	__typeof__(((struct raft_io *)0)->async_work) async_work;
+	struct filter filter;
+	/* The client whose statement raft is passing to libuv at this moment. */
+	struct client *submitting;
+	struct threads threads;
+	struct lease lease;
+	/* NULL if the node shares no pages. */
+	struct arena *arena;
+	/* What is told if raft gives up while the node runs. */
+	void (*on_failure)(const void *context, const char *cause);
+	const void *failure_context;
+	/* copies.c: the copies that clients read, and the functions of raft_fsm that were replaced. */
+	struct pin *pins;
+	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
+	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
+	struct dump *dumps;
+	/* commits.c: the pages of a large entry, and whether slices copy them. */
+	struct staging *staging;
+	bool is_staging;
+};
+
+/* Whether any node has been attached. */
+extern atomic_bool quorate_is_used;
+/* Returns NULL for a node that is not attached. No statement of the connection may be running. */
+struct client *quorate_client_of(struct gateway *gateway);
+
+#endif

@@ -1,0 +1,66 @@
+/* What the other folders use of the lease, of replication and of the filter of messages. */
+#ifndef QUORATE_RAFT_H
+#define QUORATE_RAFT_H
+
+#include "common.h"
+
+/* The filter of messages.c, and the functions of raft that were replaced for it. */
+struct filter {
+	const struct filter_calls *calls;
+	const void *context;
+	__typeof__(((struct raft_io *)0)->start) start;
+	__typeof__(((struct raft_io *)0)->send) send;
+	__typeof__(((struct raft_fsm *)0)->apply) apply;
+	raft_io_recv_cb receive;
+};
+
+/* What a leader knows of its majority, and the requests that wait for it. Times are nanoseconds. */
+struct lease {
+	uint64_t started, last_time;
+	/* When a leader was last heard, or 0. Other threads read it. */
+	_Atomic uint64_t heard;
+	/* Whether a candidate has called since. */
+	atomic_bool is_asked_to_vote;
+	/* The term that the rest belongs to. */
+	raft_term term;
+	uint64_t term_began;
+	/* The end of the log during the last transfer of the leadership. */
+	raft_index transfer_index;
+	struct voter *voters;
+	unsigned count;
+	struct held_request *first, *last;
+	/* The end of the log when the term began. */
+	raft_index inherited;
+	/* For other threads: until when the node may begin a read without asking, which for the only voter is UINT64_MAX. From the second
+	 * on, reads go through the loop, which renews the lease. */
+	_Atomic uint64_t until, renewal;
+	/* For other threads: no statement has seen a later entry. */
+	_Atomic uint64_t visible;
+	/* Set by other threads: a client reads on a follower once that has applied this entry. */
+	_Atomic uint64_t awaited;
+	/* The functions of raft that were replaced. */
+	__typeof__(((struct raft_io *)0)->send) send;
+	__typeof__(((struct raft_fsm *)0)->apply) apply;
+};
+
+/* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
+enum hold { RUN, HELD, NO_MEMORY };
+enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
+void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
+void quorate_note_heard(struct raft *raft);
+/* For the thread of a statement. Reports whether the client may begin a read that the loop does not see. */
+bool quorate_lease_is_fresh(const struct client *client);
+/* Tells other threads and processes what holds now. */
+void quorate_lease_publish(struct patches *patches);
+/* Nanoseconds. This clock also runs while the machine is suspended. */
+uint64_t quorate_boot_time(void);
+void quorate_lease_begin(struct patches *patches);
+void quorate_lease_end(struct patches *patches);
+
+/* replication.c. The bytes of entries in one message of a backlog, which only a simulation changes. */
+extern size_t quorate_part_size;
+/* Sends a message without entries, which may be lost. */
+void quorate_send(struct raft *raft, const struct raft_message *message);
+void quorate_replication_tick(struct raft *raft);
+
+#endif

@@ -1,0 +1,70 @@
+/* Local reads: the node's side, and that of a reader in the process of a program. */
+#ifndef QUORATE_READERS_H
+#define QUORATE_READERS_H
+
+#include "common.h"
+#include "readers/shared.h"
+
+/* The numbers of src/embedded/node/reader/mod.rs. Unless a read is answered, the node runs it. */
+enum read_result {
+	ANSWERED,
+	/* The replica is not current, or cannot be read at this moment. */
+	NOT_NOW,
+	/* The statement has failed, has taken too much, or has met a later commit. */
+	NOT_THIS,
+	/* The reader is of no more use. */
+	GONE,
+};
+
+#define KNOWN_LEAVES 256
+
+/* A database in the shared file of a node, as one reader sees it. */
+struct replica {
+	int file;
+	const struct shared_node *node;
+	const struct shared_database *database;
+	uint64_t token;
+	bool shares_clock;
+	/* The snapshot, and whether a page of it could not be read. */
+	uint32_t commit, page_count;
+	bool has_missed;
+	/* The 16 bytes from the change counter on, as SQLite has last read them. */
+	uint8_t version[16];
+	struct known_leaf {
+		uint32_t index, slot;
+	} leaves[KNOWN_LEAVES];
+};
+
+/* state.c. The first brings `told_state` up to date, and reports whether it has changed. The second puts it into the answer that is
+ * about to be written, and returns false if there is no memory. */
+bool quorate_has_new_state(struct client *client, const struct gateway *gateway);
+bool quorate_add_state(struct conn *connection, uv_buf_t *answer);
+
+/* arena.c. Returns NULL if the node can have none. Closing ends the node's use of it. */
+struct arena *quorate_arena_open(struct patches *patches);
+void quorate_arena_close(struct arena *arena);
+struct arena *quorate_arena_use(struct arena *arena);
+void quorate_arena_release(struct arena *arena);
+int quorate_arena_file(const struct arena *arena);
+/* Makes this thread the one whose end readers see. */
+void quorate_arena_own(struct arena *arena);
+/* Returns a free slot, or NULL. */
+void *quorate_arena_take(struct arena *arena);
+void quorate_arena_give_back(struct arena *arena, uint32_t slot);
+void *quorate_arena_at(struct arena *arena, uint32_t slot);
+/* Returns 0 for any other memory. */
+uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);
+
+/* replica.c. A replica has to be closed also if opening it has failed. */
+enum read_result quorate_replica_open(struct replica *replica, int file, const char *name);
+void quorate_replica_close(struct replica *replica);
+bool quorate_replica_is_gone(const struct replica *replica);
+bool quorate_replica_take_snapshot(struct replica *replica);
+/* Opens the replica of `quorate_running`. Returns a code of SQLite. */
+int quorate_replica_connect(sqlite3 **db);
+
+/* reader.c */
+bool quorate_reader_must_stop(struct client *client);
+bool quorate_reader_may_take(struct client *client, int64_t more);
+
+#endif

@@ -1,0 +1,85 @@
+/* The state of one client's connection. */
+#ifndef QUORATE_CLIENT_H
+#define QUORATE_CLIENT_H
+
+#include "common.h"
+
+/* The name under which a connection of SQLite has its client. */
+#define CLIENT_DATA "quorate"
+
+/* How a node calls the functions of a client's program. */
+struct callbacks {
+	int socket;
+	bool has_socket;
+	/* Whether a collation has failed in a write of the open transaction. */
+	bool refuses_commit;
+	/* The runs of aggregates so far. */
+	uint64_t runs;
+	/* What is defined at the end of the statement, if it has a name. */
+	struct definition {
+		char *name;
+		int kind, arguments, flags;
+		uintptr_t number;
+	} next;
+};
+
+/* What memory.c needs for the limits of a connection. */
+struct memory {
+	struct account *account;
+	/* Bytes, when the statement began. */
+	int64_t before_statement, database_size;
+	/* Where the statement's part of the stack begins. */
+	uintptr_t stack;
+};
+
+/* What is added to the connection of a client. It lives as long as its SQLite connection. */
+struct client {
+	sqlite3 *db;
+	/* A reader in the process of a program (reader.c) has the last of these, and lacks the others. */
+	struct patches *patches;
+	struct gateway *gateway;
+	struct replica *replica;
+	bool has_exact_values;
+	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
+	uint64_t next_look;
+	bool is_gone;
+	/* The part of a statement that waits or runs: up to its end, or to the end of one message of rows. NULL while it is prepared. */
+	sqlite3_stmt *statement;
+	void (*resume)(struct exec *);
+	/* Why the last request was refused, if it was. */
+	char refusal[256];
+	/* If that was for memory: the code to answer with, and whether it was for a row, of which SQLite knows nothing. */
+	int denial;
+	bool has_lost_row;
+	struct memory memory;
+	bool has_blank_tail;
+	/* For the commit of the last statement. */
+	struct raft_buffer entry;
+	bool has_entry;
+	/* Whether the open transaction has had PRAGMA delete_database. */
+	bool deletes_database;
+	/* For WANTS_TYPES. */
+	bool wants_types;
+	char *typed_name;
+	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
+	bool has_own_state;
+	uint64_t told_state;
+	/* pipeline.c: the run in progress, whether the connection has dqlite's write lock, and answers for the loop to send. */
+	struct run *pipeline;
+	bool has_lock, has_sent_rows;
+	struct unsent *unsent;
+	/* turns.c: when the turn began, and at how many ticks of the clock its current request was seen running. */
+	struct turn {
+		uint64_t began, last_tick, ticks;
+		bool is_timed, has_overrun;
+	} turn;
+	uint64_t slow_from;
+	bool is_slow, runs_on_loop;
+	uv_work_t *work;
+	uv_work_cb run;
+	uv_after_work_cb after;
+	struct client *next;
+	struct callbacks callbacks;
+};
+
+#endif

@@ -1,0 +1,71 @@
+/* The steps of a request, from its arrival to its answer. */
+#ifndef QUORATE_REQUESTS_H
+#define QUORATE_REQUESTS_H
+
+#include "requests/client.h"
+
+/* statements.c */
+extern _Thread_local struct client *quorate_running;
+void quorate_run_statement(struct client *client);
+/* For the thread of a statement. The second is called before each. */
+bool quorate_must_stop(struct client *client);
+void quorate_watch_progress(struct client *client);
+/* Ends the connection. dqlite closes it when the answer fails. */
+void quorate_hang_up(struct client *client);
+/* The socket stays open until the request in progress has ended. */
+int quorate_socket_of(struct gateway *gateway);
+/* The request has arrived `waited` milliseconds ago. */
+void quorate_begin_request(struct client *client, uint64_t waited);
+/* Has the loop go on as after an answer. */
+void quorate_read_next(struct conn *connection);
+/* For engine/changes/interrupts.change. Interrupts the statement of this thread if it has to stop, and reports whether it has. */
+bool quorate_interrupt(void);
+/* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
+int quorate_handle_request(const struct request_call *call, uint64_t waited);
+
+/* Answers a request that dqlite does not get. */
+void quorate_answer_failure(const struct request_call *call, int code, const char *message);
+/* Milliseconds. */
+uint64_t quorate_now(void);
+
+/* engine/changes/counters.change. No statement may be running. */
+void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
+
+/* turns.c. The first begins a request whose header has `extra`, and reports whether it may run. */
+bool quorate_turn_admits(struct client *client, uint16_t extra);
+bool quorate_turn_is_over(struct client *client, uint64_t time);
+void quorate_announce_turns(struct conn *connection, uv_buf_t *answer);
+
+/* pipeline.c. The loop calls the first before it passes a statement to a thread, and the second when that has ended. */
+void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work);
+void quorate_pipeline_end(struct client *client);
+/* Keeps answers from waiting for a slow statement behind them. */
+void quorate_run_tick(struct run *run, uint64_t time);
+/* engine/changes/pipeline.change adds this to dqlite. A request that is running goes on as one of this type. */
+void quorate_turn_into(struct exec *exec, int type);
+
+/* callbacks.c */
+void quorate_callbacks_begin(struct client *client, sqlite3 *db);
+void quorate_callbacks_define(struct client *client, sqlite3 *db);
+void quorate_callbacks_end(struct client *client);
+
+/* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
+int quorate_restrict(struct client *client, sqlite3 *db);
+__attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
+
+/* memory.c. The first returns false if there is no memory. */
+bool quorate_memory_begin(struct client *client);
+int64_t quorate_memory_held(const struct client *client);
+void quorate_memory_end(struct client *client);
+
+/* writes.c. The first rolls back a write that has returned a row. The second is SQLite's commit hook. */
+void quorate_undo_write(sqlite3_stmt *statement);
+int quorate_on_commit(void *connection);
+
+/* engine/changes/loop.change adds this to SQLite. */
+bool quorate_has_written_virtual_table(sqlite3 *db);
+
+/* requests.c. Returns false unless it has answered the request. */
+bool quorate_requests_refuse(const struct request_call *call);
+
+#endif

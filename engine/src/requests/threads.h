@@ -1,0 +1,40 @@
+/* The threads on which statements run. */
+#ifndef QUORATE_THREADS_H
+#define QUORATE_THREADS_H
+
+#include "common.h"
+
+/* Clients in the order of their arrival. */
+struct clients {
+	struct client *first, *last;
+};
+
+/* The threads that run the statements of one node. */
+struct threads {
+	pthread_mutex_t lock;
+	pthread_cond_t has_work, has_ended;
+	struct clients waiting, finished;
+	/* In no order. */
+	struct client *running;
+	unsigned waiting_count;
+	/* All threads, those without a statement, and those whose statement has run for long. */
+	unsigned count, idle, slow;
+	bool is_ending;
+	/* The rest belongs to the node's loop. */
+	uv_async_t wake;
+	uv_timer_t watchdog;
+	bool has_handles;
+	unsigned unfinished;
+};
+
+/* threads.c */
+void quorate_threads_begin(struct patches *patches);
+/* Reports whether it has started one. Without `joinable`, it is detached. */
+bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument);
+/* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
+bool quorate_is_brief(const struct client *client, const char *sql);
+/* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */
+bool quorate_threads_linger(struct client *client);
+void quorate_threads_end(struct patches *patches);
+
+#endif

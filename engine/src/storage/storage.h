@@ -1,0 +1,46 @@
+/* Databases, their commits, and copies of their pages. */
+#ifndef QUORATE_STORAGE_H
+#define QUORATE_STORAGE_H
+
+#include "common.h"
+
+/* SQLite never writes the page at this offset, so dqlite may have none there. */
+#define LOCK_BYTE 0x40000000
+
+/* load.c. Keeps `count` pages, at least one, for the COMMIT of a connection whose database has `before`. Returns a code of SQLite. */
+int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
+bool quorate_is_loading(sqlite3 *db);
+
+/* copies.c. The first returns false unless it has answered the request. */
+bool quorate_copies_handle(const struct request_call *call);
+void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
+void quorate_copies_begin(struct patches *patches);
+void quorate_copies_end(struct patches *patches);
+/* The pages of a database at one moment, while it has a connection. Holding returns a code of SQLite. A page that is not used is NULL. */
+struct moment {
+	sqlite3 *connection;
+	struct vfsSnapshot snapshot;
+};
+int quorate_hold(struct moment *moment, struct db *db);
+const void *quorate_page_of(const struct moment *moment, uint64_t index);
+void quorate_release(struct moment *moment);
+
+/* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
+ * NULL makes all fail. */
+bool quorate_dumps_handle(const struct request_call *call);
+void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
+
+/* commits.c. The first is for the thread of a statement that may have committed. */
+void quorate_make_entry(struct client *client);
+void quorate_free_pages(struct vfsTransaction *commit);
+void quorate_commits_end(struct patches *patches);
+
+/* databases.c. Returns false unless it has answered the request. */
+bool quorate_databases_refuse(const struct request_call *call);
+/* Returns the database that stands for all whose names have the same file. */
+struct db *quorate_database_of_file(struct registry *registry, struct db *db);
+
+/* names.c. Returns why no new database can have this name, or NULL. */
+const char *quorate_fault_of_name(const char *name);
+
+#endif
