@@ -1,6 +1,6 @@
 #!/bin/sh
 # Packs what install.sh installs, and the systemd units of scripts/debian, into a Debian package, in target/packages. Run by
-# `make deb`, after `make`.
+# `make deb`, after `make`. A second package, quorate-dbgsym, has the debug symbols.
 # dpkg-deb instead of cargo-deb: what belongs to an installation is said in install.sh alone.
 set -eu
 
@@ -18,7 +18,6 @@ documents=$root/usr/share/doc/quorate
 mkdir -p "$root/DEBIAN" "$documents" "$work/debian" target/packages
 
 DESTDIR=$root PREFIX=/usr LIBDIR=/usr/lib/$triplet sh scripts/install.sh
-strip --strip-unneeded "$root/usr/bin/quorate" "$root/usr/lib/$triplet/libquorate.so.$version"
 chmod 644 "$root/usr/lib/$triplet/libquorate.so.$version"
 engine=$root/usr/lib/$triplet/quorate/engine
 gzip -9n "$root/usr/share/man/man1/quorate.1"
@@ -67,4 +66,28 @@ Description: blocking driver and shell for dqlite, Picodata and PostgreSQL
 END
 # With ENGINE=system. Only programs that run a node open libdqlite, and 1.11 can lose acknowledged writes.
 [ -e "$engine" ] || echo 'Recommends: libdqlite0 (>= 1.18.2)' >>"$root/DEBIAN/control"
+dpkg-deb --root-owner-group --build "$root" target/packages
+
+# gdb, addr2line and systemd-coredump find them by the build id.
+root=$work/symbols
+for file in "${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}"/release/stage/symbols/*.debug; do
+    # It complains that such a file has no interpreter.
+    place=$(LC_ALL=C readelf --notes "$file" 2>/dev/null | sed -n 's|.*Build ID: \(..\)|\1/|p')
+    [ -n "$place" ] || { echo "$file has no build id: link with --build-id" >&2; exit 1; }
+    install -D -m 644 "$file" "$root/usr/lib/debug/.build-id/$place.debug"
+done
+mkdir -p "$root/DEBIAN" "$root/usr/share/doc"
+ln -s quorate "$root/usr/share/doc/quorate-dbgsym"
+cat >"$root/DEBIAN/control" <<END
+Package: quorate-dbgsym
+Source: quorate
+Version: $version
+Architecture: $architecture
+Maintainer: $maintainer
+Installed-Size: $(du -sk "$root/usr" | cut -f1)
+Depends: quorate (= $version)
+Section: debug
+Priority: optional
+Description: debug symbols for quorate and its engine
+END
 dpkg-deb --root-owner-group --build "$root" target/packages

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds what a release publishes, into target/packages: the Go packages with static libraries, a wheel for each architecture,
-# the crate and the sdist. Run by `make packages`.
+# its debug symbols, the crate and the sdist. Run by `make packages`.
 #
 #     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; the four of Linux and the two of macOS unless named
 #
@@ -15,6 +15,8 @@ export QUORATE_ENGINE=system
 [ "${ENGINE:-}" != system ] || { echo "the packages of a release always have the engine; leave out ENGINE=system" >&2; exit 2; }
 sh scripts/source-packages.sh target/packages
 llvm=$(rustc --print sysroot)/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')/bin
+export OBJCOPY="$llvm/llvm-objcopy" ENGINE_OBJCOPY="$llvm/llvm-objcopy"
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 # The oldest macOS that Go supports.
 export MACOSX_DEPLOYMENT_TARGET="${MACOSX_DEPLOYMENT_TARGET:-12.0}"
 libraries=$(mktemp -d)
@@ -79,11 +81,14 @@ for target in "$@"; do
     "$llvm/llvm-ar" rcs "$libraries/libquorate_${architecture}_$libc.a" "$libraries/quorate.o"
 
     if [ "$libc" = gnu ]; then
-        "$llvm/llvm-objcopy" --strip-debug "$built/libquorate.so" "$libraries/libquorate.so"
+        symbols=quorate-symbols-$version-linux-$machine
+        sh scripts/split-symbols.sh "$built/libquorate.so" "$libraries/libquorate.so" "$libraries/$symbols"
         cargo zigbuild --release --bin quorate --target "$zig_target"
-        "$llvm/llvm-objcopy" --strip-debug "$built/quorate" "$libraries/quorate"
+        sh scripts/split-symbols.sh "$built/quorate" "$libraries/quorate" "$libraries/$symbols"
+        cp "$engine/libdqlite.so.0.debug" "$libraries/$symbols"
+        tar -C "$libraries" --owner=0 --group=0 --sort=name -cJf "target/packages/$symbols.tar.xz" "$symbols"
         sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine" "$engine"
-        rm "$libraries/quorate"
+        rm -r "$libraries/quorate" "${libraries:?}/$symbols"
     fi
 done
 rm -f "$libraries"/*.o

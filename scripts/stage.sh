@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes what install.sh copies, of what cargo has built, in target/release/stage: both libraries without debug information,
-# and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
+# which goes to symbols/ there, and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
 # The engine, unless ENGINE=system has left it out, is copied there and also put inside the static library.
 #
 # On Linux, the static library exports what the shared one does: its members are linked into one object in which all other
@@ -32,27 +32,29 @@ rm -rf "$stage"
 mkdir -p "$stage"
 if [ $shared = libquorate.dylib ]; then
     # macOS has no objcopy, and links no debug information into a library or a program.
-    strip=cp
+    strip() { cp "$@"; }
     cp "$target/libquorate.a" "$stage"
 else
-    strip="${OBJCOPY:-objcopy} --strip-debug"
+    strip() { sh scripts/split-symbols.sh "$@" "$stage/symbols"; }
+    mkdir "$stage/symbols"
     image=
     if [ -e "$engine" ]; then
         cp -R "$engine/." "$stage/engine"
+        find "$stage/engine" -name '*.debug' -exec mv {} "$stage/symbols" \;
         image=$stage/image.o
         ENGINE_CC=${CC:-cc} engine/image.sh "$engine" "$image"
     fi
     ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" ${image:+"$image"} -Wl,--whole-archive "$target/libquorate.a"
     # Bitcode beside the machine code makes binutils call an LLVM plugin, which may be older than the bitcode.
-    $strip -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
+    ${OBJCOPY:-objcopy} --strip-debug -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
     ${AR:-ar} rcs "$stage/libquorate.a" "$stage/quorate.o"
     rm "$stage"/*.o
 fi
-$strip "$target/$shared" "$stage/$shared"
+strip "$target/$shared" "$stage/$shared"
 if [ ! -e "$target/quorate" ]; then
     :
 elif "$target/quorate" --generate man >"$stage/quorate.1" 2>/dev/null; then
-    $strip "$target/quorate" "$stage/quorate"
+    strip "$target/quorate" "$stage/quorate"
     for shell in bash zsh fish; do
         "$stage/quorate" --generate "$shell" >"$stage/quorate.$shell"
     done

@@ -75,6 +75,7 @@ class WithEngine(build_py):
                 "quorate cannot build its engine, for the reason above. A program that is only a client, or that uses an "
                 "installed engine, does without one: set QUORATE_ENGINE=system."
             )
+        (engine / "libdqlite.so.0.debug").unlink(missing_ok=True)
 
 
 class Wheel(bdist_wheel):

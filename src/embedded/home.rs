@@ -486,10 +486,11 @@ impl NodeWatch for Watch {
         let Some((end, is_crash)) = self.host.as_ref().and_then(|host| host.end(call)) else {
             return limits::explain(error);
         };
-        let message = match statement {
+        let mut message = match statement {
             "" => format!("the node's process has {end}, and is being restarted"),
             _ => format!("the node's process has {end} during {statement}, and is being restarted"),
         };
+        message.extend(self.host.as_ref().map(|host| host.backtrace()));
         // A statement that has crashed the node would do so again, so its error is not of a kind that is retried.
         match is_crash && !statement.is_empty() {
             true => Error::new(ErrorKind::Node, message).with_suspect_text(true),

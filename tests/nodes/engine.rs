@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::process::Command;
 
-use crate::common::build_directory;
 use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::{build_directory, wait_for};
 use quorate::Pool;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// The options of a node that runs the system's libdqlite.
 const SYSTEM: [&str; 2] = ["--library", "libdqlite.so.0"];
 
 /// Returns the version of one part of the engine, or says why the test cannot run.
-fn built(part: &str) -> Option<String> {
+pub(crate) fn built(part: &str) -> Option<String> {
     if std::env::var_os("QUORATE_LIBDQLITE").is_some() {
         quorate_testing::not_run("QUORATE_LIBDQLITE names another libdqlite than the engine");
         return None;
@@ -141,5 +143,59 @@ fn a_cluster_moves_to_the_engine_node_by_node_and_back() {
             cluster.restart(index);
         }
         write();
+    }
+}
+
+#[test]
+fn an_upsert_beside_a_generated_column_keeps_each_digit() {
+    const OWNER: i64 = 1_234_567_890_123_456_789;
+    let Some(cluster) = crate::liveness::start(1, &[]) else {
+        return;
+    };
+    let pool = open(&cluster);
+    let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, label AS (id), price REAL, owner INTEGER)";
+    pool.exec(table, ()).unwrap();
+    let upsert =
+        "INSERT INTO t VALUES (1, 2.5, ?) ON CONFLICT DO UPDATE SET owner = excluded.owner";
+    for _ in 0..2 {
+        pool.exec(upsert, [OWNER]).unwrap();
+        assert_eq!(
+            pool.query_row::<i64>("SELECT owner FROM t", ()).unwrap(),
+            OWNER
+        );
+    }
+}
+
+#[test]
+fn a_crash_prints_a_backtrace_whose_lines_the_debug_symbols_have() {
+    if built("dqlite").is_none() {
+        return;
+    }
+    for (signal, name) in [(Signal::SEGV, "SIGSEGV"), (Signal::ABORT, "SIGABRT")] {
+        let cluster = Cluster::start(1);
+        // The kernel prefers the thread whose id it is given.
+        let event_loop = wait_for("the loop waits", DEADLINE, || {
+            let threads = fs::read_dir(format!("/proc/{}/task", cluster.pid(0))).ok()?;
+            threads.flatten().find_map(|thread| {
+                let call = fs::read_to_string(thread.path().join("syscall")).ok()?;
+                call.strip_prefix(&format!("{} ", libc::SYS_epoll_pwait))?;
+                Pid::from_raw(thread.file_name().to_str()?.parse().ok()?)
+            })
+        });
+        kill_process(event_loop, signal).unwrap();
+        wait_for("the end", DEADLINE, || {
+            cluster.has_lost_a_node().then_some(())
+        });
+        let log = cluster.log(0);
+        assert!(log.contains(&format!("fatal signal {name}")), "{log}");
+        // This function is static.
+        let (_, rest) = log.split_once(" taskStart (libdqlite.so.0+").expect(&log);
+        let place = Command::new("addr2line")
+            .arg("--exe")
+            .arg(build_directory().join("engine/libdqlite.so.0.debug"))
+            .args(rest.split(')').next())
+            .output();
+        let place = String::from_utf8(place.unwrap().stdout).unwrap();
+        assert!(place.starts_with("./dqlite/src/server.c:"), "{place}");
     }
 }

@@ -42,7 +42,7 @@ engine=${4:-}
 [ -n "${3:-}" ] || engine=${CARGO_TARGET_DIR:-$root/target}/engine
 if [ -e "$engine" ]; then
     cp -R "$engine/." "$content/quorate/engine"
-    rm "$content/quorate/engine/key"
+    rm -f "$content/quorate/engine/key" "$content"/quorate/engine/*.debug
 elif $is_linux && [ "${ENGINE:-}" != system ]; then
     echo "the engine is not built: run make engine, or give make ENGINE=system to go on without it" >&2
     exit 1

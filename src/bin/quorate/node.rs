@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
-use quorate::dqlite::node::{Node, NodeBuilder, library_version, sqlite_version};
+use quorate::dqlite::node::{Node, NodeBuilder, library_version, report_crashes, sqlite_version};
 use quorate::dqlite::store::NodeRole;
 use quorate::{Config, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
 use rustix::process::getppid;
@@ -139,6 +139,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     if log::set_logger(&Library).is_ok() {
         log::set_max_level(log::LevelFilter::Warn);
     }
+    report_crashes();
     let work = options.work()?;
     let parent = getppid();
     if options.die_with_parent {

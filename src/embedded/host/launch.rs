@@ -121,7 +121,10 @@ fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
     let directory = directory.display();
     Error::new(
         ErrorKind::Node,
-        format!("the process of the node in {directory} {what}: its files may be damaged"),
+        format!(
+            "the process of the node in {directory} {what}: its files may be damaged{}",
+            report.backtrace()
+        ),
     )
 }
 

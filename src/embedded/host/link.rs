@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::embedded::host::message::{Message, Settings, receive, send};
 use crate::embedded::linux;
 use crate::embedded::node::dial_shared;
-use crate::embedded::node::lifecycle::daemon::CRASH;
+use crate::embedded::node::engine::crash::{CRASH, FRAME};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -25,7 +25,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a process that ends may take between closing two of its sockets.
 const EXIT_TIME: Duration = Duration::from_millis(100);
 /// How much of the end of a host's standard error is read, in bytes.
-const REPORT_TAIL: u64 = 8192;
+const REPORT_TAIL: u64 = 16384;
 const NO_ANSWER: &str = "the node's process does not answer";
 
 /// What a host tells a new user.
@@ -208,6 +208,11 @@ impl Link {
         (end.1 || self.ends_within(EXIT_TIME, call)).then_some(end)
     }
 
+    /// Returns the backtrace of a host that has crashed, for the end of a message.
+    pub(crate) fn backtrace(&self) -> String {
+        self.report.backtrace()
+    }
+
     /// Ends the use. If it was the last one, the node has stopped when this returns, or stays for `linger`.
     pub(crate) fn leave(&self, linger: Duration) -> Result<()> {
         let call = Call::until(Deadline::after(LEAVE_TIMEOUT));
@@ -248,14 +253,25 @@ impl Report {
         Report(Arc::new(file.into()))
     }
 
-    /// Returns what has become of a host that has ended, as words that follow "has", and whether it has crashed.
-    pub(super) fn end(&self) -> (String, bool) {
+    fn tail(&self) -> String {
         let length = self.0.metadata().map_or(0, |file| file.len());
         let mut tail = vec![0; REPORT_TAIL as usize];
         let read = self
             .0
             .read_at(&mut tail, length.saturating_sub(REPORT_TAIL));
-        let tail = String::from_utf8_lossy(&tail[..read.unwrap_or(0)]);
+        String::from_utf8_lossy(&tail[..read.unwrap_or(0)]).into_owned()
+    }
+
+    /// Returns the lines of the backtrace of a crash, each behind a line break.
+    pub(super) fn backtrace(&self) -> String {
+        let tail = self.tail();
+        let frames = tail.lines().filter(|line| line.starts_with(FRAME));
+        frames.flat_map(|line| ["\n", line]).collect()
+    }
+
+    /// Returns what has become of a host that has ended, as words that follow "has", and whether it has crashed.
+    pub(super) fn end(&self) -> (String, bool) {
+        let tail = self.tail();
         let Some((before, signal)) = tail.rsplit_once(CRASH) else {
             return ("ended".into(), false);
         };

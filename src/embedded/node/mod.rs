@@ -88,6 +88,8 @@ pub use crate::embedded::node::directory::identity::{
 };
 pub use crate::embedded::node::directory::recovery::{last_entry, reconfigure, recover};
 pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspect, salvage};
+#[doc(hidden)]
+pub use crate::embedded::node::engine::crash::report_crashes;
 pub use crate::embedded::node::storage::survey::Damage;
 pub use crate::embedded::node::storage::terms::History;
 

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use crate::embedded::node::engine::crash;
 use crate::embedded::node::engine::exit::Uv;
 use crate::embedded::node::engine::search::choose;
 use crate::embedded::node::engine::sqlite::{Sqlite, hold_locks_at_forks};
@@ -205,6 +206,7 @@ impl Library {
         // SAFETY: the function takes no arguments and reads a constant; `look_up` found it under this name.
         let reported = version_of(unsafe { (functions.version_number)() });
         let version = version::corrected(reported, library);
+        crash::look_up(library);
         if let Err(reason) = add_to_nodes(library) {
             log::warn!(
                 target: "quorate",

@@ -1,5 +1,6 @@
 //! libdqlite as a library: which one is opened, its functions, its SQLite, and its node object.
 
+pub(crate) mod crash;
 pub(crate) mod exit;
 pub(crate) mod image;
 pub(crate) mod library;

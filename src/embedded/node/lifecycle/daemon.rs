@@ -9,17 +9,7 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit, setsid};
 
-/// What a host that crashes writes to its standard error, before the name of the signal.
-pub(crate) const CRASH: &str = "\nquorate: fatal signal ";
-
-const FAULTS: [(c_int, &str); 6] = [
-    (libc::SIGABRT, "SIGABRT\n"),
-    (libc::SIGSEGV, "SIGSEGV\n"),
-    (libc::SIGBUS, "SIGBUS\n"),
-    (libc::SIGFPE, "SIGFPE\n"),
-    (libc::SIGILL, "SIGILL\n"),
-    (libc::SIGTRAP, "SIGTRAP\n"),
-];
+use crate::embedded::node::engine::crash::report_crashes;
 
 /// Makes this process independent of the one that has started it. It must have no other thread, and no open file of
 /// its own.
@@ -38,15 +28,7 @@ pub(crate) fn begin(detach: bool) -> io::Result<()> {
         // SAFETY: no handler is installed.
         unsafe { libc::signal(signal, libc::SIG_IGN) };
     }
-    for (signal, _) in FAULTS {
-        // SAFETY: the handler makes only calls that are allowed in one.
-        unsafe {
-            libc::signal(
-                signal,
-                report_crash as extern "C" fn(c_int) as libc::sighandler_t,
-            )
-        };
-    }
+    report_crashes();
     // The host has two descriptors for each connection of all its users. If this fails, the limit is the user's.
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -70,20 +52,6 @@ pub(crate) fn take_input() -> io::Result<OwnedFd> {
     match unsafe { libc::dup2(null.as_raw_fd(), libc::STDIN_FILENO) } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(input),
-    }
-}
-
-/// Tells the users of the signal before their connections end, and lets it end the process.
-extern "C" fn report_crash(signal: c_int) {
-    let name = FAULTS.iter().find(|(number, _)| *number == signal);
-    // SAFETY: these functions are async-signal-safe, and the texts are constants. The signal is blocked until the
-    // handler returns.
-    unsafe {
-        for text in [CRASH, name.map_or("\n", |(_, name)| name)] {
-            libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len());
-        }
-        libc::signal(signal, libc::SIG_DFL);
-        libc::raise(signal);
     }
 }
 

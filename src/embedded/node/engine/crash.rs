@@ -1,0 +1,65 @@
+//! What a process of the program `quorate` writes to its standard error when it crashes.
+#![allow(unsafe_code)]
+
+use std::ffi::c_int;
+use std::sync::OnceLock;
+
+/// The text before the name of the signal.
+pub(crate) const CRASH: &str = "\nquorate: fatal signal ";
+
+/// The beginning of each line of a backtrace.
+pub(crate) const FRAME: &str = "  #";
+
+const FAULTS: [(c_int, &str); 6] = [
+    (libc::SIGABRT, "SIGABRT\n"),
+    (libc::SIGSEGV, "SIGSEGV\n"),
+    (libc::SIGBUS, "SIGBUS\n"),
+    (libc::SIGFPE, "SIGFPE\n"),
+    (libc::SIGILL, "SIGILL\n"),
+    (libc::SIGTRAP, "SIGTRAP\n"),
+];
+
+/// The seconds after which the process ends without its report: standard error may be full, or the loader's lock taken.
+const REPORT_TIME: u32 = 2;
+
+/// The function of `engine/src/backtrace.c`. Another libdqlite does not have it.
+static PRINT_BACKTRACE: OnceLock<extern "C" fn()> = OnceLock::new();
+
+pub(super) fn look_up(library: &'static libloading::Library) {
+    // SAFETY: that is the function's type, and the library is never unloaded.
+    if let Ok(print) =
+        unsafe { library.get::<extern "C" fn()>(b"quorate_engine_print_backtrace\0") }
+    {
+        PRINT_BACKTRACE.get_or_init(|| *print);
+    }
+}
+
+/// Installs handlers that print the name of a fatal signal and a backtrace. For the CLI alone.
+pub fn report_crashes() {
+    for (signal, _) in FAULTS {
+        // SAFETY: the handler allocates nothing, and ends the process.
+        unsafe { libc::signal(signal, report as extern "C" fn(c_int) as libc::sighandler_t) };
+    }
+}
+
+/// Tells of the signal before the connections end, and lets it end the process.
+extern "C" fn report(signal: c_int) {
+    let name = FAULTS.iter().find(|(number, _)| *number == signal);
+    // SAFETY: these functions of libc are async-signal-safe, the texts are constants, and an empty set is all zeros. The
+    // signal is blocked until the handler returns.
+    unsafe {
+        let mut alarm: libc::sigset_t = std::mem::zeroed();
+        libc::sigaddset(&raw mut alarm, libc::SIGALRM);
+        libc::signal(libc::SIGALRM, libc::SIG_DFL);
+        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const alarm, std::ptr::null_mut());
+        libc::alarm(REPORT_TIME);
+        for text in [CRASH, name.map_or("\n", |(_, name)| name)] {
+            libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len());
+        }
+        if let Some(print) = PRINT_BACKTRACE.get() {
+            print();
+        }
+        libc::signal(signal, libc::SIG_DFL);
+        libc::raise(signal);
+    }
+}
