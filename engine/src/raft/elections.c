@@ -78,7 +78,7 @@ void quorate_return_to_pre_vote(struct raft *raft)
 {
 	unsigned count = configurationVoterCount(&raft->configuration);
 	raft->candidate_state.yields = false;
-	if (!raft->candidate_state.in_pre_vote) {
+	if (raft->pre_vote && !raft->candidate_state.in_pre_vote) {
 		memcpy(earlier_votes(raft), raft->candidate_state.votes, count * sizeof(bool));
 		raft->candidate_state.has_begun = true;
 		raft->candidate_state.in_pre_vote = true;
