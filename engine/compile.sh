@@ -33,7 +33,7 @@ LIBUV_UNIX='async core dl fs getaddrinfo getnameinfo linux loop loop-watcher pip
 flags_of() {
     case $1 in
     sqlite/*) echo -g1 $SQLITE_WARNINGS $(printf ' -DSQLITE_%s' $SQLITE_OPTIONS) $(printf ' -DHAVE_%s' $SQLITE_SYSTEM) ;;
-    dqlite/test/*) echo -O0 -g1 -w $DQLITE_FLAGS ;;
+    dqlite/test/*) echo -O0 -g1 -w -Idqlite $DQLITE_FLAGS ;;
     dqlite/*) echo -g -Wall -Wextra $([ ! -e quorate ] || echo -include quorate/hooks.h) $DQLITE_FLAGS ;;
     quorate/*) echo -g -Wall -Wextra -iquote quorate -isystem dqlite $DQLITE_FLAGS ;;
     libuv/*) echo -g1 -std=gnu11 -Ilibuv/include -Ilibuv/src ;;
@@ -67,7 +67,8 @@ case $macros in
 *) branches= ;;
 esac
 case ${3:-} in
-address) instrument='-O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all' ;;
+# Beside AddressSanitizer, gcc's UBSan writes to no file of reports. So it traps, and the other reports that with the line.
+address) instrument='-O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fsanitize-undefined-trap-on-error' ;;
 thread) instrument='-O1 -fsanitize=thread -Wno-tsan' ;;
 # The counters are mapped from their file, so those of a node that is killed count too.
 coverage) instrument='-O1 -fprofile-instr-generate -fcoverage-mapping -mllvm -runtime-counter-relocation -Qunused-arguments' ;;

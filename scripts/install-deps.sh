@@ -119,6 +119,13 @@ make_promtool() {
     rm "$folder"/*.deb "$folder/log"
 }
 
+# Another version of LLVM formats differently. Debian 12 and 13 have this one.
+need_linters() {
+    has clang-format-19 || need clang-format-19 clang-format-19
+    has clang-tidy-19 || need clang-tidy-19 clang-tidy-19
+    has shellcheck || need shellcheck shellcheck
+}
+
 need_libpq() {
     # Opened at run time, by the benchmark that is run beside it.
     ldconfig -p 2>/dev/null | grep -F libpq.so.5 >/dev/null || need "libpq (libpq.so.5)" libpq5
@@ -308,6 +315,25 @@ engine-tree)
     has git || need git git
     has python3 || need python3 python3
     ;;
+lint-c-and-shell)
+    need_engine
+    need_linters
+    ;;
+dqlite-suite)
+    need_engine
+    need_binutils
+    need_networks
+    has python3 || need python3 python3
+    ;;
+sanitizers | coverage)
+    need_libdqlite
+    need_test_servers
+    has gcc || need gcc gcc
+    has setarch || need setarch util-linux
+    has python3 || need python3 python3
+    [ "$purpose" = sanitizers ] || { has llvm-cov-19 && has clang-19 && [ -d "$(clang-19 --print-resource-dir)/lib" ]; } ||
+        need "clang 19 with its tools for coverage" "clang-19 llvm-19 libclang-rt-19-dev"
+    ;;
 demo)
     need_compiler
     [ -e "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/engine" ] || need_libdqlite
@@ -431,6 +457,7 @@ test)
     ;;
 all)
     need_engine
+    need_linters
     need_shells
     need_judges
     need_go
@@ -444,7 +471,7 @@ all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
     exit 2
     ;;
 esac

@@ -4,7 +4,7 @@
 PYTHON := target/python-venv/bin/python
 
 # The folders outside of the package that have Python programs.
-PYTHON_PROGRAMS := benches bindings/testing examples ffi-tests fuzz/run.py tests
+PYTHON_PROGRAMS := benches bindings/testing engine/tools examples ffi-tests fuzz/run.py tests
 
 .PHONY: python-check python-own python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel
 
@@ -14,7 +14,7 @@ python-check:
 	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
-	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py
+	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py engine/tools
 
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
 python-test: python-check python-own python-suite libraries-quick-python django-quick

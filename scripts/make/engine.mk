@@ -37,3 +37,27 @@ engine-if-possible:
 engine-tree engine-save engine-rebase:
 	@scripts/install-deps.sh engine-tree
 	@python3 -B engine/tools/tree.py $(patsubst tree,open,$(@:engine-%=%)) '$(TREE)'
+
+# The checks of the engine: tests/engine/README.md. OPTIONS are those of their scripts.
+.PHONY: lint-c-and-shell test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan engine-coverage
+
+lint-c-and-shell:
+	@scripts/install-deps.sh lint-c-and-shell
+	scripts/lint-c-and-shell.sh
+
+test-dqlite test-dqlite-upstream:
+	@scripts/install-deps.sh dqlite-suite
+	python3 tests/engine/suite.py $(if $(filter %-upstream,$@),--upstream) $(OPTIONS)
+
+test-upstream:
+	@scripts/install-deps.sh engine-tree
+	engine/build.sh target/engine-upstream upstream
+	LIBDQLITE='$(CURDIR)/target/engine-upstream/libdqlite.so.0' python3 tests/upstream/run.py --pinned
+
+test-asan: VARIANT = address
+test-tsan: VARIANT = thread
+engine-coverage: VARIANT = coverage
+test-asan test-tsan engine-coverage: engine
+	@scripts/install-deps.sh $(if $(filter coverage,$(VARIANT)),coverage,sanitizers)
+	$(DEBUG_BUILD)
+	python3 tests/engine/instrumented.py $(VARIANT) $(OPTIONS)

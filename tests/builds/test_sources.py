@@ -1,4 +1,4 @@
-"""Where the sources of the engine come from, what is refused, and how they are changed."""
+"""Where the sources of the engine come from, and what is refused."""
 
 import hashlib
 import itertools
@@ -147,58 +147,9 @@ def test_a_damaged_object_in_the_cache_is_compiled_again(packed, sources, tmp_pa
     assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == (tmp_path / "whole/libdqlite.so.0").read_bytes()
 
 
-def test_the_name_of_a_change_is_no_path(packed, tmp_path):
-    assert "the name of a change" in packed.run("change.sh", "open", "../x", tmp_path / "edit").stderr
-
-
-def test_a_change_is_saved_only_from_its_own_folder(packed):
-    other = packed.root / "engine/changes/tracing.change"
-    before = other.read_text()
-    assert packed.run("change.sh", "open", "votes", "edit").returncode == 0
-    for folder, cause in (("edit", "opened for the change votes"), ("missing", "is no folder")):
-        done = packed.run("change.sh", "save", "tracing", folder)
-        assert (done.returncode, other.read_text()) == (1, before)
-        assert cause in done.stderr
-
-
-def change(checkout, name, edit):
-    """Save a change of dqlite's fsm.c, and return the file of the change."""
-    folder = checkout.root / name
-    assert checkout.run("change.sh", "open", name, folder).returncode == 0
-    file = folder / "dqlite/src/fsm.c"
-    file.write_text("".join(edit(file.read_text().splitlines(keepends=True))))
-    assert checkout.run("change.sh", "save", name, folder).returncode == 0
-    shutil.rmtree(folder)
-    return checkout.root / f"engine/changes/{name}.change"
-
-
-def test_changes_have_only_our_lines_and_apply_together(packed, sources, tmp_path):
-    shutil.rmtree(packed.root / "engine/changes")
-    lines = (sources / "dqlite/src/fsm.c").read_text().splitlines(keepends=True)
-    first = change(packed, "first", lambda old: ["at 1 drop 1\n", *old[:20], "\\n & %s\n", " \n", *old[23:], "# end\n"])
-    change(packed, "second", lambda old: old[:40] + old[50:])
-    assert [line for line in first.read_text().splitlines() if not line.startswith(("file ", "at ")) and line] == [
-        "+at 1 drop 1", "+\\n & %s", "+ ", "+# end"
-    ]
-    shutil.copytree(sources, tmp_path / "tree")
-    assert packed.run("change.sh", "apply", tmp_path / "tree").returncode == 0
-    expected = ["at 1 drop 1\n", *lines[:20], "\\n & %s\n", " \n", *lines[23:40], *lines[50:], "# end\n"]
-    assert (tmp_path / "tree/dqlite/src/fsm.c").read_text() == "".join(expected)
-    # That is no longer the file for which they were written.
-    assert "another version" in packed.run("change.sh", "apply", tmp_path / "tree").stderr
-
-    change(packed, "third", lambda old: old[:45] + old[46:])
-    shutil.copytree(sources, tmp_path / "again")
-    done = packed.run("change.sh", "apply", tmp_path / "again")
-    assert done.returncode == 1
-    assert "is also changed by" in done.stderr
-
-
-def test_each_change_and_each_linked_file_has_its_reason_and_its_row():
-    patches = ROOT / "src/embedded/node/patches"
-    table = (patches / "README.md").read_text()
-    for file in (ROOT / "engine/changes").iterdir():
-        assert file.read_text().startswith("# "), file
-        assert re.search(rf"^\|.*`{re.escape(file.name)}`", table, re.M), file
-    for file in (ROOT / "engine/src").rglob("*.c"):
-        assert f"`{file.name}`" in table
+def test_a_warning_fails_only_the_build_of_a_developer(packed, sources, tmp_path):
+    shutil.copytree(sources.parent / "objects", packed.cache / "objects")
+    (packed.root / "engine/src/unused.c").write_text("static int unused;\n")
+    assert packed.run("build.sh", tmp_path / "engine").returncode == 0
+    done = packed.run("build.sh", tmp_path / "engine", ENGINE_WARNINGS="error")
+    assert (done.returncode, "unused-variable" in done.stderr) == (1, True)

@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import wire
-from run import Cluster, Fault, not_run, sanitized
+from run import Cluster, Fault, not_run
 from wire import Client, Failure, text, word
 
 LEADER, DUMP, PIN = 0, 15, 1
@@ -162,10 +162,10 @@ def succeeds(client: Client, sql: str) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--megabytes", type=int, default=300, help="the size of a commit")
-    parser.add_argument("--sanitize", action="store_true", help="as for run.py; a stall is then no fault")
+    parser.add_argument("--untimed", action="store_true", help="a stall is no fault, as under a sanitizer")
     options = parser.parse_args()
     with Cluster() as cluster:
-        cluster.start(3, sanitized() if options.sanitize else {})
+        cluster.start(3)
         if not cluster.is_engine:
             not_run("tests/surface/large.py", "it needs the engine")
             return 0
@@ -176,7 +176,7 @@ def main() -> int:
         except (Fault, Failure, OSError) as error:
             print(f"FAULT: {error}\n{cluster.log.read_text(errors='replace')[-6000:]}")
             return 1
-    return int(scenes.stalls > 0 and not options.sanitize)
+    return int(scenes.stalls > 0 and not options.untimed)
 
 
 if __name__ == "__main__":

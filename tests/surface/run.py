@@ -21,8 +21,7 @@ import wire
 from cases import SCHEMA, Case, Generator
 from wire import Client, Failure, text, word
 
-HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 # The seconds after which a request is abandoned, and after which the node counts as hanging.
 PATIENCE, DEADLINE = 0.5, 60
 # The seconds of CPU time that a node may use for a request after its client has gone.
@@ -38,42 +37,29 @@ class Fault(Exception):
     """What no client may cause."""
 
 
-def sanitized() -> dict[str, str]:
-    """Build the engine with sanitizers, and return the variables of a node that runs it."""
-    folder = ROOT / "target/engine-sanitized"
-    build = {"ENGINE_CC": str(HERE / "sanitizing-cc"), "QUORATE_ENGINE_CACHE": f"{folder}-cache"}
-    subprocess.run(["sh", ROOT / "engine/build.sh", folder], env=os.environ | build, check=True)
-    return {
-        "QUORATE_LIBDQLITE": str(folder / "libdqlite.so.0"),
-        "LD_PRELOAD": subprocess.check_output(["gcc", "-print-file-name=libasan.so"], text=True).strip(),
-        "ASAN_OPTIONS": "detect_leaks=0:handle_abort=1:quarantine_size_mb=64",
-        "UBSAN_OPTIONS": "print_stacktrace=1",
-    }
-
-
 class Cluster(ExitStack):
     """Nodes, of which the first leads, and the second client."""
 
-    def start(self, size: int, variables: dict[str, str]) -> None:
+    def start(self, size: int) -> None:
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.outside, self.log = self.folder / "outside", self.folder / "log"
         self.outside.mkdir()
         self.nodes: list[subprocess.Popen[bytes]] = []
-        self.address = self.add(variables)
-        self.addresses = [self.address, *(self.add(variables, "--join", self.address) for _ in range(1, size))]
+        self.address = self.add()
+        self.addresses = [self.address, *(self.add("--join", self.address) for _ in range(1, size))]
         self.control = self.enter_context(closing(Client(self.address, DEADLINE)))
         self.is_engine = self.control.ask(1, word(0)) == word(ENDS_STATEMENTS)
         self.subject, self.fault, self.peak = "start", "", 0
         self.waits: list[tuple[float, str]] = []
 
-    def add(self, variables: dict[str, str], *arguments: str) -> str:
+    def add(self, *arguments: str) -> str:
         with socket.socket() as probe:
             probe.bind((f"127.56.{random.randint(2, 250)}.{random.randint(1, 250)}", 0))
             address = "{}:{}".format(*probe.getsockname())
         number = str(len(self.nodes) + 1)
         command = [ROOT / "target/debug/quorate", "node", "--die-with-parent", "--id", number, "--address", address]
         command += ["--dir", self.folder / number, *arguments]
-        environment = os.environ | variables | {"SQLITE_TMPDIR": str(self.outside)}
+        environment = os.environ | {"SQLITE_TMPDIR": str(self.outside)}
         with self.log.open("a") as log:
             node = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, cwd=self.outside, env=environment)
         self.nodes.append(self.enter_context(node))
@@ -143,7 +129,7 @@ class Cluster(ExitStack):
             raise Fault("there was an election")
         if self.fault or any(node.poll() is not None for node in self.nodes):
             raise Fault(self.fault or "a follower has ended")
-        if any(mark in self.log.read_bytes() for mark in (b"runtime error", b"Sanitizer", b"panicked")):
+        if b"panicked" in self.log.read_bytes():
             raise Fault("there is a report")
 
     def send(self, case: Case, database: str, counts: Counter[str]) -> None:
@@ -203,14 +189,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seconds", type=float, default=0, help="run for so long, on three nodes and with the heavy cases")
-    parser.add_argument("--sanitize", action="store_true", help="build and run an engine with AddressSanitizer and UBSan")
     options = parser.parse_args()
-    variables = sanitized() if options.sanitize else {}
     cases, counts = generated(options.seed, options.seconds), Counter(faults=0)
     waits, peak, is_done = [(0.0, "")], 0, False
     while not is_done:
         with Cluster() as cluster:
-            cluster.start(3 if options.seconds else 1, variables)
+            cluster.start(3 if options.seconds else 1)
             if not cluster.is_engine:
                 not_run("tests/surface", "it needs the engine")
                 return 0

@@ -65,7 +65,7 @@
 mod builder;
 mod consensus;
 pub(crate) mod directory;
-mod engine;
+pub(crate) mod engine;
 mod functions;
 pub(crate) mod lifecycle;
 mod options;

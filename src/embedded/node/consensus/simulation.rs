@@ -128,6 +128,8 @@ fn a_simulated_cluster_is_safe_and_recovers() {
     let folder = directory.path().join("build");
     let built = Command::new("tests/raft/build.sh")
         .arg(&folder)
+        // The runtime of a sanitizer is not for the compiler.
+        .env_remove("LD_PRELOAD")
         .status()
         .unwrap();
     if built.code() == Some(3) {

@@ -1,5 +1,4 @@
-//! The patches of libdqlite. `README.md` in this folder has their table: the fault, the versions, the test, and the change
-//! in dqlite that would retire each.
+//! The patches of libdqlite. `README.md` in this folder leads to their tables.
 //!
 //! The libdqlite that this project builds has them [`linked`] in. That of a [`system`] is patched from outside, if the table
 //! lists its version. Nothing outside this folder depends on the inside of libdqlite.
