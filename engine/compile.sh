@@ -44,7 +44,9 @@ flags_of() {
 if [ "$1" = object ]; then
     file=$3 part=${3%%/*}
     flags="$(cat common.flags) $(flags_of "$file")"
-    object=$objects/$({ echo "$file $flags" && cat compiler "$part.included" "$file"; } | short_sum).o
+    # Our files that need the private types of this one.
+    parts=$(sed -n 's|^#include "[./]*\(quorate/.*\.inc\)"$|\1|p' "$file")
+    object=$objects/$({ echo "$file $flags" && cat compiler "$part.included" "$file" $parts; } | short_sum).o
     # An object that had warnings is kept only for the builds that allow them.
     strict=-Werror
     [ "${ENGINE_WARNINGS:-}" = error ] || strict=

@@ -14,7 +14,7 @@ checked() {
 sed -n 's/^[a-z]* //p' scripts/older-files.txt | xargs ls >/dev/null
 checked shellcheck '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources --source-path=engine
 # cbindgen writes the header.
-checked format '*.[ch]' ':!include' | xargs -d '\n' clang-format-19 --dry-run --Werror
+checked format '*.[ch]' '*.inc' ':!include' | xargs -d '\n' clang-format-19 --dry-run --Werror
 
 here=$root/engine
 # shellcheck source=engine/common.sh
@@ -28,3 +28,7 @@ cd "$work/tree"
 flags=$(ENGINE_CC=cc sh "$here/compile.sh" commands | sed -n 's|^cc \(.*\) -c quorate/node.c$|\1|p')
 # shellcheck disable=SC2086 # a list of words
 echo "$files" | xargs -d '\n' -I FILE -P "$(nproc)" clang-tidy-19 --quiet FILE -- $flags -fno-caret-diagnostics
+# Our .inc files are parts of dqlite's vfs.c.
+# shellcheck disable=SC2086 # a list of words
+clang-tidy-19 --quiet --config-file="$root/.clang-tidy" --header-filter='\.inc$' --line-filter='[{"name": ".inc"}]' dqlite/src/vfs.c -- \
+    $flags -fno-caret-diagnostics -include quorate/hooks.h -Xclang -analyzer-opt-analyze-headers

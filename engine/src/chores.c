@@ -6,6 +6,10 @@
 #include <malloc.h>
 #include <stdlib.h>
 
+#include "src/raft/log.h"
+
+/* The least milliseconds between two times that a node trims the heap by itself. */
+#define TRIM_PAUSE 5000
 /* The nanoseconds of a slice. */
 #define SLICE 2000000
 
@@ -83,5 +87,31 @@ void quorate_free(void *block)
 {
 	if (block == NULL || malloc_usable_size(block) <= 4 * LARGE_WORK || !quorate_start_thread(NULL, free_slowly, block)) {
 		free(block);
+	}
+}
+
+void quorate_trim_heap(void)
+{
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
+}
+
+static void *trim_heap(void *nothing)
+{
+	quorate_trim_heap();
+	return nothing;
+}
+
+/* A snapshot frees a part of the log. */
+void quorate_tidy_up(struct patches *patches)
+{
+	dqlite_node *node = patches->node;
+	quorate_free_versions(&node->vfs);
+	raft_index snapshot = logSnapshotIndex(node->raft.log);
+	if (node->initialized && snapshot != patches->trimmed_snapshot && uv_now(&node->loop) >= patches->next_trim &&
+	    quorate_start_thread(NULL, trim_heap, NULL)) {
+		patches->trimmed_snapshot = snapshot;
+		patches->next_trim = uv_now(&node->loop) + TRIM_PAUSE;
 	}
 }

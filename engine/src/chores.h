@@ -15,5 +15,9 @@ void quorate_begin_chore(struct patches *patches, struct chore *chore);
 /* Has each turn of the loop call `step`, until that returns false. It should return by the time `until` of uv_hrtime. This fails if the
  * node is not running, or without memory. */
 bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);
+/* The C library keeps freed memory that lies below a block in use. This returns it to the system, and may take long. */
+void quorate_trim_heap(void);
+/* For each tick of a node. */
+void quorate_tidy_up(struct patches *patches);
 
 #endif

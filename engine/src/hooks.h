@@ -27,18 +27,23 @@ struct raft_request_vote;
 struct raft_request_vote_result;
 struct registry;
 struct sqlite3;
+struct sqlite3_file;
 struct sqlite3_stmt;
 struct sqlite3_vfs;
 struct transport;
 struct tuple_encoder;
 struct uv_buf_t;
+struct uv_stream_s;
 struct value;
+struct vfsSnapshot;
 struct vfsTransaction;
 
 /* node.c. The first is for leader__init. The others are called when raft becomes unavailable. */
 int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft);
 void quorate_before_end(struct raft *raft);
 void quorate_after_end(struct raft *raft);
+/* Whether any client has a database open. */
+bool quorate_has_clients(const struct raft *raft);
 
 /* chores.c. Like free, but a large block is freed later. */
 void quorate_free(void *block);
@@ -48,6 +53,8 @@ int quorate_receive_request(struct gateway *gateway, struct handle *request, int
 			    void (*answer)(struct handle *, int, uint8_t, uint8_t));
 int quorate_write_answer(struct conn *connection, struct uv_buf_t *bytes, void (*written)(struct transport *, int));
 void quorate_before_close(struct gateway *gateway);
+/* Ends a connection whose database is to be closed, if its query waits for the client to read. */
+void quorate_end_blocked_query(struct conn *connection);
 
 /* rows.c. For query__batch and tuple_encoder__next. */
 int quorate_encode_rows(struct sqlite3_stmt *statement, struct buffer *buffer);
@@ -72,6 +79,8 @@ void quorate_shrink(struct buffer *buffer);
 
 /* writes.c. Whether the statement on this thread may begin a write transaction. */
 bool quorate_may_write(void);
+/* Reports whether a statement has failed only for want of the write lock, and is ready to ask for it and run again. */
+bool quorate_restart_as_write(struct exec *request);
 /* Undoes a commit that dqlite has not replicated. */
 void quorate_discard_commit(struct sqlite3 *connection);
 
@@ -79,6 +88,17 @@ void quorate_discard_commit(struct sqlite3 *connection);
 void quorate_restore_begin(struct registry *registry);
 void quorate_restore_keep(struct registry *registry, const char *name);
 int quorate_restore_end(struct registry *registry);
+
+/* life_cycle.inc. The first holds the pages of this moment, and returns a code of SQLite. Releasing them may free `db`. */
+int quorate_hold_pages(struct db *db, struct sqlite3_file **held, struct vfsSnapshot *pages);
+void quorate_release_pages(struct sqlite3_file *held, struct vfsSnapshot *pages);
+/* Whether a database that is open is known to be deleted, or never written. */
+bool quorate_is_absent(struct db *db);
+/* For a node that has ended. */
+void quorate_free_databases(struct sqlite3_vfs *vfs);
+
+/* old_readers.inc. Frees the versions whose readers have ended. */
+void quorate_free_versions(struct sqlite3_vfs *vfs);
 
 /* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
@@ -120,6 +140,8 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 void quorate_after_message(struct raft *raft);
 void quorate_before_tick(struct raft *raft);
 void quorate_after_tick(struct raft *raft);
+/* `stream` is the usual connection to the node, or NULL. */
+bool quorate_takes_side_channel(const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
 
 /* elections.c. The first returns false if the node may not become a candidate now. */
 bool quorate_begin_term_alone(struct raft *raft);

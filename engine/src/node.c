@@ -1,4 +1,5 @@
 /* The functions that src/embedded/node/patches/linked.rs calls, and the setup of each client's connection. */
+#include "chores.h"
 #include "node.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
@@ -99,8 +100,10 @@ void quorate_engine_detach(struct patches *patches)
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);
 	}
+	quorate_free_databases(&patches->node->vfs);
 	__wrap_uv_loop_close(&patches->node->loop);
 	free(patches);
+	quorate_trim_heap();
 }
 
 /* Returns the descriptor of the file in shared.h, which stays the node's, or -1. May be called from any thread. */
@@ -152,8 +155,17 @@ static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **
 	sqlite3_result_text(context, sqlite3_user_data(context), -1, SQLITE_TRANSIENT);
 }
 
-static void free_client(void *client)
+bool quorate_has_clients(const struct raft *raft)
 {
+	return raft->patches != NULL && raft->patches->client_count > 0;
+}
+
+static void free_client(void *argument)
+{
+	struct client *client = argument;
+	if (client->patches != NULL) {
+		client->patches->client_count--;
+	}
 	quorate_callbacks_end(client);
 	quorate_memory_end(client);
 	free(client);
@@ -185,6 +197,7 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	}
 	client->db = leader->conn;
 	client->patches = patches;
+	patches->client_count++;
 	client->has_exact_values = patches->has_exact_values;
 	quorate_callbacks_begin(client, leader->conn);
 	/* A schema that used the function could not be read by other nodes. */

@@ -34,6 +34,14 @@ struct patches {
 	/* commits.c: the pages of a large entry, and whether slices copy them. */
 	struct staging *staging;
 	bool is_staging;
+	/* The connections that have a database open. */
+	atomic_uint client_count;
+	/* chores.c */
+	raft_index trimmed_snapshot;
+	uint64_t next_trim;
+	/* replication.c: the entry that the leader cannot apply, and at how many ticks it has tried. */
+	raft_index stuck_entry;
+	unsigned stuck_ticks;
 };
 
 /* Whether any node has been attached. */

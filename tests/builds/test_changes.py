@@ -159,6 +159,6 @@ def test_each_c_file_has_its_row_and_wraps_no_function_of_dqlite(sources):
     table = (ROOT / "engine/src/README.md").read_text()
     of_dqlite = {name for file in (sources / "dqlite").rglob("*.c") for name in re.findall(r"^\w[\w *]*?(\w+)\(", file.read_text(), re.M)}
     assert "tickCb" in of_dqlite
-    for file in (ROOT / "engine/src").rglob("*.c"):
+    for file in (ROOT / "engine/src").rglob("*.*c"):
         assert f"`{file.name}`" in table
         assert not of_dqlite & set(re.findall(r"__wrap_(\w+)", file.read_text()))

@@ -18,7 +18,7 @@ LLVM = 19
 def our_lines() -> dict[tuple[str, int], tuple[str, str]]:
     """Return the file of the repository and the text of each, by its place in the tree that is compiled."""
     lines = {}
-    for path in (ENGINE / "src").rglob("*.c"):
+    for path in (ENGINE / "src").rglob("*.*c"):
         name = path.relative_to(ENGINE / "src")
         for number, text in enumerate(path.read_text("utf-8").splitlines(), 1):
             lines[f"quorate/{name}", number] = (f"src/{name}", text)

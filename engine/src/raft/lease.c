@@ -7,12 +7,14 @@
  * Raft's answers do not tell which heartbeat they belong to, and one that is late would prove nothing. So the question is a
  * heartbeat of its own, whose previous index is NO_ENTRY plus the time. No follower has that entry. Each version of dqlite then
  * restarts its election timer, and refuses the heartbeat with that index and its term. */
+#include "chores.h"
 #include "node.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <time.h>
 
 #include "src/protocol.h"
@@ -24,6 +26,8 @@
 #define MILLISECOND UINT64_C(1000000)
 /* src/embedded/node/consensus/election.rs waits for longer than this before it starts an election. */
 #define LEASE (300 * MILLISECOND)
+/* The bytes in a socket behind which a question does not wait. */
+#define CONGESTION (128 << 10)
 
 EXPORTED uint64_t quorate_engine_silence(struct patches *patches);
 EXPORTED bool quorate_engine_is_asked_to_vote(struct patches *patches);
@@ -123,12 +127,21 @@ static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repe
 				.term = raft->current_term,
 				.prev_log_index = NO_ENTRY + voter->asked,
 				.prev_log_term = raft->current_term,
-				.leader_commit = raft->commit_index,
+				.leader_commit = raft->last_applied,
 			},
 		};
 		/* A question that is lost is repeated at the next tick. */
 		quorate_send(raft, &message);
 	}
+}
+
+/* An answer names its question, so their order does not matter. */
+bool quorate_takes_side_channel(const struct raft_message *message, uv_stream_t *stream, bool sends_snapshot)
+{
+	int socket, unsent;
+	return message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.prev_log_index >= NO_ENTRY && stream != NULL &&
+	       (sends_snapshot || uv_stream_get_write_queue_size(stream) > 0 ||
+		(uv_fileno((uv_handle_t *)stream, &socket) == 0 && ioctl(socket, TIOCOUTQ, &unsent) == 0 && unsent > CONGESTION));
 }
 
 /* Reports whether the node leads, and brings the lease up to date with raft. */
@@ -206,7 +219,7 @@ static void announce_commit(struct lease *lease, struct raft *raft)
 			       progress->match_index == logLastIndex(raft->log);
 		struct voter *follower = has_all ? find_or_add(lease, raft->configuration.servers[i].id) : NULL;
 		if (follower != NULL && follower->announced < lease->awaited) {
-			follower->announced = raft->commit_index;
+			follower->announced = raft->last_applied;
 			/* That makes a heartbeat due. If it fails, the next tick sends one. */
 			progress->last_send = raft->io->time(raft->io) - raft->heartbeat_timeout;
 			replicationProgress(raft, i);
@@ -393,6 +406,7 @@ void quorate_after_tick(struct raft *raft)
 	if (raft->patches != NULL) {
 		quorate_lease_publish(raft->patches);
 		release(&raft->patches->lease, raft, true);
+		quorate_tidy_up(raft->patches);
 	}
 }
 

@@ -3,8 +3,11 @@
  * dqlite sends a whole backlog as one message, and learns nothing until that is stored. Here a follower that says TAKES_PARTS gets
  * one part at a time, and says IS_BUSY for as long as it works. So the leader keeps its majority meanwhile, repeats nothing that is
  * on its way, and soon repeats what was lost. engine/changes/backlog.change calls this. */
+#include "node.h"
 #include "raft/raft.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +16,9 @@
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
 #include "src/raft/replication.h"
+
+/* The milliseconds for which a leader tries to apply a committed entry. */
+#define STUCK_TIME 5000
 
 size_t quorate_part_size = 8 << 20;
 
@@ -36,7 +42,7 @@ bool quorate_is_busy(const struct raft_progress *follower)
 unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request)
 {
 	struct raft_progress *follower = &raft->leader_state.progress[index];
-	if (quorate_awaits_part(follower) && message->prev_log_index < raft->commit_index) {
+	if (quorate_awaits_part(follower) && message->prev_log_index < message->leader_commit) {
 		return 0;
 	}
 	unsigned count = 0;
@@ -48,7 +54,7 @@ unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_a
 		follower->leaving = request;
 	}
 	/* A follower tells a part by the commit index beyond its end. */
-	bool is_part = (follower->features & TAKES_PARTS) != 0 && message->prev_log_index + count < raft->commit_index;
+	bool is_part = (follower->features & TAKES_PARTS) != 0 && message->prev_log_index + count < message->leader_commit;
 	follower->part_end = is_part ? message->prev_log_index + count : 0;
 	return is_part ? count : message->n_entries;
 }
@@ -174,6 +180,22 @@ void quorate_note_arriving(struct raft_io *io, const struct raft_message *messag
 	}
 }
 
+/* A last defence: its heartbeats would keep the others from electing a leader that works. It also ends all transactions. Ticks are
+ * counted, since time passes for a process that is paused too. */
+static void step_down_if_stuck(struct raft *raft, struct patches *patches)
+{
+	bool is_stuck = raft->state == RAFT_LEADER && raft->last_applied < raft->commit_index && !patches->is_staging;
+	patches->stuck_ticks = is_stuck && patches->stuck_entry == raft->last_applied + 1 ? patches->stuck_ticks + 1 : 0;
+	patches->stuck_entry = raft->last_applied + 1;
+	if (patches->stuck_ticks * raft->heartbeat_timeout >= STUCK_TIME) {
+		snprintf(raft->io->errmsg, sizeof raft->io->errmsg,
+			 "the database of entry %" PRIu64 " stays locked, so it steps down as the leader; restart it if this repeats",
+			 (uint64_t)patches->stuck_entry);
+		quorate_warn(raft->io, "apply its log", 0);
+		convertToFollower(raft);
+	}
+}
+
 void quorate_replication_tick(struct raft *raft)
 {
 	if (raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.address != NULL &&
@@ -183,5 +205,8 @@ void quorate_replication_tick(struct raft *raft)
 	/* A leader that has failed to apply an entry would try again only with the next one, for which its writers wait. */
 	if (raft->state == RAFT_LEADER && replicationApply(raft) != 0 && raft->last_applied < raft->commit_index) {
 		convertToUnavailable(raft);
+	}
+	if (raft->patches != NULL) {
+		step_down_if_stuck(raft, raft->patches);
 	}
 }

@@ -30,14 +30,6 @@ struct block {
 	uint64_t used, has_memory;
 };
 
-/* struct robust_list_head of Linux, and its only entry. */
-struct robust_list {
-	void *first;
-	long futex_offset;
-	void *pending;
-	void *entry;
-};
-
 struct arena {
 	/* -1 and NULL after the node has ended. */
 	int file;
@@ -52,7 +44,6 @@ struct arena {
 	/* The free slots that have memory. No block from `spare_end` on has one. */
 	uint32_t spare_count, spare_end;
 	bool is_trimming;
-	struct robust_list robust;
 };
 
 static uint32_t first_block_of(unsigned chunk)
@@ -221,10 +212,10 @@ struct arena *quorate_arena_open(struct patches *patches)
 void quorate_arena_own(struct arena *arena)
 {
 	struct shared_node *node = quorate_arena_at(arena, 0);
-	struct robust_list *list = &arena->robust;
+	struct futex_list *list = &node->robust;
 	if (list->first == NULL) {
-		*list = (struct robust_list){ .first = &list->entry, .futex_offset = (char *)&node->owner - (char *)&list->entry, .entry = list };
-		if (syscall(SYS_set_robust_list, list, offsetof(struct robust_list, entry)) == 0) {
+		*list = (struct futex_list){ .first = &list->entry, .futex_offset = (char *)&node->owner - (char *)&list->entry, .entry = list };
+		if (syscall(SYS_set_robust_list, list, offsetof(struct futex_list, entry)) == 0) {
 			node->owner = (uint32_t)syscall(SYS_gettid);
 		}
 	}
@@ -252,7 +243,7 @@ void quorate_arena_release(struct arena *arena)
 	}
 }
 
-/* The databases of a node that has run are never freed, and never read again. */
+/* The databases of a node that has ended are never read again. */
 void quorate_arena_close(struct arena *arena)
 {
 	if (arena->file >= 0) {

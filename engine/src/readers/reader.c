@@ -6,6 +6,8 @@
 #include "readers/readers.h"
 #include "requests/requests.h"
 
+#include <fenv.h>
+#include <float.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -55,6 +57,8 @@ struct reader {
 	struct buffer answer;
 	const struct read *read;
 	uint64_t deadline;
+	/* The last commit at which the schema was looked at, and its version then. */
+	uint32_t checked_commit, schema_version;
 };
 
 EXPORTED enum read_result quorate_engine_reader_open(int file, const char *name, struct reader **opened);
@@ -169,6 +173,35 @@ static bool is_acceptable(const struct replica *replica, const struct read *read
 	       replica->node->applied >= read->sufficient_entry;
 }
 
+/* SQLite notices a new schema only in a statement that reads a table, which one on a view need not. */
+static bool follow_schema(struct reader *reader)
+{
+	uint32_t version = reader->schema_version;
+	sqlite3 *db = reader->client.db;
+	if (reader->checked_commit != reader->replica.commit && !quorate_replica_schema_version(&reader->replica, &version)) {
+		return false;
+	}
+	if (db != NULL && version != reader->schema_version) {
+		sqlite3_set_authorizer(db, NULL, NULL);
+		reader->deadline = reader->client.next_look + PREPARE_TIME;
+		int code = sqlite3_exec(db, "PRAGMA writable_schema = RESET", NULL, NULL, NULL);
+		/* This has each statement prepared again. */
+		if ((code | sqlite3_set_authorizer(db, authorize, &reader->client)) != SQLITE_OK) {
+			return false;
+		}
+	}
+	reader->checked_commit = reader->replica.commit;
+	reader->schema_version = version;
+	return true;
+}
+
+/* A program may round in another direction, and a library that was linked with -ffast-math makes tiny numbers 0. */
+static bool has_standard_arithmetic(void)
+{
+	volatile double tiny = DBL_TRUE_MIN;
+	return fegetround() == FE_TONEAREST && tiny + tiny != 0;
+}
+
 static bool prepare(struct reader *reader, const struct read *read)
 {
 	struct client *client = &reader->client;
@@ -212,7 +245,8 @@ enum read_result quorate_engine_read(struct reader *reader, struct read *read)
 {
 	struct client *client = &reader->client;
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
-	if (!has_stack(client->memory.stack) || !is_acceptable(&reader->replica, read) || !quorate_replica_take_snapshot(&reader->replica)) {
+	if (!has_stack(client->memory.stack) || !has_standard_arithmetic() || !is_acceptable(&reader->replica, read) ||
+	    !quorate_replica_take_snapshot(&reader->replica)) {
 		return quorate_replica_is_gone(&reader->replica) ? GONE : NOT_NOW;
 	}
 	reader->read = read;
@@ -220,7 +254,8 @@ enum read_result quorate_engine_read(struct reader *reader, struct read *read)
 	client->next_look = quorate_now();
 	client->memory.before_statement = quorate_memory_held(client);
 	quorate_running = client;
-	bool is_answered = (*read->statement != NULL || prepare(reader, read)) && run(reader, read) && !client->is_gone && !reader->replica.has_missed;
+	bool is_answered = follow_schema(reader) && (*read->statement != NULL || prepare(reader, read)) && run(reader, read) &&
+			   !client->is_gone && !reader->replica.has_missed;
 	quorate_running = NULL;
 	if (is_answered) {
 		sqlite3_reset(*read->statement);

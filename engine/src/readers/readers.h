@@ -60,6 +60,8 @@ enum read_result quorate_replica_open(struct replica *replica, int file, const c
 void quorate_replica_close(struct replica *replica);
 bool quorate_replica_is_gone(const struct replica *replica);
 bool quorate_replica_take_snapshot(struct replica *replica);
+/* Returns false if that of the snapshot can no longer be read. */
+bool quorate_replica_schema_version(struct replica *replica, uint32_t *version);
 /* Opens the replica of `quorate_running`. Returns a code of SQLite. */
 int quorate_replica_connect(sqlite3 **db);
 

@@ -5,8 +5,10 @@
 #include "readers/readers.h"
 #include "requests/requests.h"
 
+#include <fcntl.h>
 #include <linux/futex.h>
 #include <sched.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 
@@ -20,6 +22,7 @@
 #define FORMAT_VERSIONS 18
 #define CHANGE_COUNTER 24
 #define PAGE_COUNT 28
+#define SCHEMA_VERSION 40
 #define VALID_FOR 92
 
 struct file {
@@ -108,8 +111,23 @@ enum read_result quorate_replica_open(struct replica *replica, int file, const c
 	return is_usable && find(replica, name) ? ANSWERED : NOT_NOW;
 }
 
+/* Any idle reader would keep all pages of a node that has died. If this fails, they stay until the last one is closed. */
+static void empty_file(int file)
+{
+	char path[48];
+	snprintf(path, sizeof path, "/proc/thread-self/fd/%d", file);
+	int writable = open(path, O_WRONLY | O_CLOEXEC);
+	if (writable >= 0) {
+		fallocate(writable, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, lseek(writable, 0, SEEK_END));
+		close(writable);
+	}
+}
+
 void quorate_replica_close(struct replica *replica)
 {
+	if (replica->node != NULL && (replica->node->owner & FUTEX_OWNER_DIED) != 0) {
+		empty_file(replica->file);
+	}
 	unmap_slot(replica->database);
 	unmap_slot(replica->node);
 }
@@ -149,6 +167,11 @@ static bool read_page(struct replica *replica, uint32_t index, size_t offset, vo
 		}
 	}
 	return false;
+}
+
+bool quorate_replica_schema_version(struct replica *replica, uint32_t *version)
+{
+	return read_page(replica, 0, SCHEMA_VERSION, version, sizeof *version);
 }
 
 static int read_file(sqlite3_file *file, void *bytes, int size, sqlite3_int64 offset)

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 /* Raise it with any change to this file, or to what a reader answers. */
-#define SHARED_FORMAT "1"
+#define SHARED_FORMAT "2"
 #define SLOT_SIZE 4096
 
 struct shared_node {
@@ -28,6 +28,14 @@ struct shared_node {
 	/* The pages have all entries of the log up to this one. */
 	_Atomic uint64_t applied;
 	_Atomic uint32_t first_database;
+	/* struct robust_list_head of Linux, and its only entry, which leads to `owner`. An out-of-memory kill may free the private memory of
+	 * a process before the kernel has read this. */
+	struct futex_list {
+		void *first;
+		long futex_offset;
+		void *pending;
+		void *entry;
+	} robust;
 };
 
 /* Where a page is, and the commit that has written it. With slot 0, only the node can read it. */

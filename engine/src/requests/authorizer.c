@@ -122,6 +122,9 @@ static int authorize(void *client, int action, const char *first, const char *se
 	}
 	/* Each temporary object is a row in the schema of temp. */
 	((struct client *)client)->has_own_state |= action == SQLITE_INSERT && schema != NULL && sqlite3_stricmp(schema, "temp") == 0;
+	/* The connection plans by the new statistics from then on, and any other by those that it has read with the schema. */
+	((struct client *)client)->has_own_state |= action == SQLITE_ANALYZE || (IN(action, SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE) &&
+										 sqlite3_stricmp(first, "sqlite_stat1") == 0);
 	/* A name that is not a literal is NULL. */
 	if (action != SQLITE_ATTACH ||
 	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {

@@ -28,6 +28,8 @@ struct memory {
 	struct account *account;
 	/* Bytes, when the statement began. */
 	int64_t before_statement, database_size;
+	/* The most that the connection has held since memory was last given back. */
+	int64_t peak;
 	/* Where the statement's part of the stack begins. */
 	uintptr_t stack;
 };
@@ -64,9 +66,11 @@ struct client {
 	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
 	bool has_own_state;
 	uint64_t told_state;
-	/* pipeline.c: the run in progress, whether the connection has dqlite's write lock, and answers for the loop to send. */
+	/* Whether the connection has dqlite's write lock, without which it is refused SQLite's. */
+	bool has_lock, was_refused_lock;
+	/* pipeline.c: the run in progress, and answers for the loop to send. */
 	struct run *pipeline;
-	bool has_lock, has_sent_rows;
+	bool has_sent_rows;
 	struct unsent *unsent;
 	/* turns.c: when the turn began, and at how many ticks of the clock its current request was seen running. */
 	struct turn {

@@ -62,6 +62,7 @@ static void close_connection(struct chore *chore)
 	struct closing *closing = (struct closing *)chore;
 	sqlite3_close_v2(closing->connection);
 	stmt__registry_close(&closing->statements);
+	quorate_trim_heap();
 }
 
 static void free_closing(struct leader *heir)

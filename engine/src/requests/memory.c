@@ -3,6 +3,7 @@
  *
  * SQLite gives up wherever an allocation fails. So this also ends work that looks for no interrupt, such as parsing, and recursion
  * that has no limit of its own. What the node allocates for itself, the databases among it, is never refused. */
+#include "chores.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
@@ -23,6 +24,8 @@
 /* A full connection has this much more for small statements, such as those that free memory. */
 #define RESERVE (64 * MIB)
 #define SMALL_STATEMENT (4 * MIB)
+/* Less is likely to be used again by the next statement. */
+#define WORTH_GIVING_BACK (32 * MIB)
 
 /* The bytes of a connection's blocks, and one more while it is open. Some blocks outlive it. Each block ends with a pointer to its
  * account, or with NULL. */
@@ -57,8 +60,9 @@ static bool may_take(struct client *client, int64_t more)
 		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
 		return false;
 	}
-	const struct memory *memory = &client->memory;
+	struct memory *memory = &client->memory;
 	int64_t held = quorate_memory_held(client) + more, taken = held - memory->before_statement;
+	memory->peak = held > memory->peak ? held : memory->peak;
 	int64_t for_data = DATABASE_COPIES * memory->database_size;
 	if (memory->stack - (uintptr_t)__builtin_frame_address(0) > STACK_SIZE / 4) {
 		return deny(client, "the subqueries, views or triggers of this statement are nested too deeply");
@@ -147,6 +151,15 @@ __attribute__((constructor)) static void install(void)
 int64_t quorate_memory_held(const struct client *client)
 {
 	return atomic_load_explicit(&client->memory.account->bytes, memory_order_relaxed);
+}
+
+void quorate_memory_give_back(struct client *client)
+{
+	int64_t held = quorate_memory_held(client);
+	if (client->memory.peak - held > WORTH_GIVING_BACK && !client->runs_on_loop) {
+		client->memory.peak = held;
+		quorate_trim_heap();
+	}
 }
 
 bool quorate_memory_begin(struct client *client)

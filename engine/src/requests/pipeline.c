@@ -374,11 +374,9 @@ static int run_requests(struct raft_io_async_work *work)
 
 void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work)
 {
-	struct exec *exec = work->data;
 	struct conn *connection = CONTAINER_OF(client->gateway, struct conn, gateway);
 	/* The thread must not overtake what the loop still has to write. */
 	if (uv_stream_get_write_queue_size(connection->transport.stream) == 0 && !quorate_is_loading(client->db)) {
-		client->has_lock = exec->leader->db->active_leader == exec->leader;
 		work->work = run_requests;
 	}
 }

@@ -56,6 +56,8 @@ __attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client,
 /* memory.c. The first returns false if there is no memory. */
 bool quorate_memory_begin(struct client *client);
 int64_t quorate_memory_held(const struct client *client);
+/* For the thread of a statement. Returns to the system what a large one has freed. */
+void quorate_memory_give_back(struct client *client);
 void quorate_memory_end(struct client *client);
 
 /* writes.c. The first rolls back a write that has returned a row. The second is SQLite's commit hook. */

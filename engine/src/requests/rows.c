@@ -8,6 +8,13 @@
 
 WRAPPED(sqlite3_column_decltype);
 WRAPPED(sqlite3_column_name);
+WRAPPED(strcasecmp);
+
+/* dqlite compares declared types with this. In the Turkish locale of a program, DATETIME is not "datetime". */
+int __wrap_strcasecmp(const char *one, const char *other)
+{
+	return sqlite3_stricmp(one, other);
+}
 
 /* Returns no declared type for a value that does not match it. src/embedded/node/patches/system/columns.rs does the same, and has the reasons. */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)

@@ -110,7 +110,9 @@ void quorate_run_statement(struct client *client)
 		quorate_callbacks_define(client, db);
 	}
 	quorate_running = NULL;
+	quorate_memory_give_back(client);
 	quorate_make_entry(client);
+	quorate_memory_give_back(client);
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }
 
@@ -128,7 +130,7 @@ void quorate_begin_request(struct client *client, uint64_t waited)
 {
 	client->refusal[0] = '\0';
 	client->denial = 0;
-	client->has_lost_row = client->has_sent_rows = false;
+	client->has_lost_row = client->has_sent_rows = client->was_refused_lock = false;
 	client->next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0);
 }
 
@@ -208,6 +210,15 @@ static void end_unsent_query(struct transport *transport, int status)
 	gateway__resume(gateway, &is_finished);
 }
 
+void quorate_end_blocked_query(struct conn *connection)
+{
+	struct gateway *gateway = &connection->gateway;
+	if (gateway->raft->patches != NULL && gateway->req != NULL && gateway->leader != NULL && gateway->leader->close_cb != NULL &&
+	    uv_stream_get_write_queue_size(connection->transport.stream) > 0) {
+		shutdown(quorate_socket_of(gateway), SHUT_RDWR);
+	}
+}
+
 int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_write_cb written)
 {
 	struct transport *transport = &connection->transport;
@@ -219,5 +230,7 @@ int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_wri
 	if (!quorate_add_state(connection, bytes)) {
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
 	}
-	return transport__write(transport, bytes, end_unsent_query);
+	int code = transport__write(transport, bytes, end_unsent_query);
+	quorate_end_blocked_query(connection);
+	return code;
 }

@@ -249,6 +249,7 @@ static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_a
 		struct client *client = patches->submitting = quorate_client_of(exec->data);
 		if (client != NULL) {
 			client->statement = exec->stmt;
+			client->has_lock = exec->leader->db->active_leader == exec->leader;
 			client->runs_on_loop = quorate_is_brief(client, sqlite3_sql(exec->stmt));
 		}
 		if (client != NULL && exec->stmt != NULL && !client->runs_on_loop) {

@@ -7,11 +7,30 @@
 bool quorate_may_write(void)
 {
 	struct client *client = quorate_running;
-	if (client == NULL || client->statement == NULL || !sqlite3_stmt_readonly(client->statement)) {
+	if (client == NULL || (client->has_lock && (client->statement == NULL || !sqlite3_stmt_readonly(client->statement)))) {
 		return true;
 	}
+	client->was_refused_lock = true;
 	quorate_refuse(client, "this statement writes, as `optimize` does, although SQLite takes it for a query: run it after BEGIN IMMEDIATE");
 	return false;
+}
+
+/* By an old schema, DROP TRIGGER IF EXISTS has nothing to write. SQLite prepares it again in its first step, and takes the lock before
+ * it does anything else. No statement of that kind has parameters, which could not be read a second time. */
+bool quorate_restart_as_write(struct exec *request)
+{
+	struct gateway *gateway = request->data;
+	struct client *client = sqlite3_get_clientdata(request->leader->conn, CLIENT_DATA);
+	if (client == NULL || !client->was_refused_lock || sqlite3_stmt_readonly(request->stmt) ||
+	    sqlite3_bind_parameter_count(request->stmt) > 0 || gateway->req->cancellation_requested) {
+		return false;
+	}
+	client->was_refused_lock = false;
+	client->refusal[0] = '\0';
+	sqlite3_reset(request->stmt);
+	gateway->req->buffer->offset = gateway->req->body_offset;
+	request->status = request->leader->close_cb == NULL ? RAFT_OK : RAFT_LEADERSHIPLOST;
+	return request->status == RAFT_OK;
 }
 
 /* SQLite commits some statements that fail or are reset: one with OR FAIL, and one whose rows nobody has asked for. */

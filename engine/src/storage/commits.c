@@ -42,7 +42,7 @@ void quorate_free_pages(struct vfsTransaction *commit)
 void quorate_make_entry(struct client *client)
 {
 	struct vfsTransaction commit = { 0 };
-	if (quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
+	if (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
 		return;
 	}
 	const struct db *db = client->gateway->leader->db;

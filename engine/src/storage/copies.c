@@ -2,7 +2,7 @@
  *
  * dqlite tells no names, and its DUMP is one answer of at most 2 GiB.
  * Here a connection pins the pages of one moment, as raft does for a snapshot, and asks for a few of them at a time.
- * A pin delays the checkpoints of its database, and nothing else. All of this runs on the node's loop. */
+ * A pin keeps the pages that are replaced meanwhile, and delays nothing. All of this runs on the node's loop. */
 #include "node.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
@@ -17,7 +17,7 @@
 
 /* The most pages of one answer. */
 #define MOST_PAGES 4096
-/* The milliseconds after which a pin that is not used is dropped. The WAL would grow for as long as its client hangs. */
+/* The milliseconds after which a pin that is not used is dropped. Its client may hang for ever. */
 #define PIN_TIMEOUT 120000
 
 struct pin {
@@ -31,23 +31,17 @@ struct pin {
 	struct pin *next;
 };
 
-int quorate_hold(struct moment *moment, struct db *db)
-{
-	int code = db__open(db, &moment->connection);
-	if (code == SQLITE_OK && (code = VfsAcquireSnapshot(moment->connection, &moment->snapshot)) != SQLITE_OK) {
-		sqlite3_close(moment->connection);
-		moment->connection = NULL;
-	}
-	return code;
-}
-
 void quorate_release(struct moment *moment)
 {
-	if (moment->connection != NULL) {
-		VfsReleaseSnapshot(moment->connection, &moment->snapshot);
-		sqlite3_close(moment->connection);
-		moment->connection = NULL;
+	if (moment->file != NULL) {
+		quorate_release_pages(moment->file, &moment->snapshot);
+		moment->file = NULL;
 	}
+}
+
+int quorate_hold(struct moment *moment, struct db *db)
+{
+	return quorate_hold_pages(db, &moment->file, &moment->snapshot);
 }
 
 /* Drops the pin of `gateway`, and those whose last use was before `time`. */
@@ -100,9 +94,11 @@ static int put_state(struct gateway *gateway, struct buffer *answer)
 	queue *item;
 	QUEUE_FOREACH(item, &gateway->registry->dbs)
 	{
-		const char *name = QUEUE_DATA(item, struct db, queue)->filename;
+		struct db *db = QUEUE_DATA(item, struct db, queue);
+		const char *name = db->filename;
 		/* dqlite takes such a name for a file of another database. */
-		if (code == SQLITE_OK && sqlite3_strglob("*-wal", name) != 0 && sqlite3_strglob("*-journal", name) != 0) {
+		if (code == SQLITE_OK && !quorate_is_absent(db) &&
+		    sqlite3_strglob("*-wal", name) != 0 && sqlite3_strglob("*-journal", name) != 0) {
 			code = put(answer, name, strlen(name) + 1);
 		}
 	}
@@ -114,7 +110,7 @@ static int pin_database(struct patches *patches, struct gateway *gateway, const 
 {
 	drop_pins(patches, gateway, 0);
 	struct db *db = registry__get(gateway->registry, name);
-	if (db == NULL) {
+	if (db == NULL || quorate_is_absent(db)) {
 		return put_words(answer, 0, 0);
 	}
 	struct pin *pin = calloc(1, sizeof *pin);
@@ -137,8 +133,8 @@ const void *quorate_page_of(const struct moment *moment, uint64_t index)
 	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
 }
 
-/* Returns an odd number, or DIGEST_WRITTEN for a page that was written between the two moments. Without a checkpoint, each write of a page
- * gives it a new address. */
+/* Returns an odd number, or DIGEST_WRITTEN for a page that was written between the two moments. Each write of a page gives it a new
+ * address, and a pinned one is not used again. */
 static uint64_t digest_of(const struct pin *pin, uint64_t index)
 {
 	const void *page = quorate_page_of(&pin->pinned, index);
@@ -164,7 +160,7 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 		return SQLITE_RANGE;
 	}
 	int code = SQLITE_OK;
-	if (action == COPY_DIGESTS && pin->later.connection == NULL) {
+	if (action == COPY_DIGESTS && pin->later.file == NULL) {
 		code = quorate_hold(&pin->later, pin->db);
 	}
 	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {

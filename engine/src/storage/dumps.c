@@ -26,7 +26,7 @@ static bool copy_pages(void *context, uint64_t until)
 {
 	struct dump *dump = context;
 	const struct vfsSnapshot *pages = &dump->moment.snapshot;
-	bool is_dropped = dump->moment.connection == NULL;
+	bool is_dropped = dump->moment.file == NULL;
 	for (; !is_dropped && dump->copied < pages->page_count; dump->copied++) {
 		if (uv_hrtime() >= until) {
 			return true;

@@ -89,8 +89,11 @@ void quorate_take_load(sqlite3 *db, struct vfsTransaction *written)
 		return;
 	}
 	const struct exec *request = load->connection->exec;
-	if (written != NULL && written->n_pages == 0 && request != NULL && sqlite3_stricmp(sqlite3_sql(request->stmt), "COMMIT") == 0 &&
-	    sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE) {
+	/* In a deleted database, BEGIN IMMEDIATE has corrected the size in the header. */
+	bool is_unwritten = written != NULL && (written->n_pages == 0 || (written->n_pages == 1 && quorate_is_absent(load->connection->db)));
+	if (is_unwritten && request != NULL && sqlite3_stricmp(sqlite3_sql(request->stmt), "COMMIT") == 0 &&
+	    sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE && VfsAbort(db) == SQLITE_OK) {
+		quorate_free_pages(written);
 		*written = load->pages;
 		load->pages = (struct vfsTransaction){ 0 };
 	}

@@ -16,9 +16,9 @@ bool quorate_copies_handle(const struct request_call *call);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);
-/* The pages of a database at one moment, while it has a connection. Holding returns a code of SQLite. A page that is not used is NULL. */
+/* The pages of a database at one moment, while it has a file. Holding returns a code of SQLite. A page that is not used is NULL. */
 struct moment {
-	sqlite3 *connection;
+	sqlite3_file *file;
 	struct vfsSnapshot snapshot;
 };
 int quorate_hold(struct moment *moment, struct db *db);

@@ -1,0 +1,243 @@
+/* Lets a checkpoint go ahead beside readers. This is a part of dqlite's vfs.c: see engine/changes/old-readers.change.
+ *
+ * SQLite restarts a WAL only at a moment without readers. If none comes, the readers of that moment are moved to a frozen version of the
+ * database: the same pages and frames, with a copy of the WAL's index at the same addresses. The database itself then has no lock, and
+ * gets an ordinary checkpoint. A reader returns to it when its transaction ends.
+ *
+ * - Readers are moved in the step that publishes a commit, behind the database's gate. So each has missed that commit, and is rightly
+ *   refused a write.
+ * - A page is never changed, and is freed with the last version that has it. So an old reader costs at most the pages of its snapshot
+ *   that were replaced since, and one WAL.
+ * - Only the loop makes and frees versions. */
+
+struct frozen {
+	/* Its `open_count` is the number of its readers. */
+	struct vfsDatabase database;
+	struct vfsFrame *frames;
+	/* The pages with all frames applied, as the database had them after that checkpoint. */
+	void **result;
+	uint32_t result_count;
+	bool is_complete;
+	struct frozen *next;
+};
+
+static void *page_at(void *const *pages, uint32_t count, uint32_t index)
+{
+	return index < count ? pages[index] : NULL;
+}
+
+static void free_unless_frozen(struct vfsDatabase *database, uint32_t index, void *page)
+{
+	for (const struct frozen *version = database->frozen; version != NULL; version = version->next) {
+		if (!version->is_complete || page == page_at(version->result, version->result_count, index) ||
+		    page == page_at(version->database.pages, version->database.n_pages, index)) {
+			return;
+		}
+	}
+	quorate_page_free(database->table, page);
+}
+
+static void free_lists(struct frozen *version)
+{
+	sqlite3_free(version->database.pages);
+	free(version->database.wal.frames);
+	free(version->frames);
+	free(version->result);
+	free(version);
+}
+
+/* The version is no longer in the list of its database. */
+static void free_version(struct vfsDatabase *database, struct frozen *version)
+{
+	struct vfsDatabase *old = &version->database;
+	for (uint32_t i = 0; i < old->n_pages; i++) {
+		if (old->pages[i] != page_at(version->result, version->result_count, i)) {
+			free_unless_frozen(database, i, old->pages[i]);
+		}
+	}
+	for (unsigned i = 0; i < old->wal.n_frames; i++) {
+		struct vfsFrame *frame = &version->frames[i];
+		if (frame->page != page_at(version->result, version->result_count, vfsFrameGetPageNumber(frame) - 1)) {
+			quorate_page_free(database->table, frame->page);
+		}
+	}
+	for (uint32_t i = 0; i < version->result_count; i++) {
+		if (version->result[i] != page_at(database->pages, database->n_pages, i)) {
+			free_unless_frozen(database, i, version->result[i]);
+		}
+	}
+	vfsShmClose(&old->shm);
+	mtx_destroy(&old->wal.mtx);
+	mtx_destroy(&old->mtx);
+	free_lists(version);
+}
+
+/* Reports whether no version is left. */
+static bool free_unread_versions(struct vfsDatabase *database)
+{
+	for (struct frozen **place = &database->frozen; *place != NULL;) {
+		struct frozen *version = *place;
+		if (version->database.open_count > 0) {
+			place = &version->next;
+			continue;
+		}
+		*place = version->next;
+		free_version(database, version);
+	}
+	return database->frozen == NULL;
+}
+
+void quorate_free_versions(sqlite3_vfs *vfs)
+{
+	struct vfs *all = vfs->pAppData;
+	for (unsigned i = 0; all != NULL && i < all->n_databases; i++) {
+		free_unread_versions(all->databases[i]);
+	}
+}
+
+static bool copy_index(struct vfsShm *copy, const struct vfsShm *index)
+{
+	if (vfsShmInit(copy) != SQLITE_OK) {
+		return false;
+	}
+	while (copy->size < index->size) {
+		if (sendfile(copy->fd, index->fd, &copy->size, (size_t)(index->size - copy->size)) <= 0) {
+			vfsShmClose(copy);
+			return false;
+		}
+	}
+	return true;
+}
+
+/* Returns NULL if there is no memory or no descriptor. */
+static struct frozen *freeze(struct vfsDatabase *database)
+{
+	struct frozen *version = calloc(1, sizeof *version);
+	if (version == NULL) {
+		return NULL;
+	}
+	struct vfsDatabase *old = &version->database;
+	unsigned count = database->wal.n_frames;
+	vfsWalInit(&old->wal);
+	version->result_count = vfsDatabaseNumPages(database, true);
+	version->result = malloc(version->result_count * sizeof *version->result);
+	version->frames = malloc(count * sizeof *version->frames);
+	old->wal.frames = malloc(count * sizeof *old->wal.frames);
+	old->pages = sqlite3_malloc64(database->n_pages * sizeof *old->pages);
+	if (version->result == NULL || version->frames == NULL || old->wal.frames == NULL || old->pages == NULL ||
+	    mtx_init(&old->mtx, mtx_plain) != thrd_success || !copy_index(&old->shm, &database->shm)) {
+		free_lists(version);
+		return NULL;
+	}
+	/* A snapshot may be using the list itself, so the database gets the copy. */
+	void **copy = memcpy(old->pages, database->pages, database->n_pages * sizeof *copy);
+	old->pages = database->pages;
+	database->pages = copy;
+	old->n_pages = database->n_pages;
+	old->name = database->name;
+	memcpy(old->wal.hdr, database->wal.hdr, sizeof old->wal.hdr);
+	for (old->wal.n_frames = 0; old->wal.n_frames < count; old->wal.n_frames++) {
+		version->frames[old->wal.n_frames] = *database->wal.frames[old->wal.n_frames];
+		old->wal.frames[old->wal.n_frames] = &version->frames[old->wal.n_frames];
+	}
+	memcpy(old->shm.lock, database->shm.lock, sizeof old->shm.lock);
+	memset(database->shm.lock, 0, sizeof database->shm.lock);
+	version->next = database->frozen;
+	return database->frozen = version;
+}
+
+static struct vfsDatabase *version_of(struct vfsMainFile *file)
+{
+	return file->database;
+}
+
+/* Maps the index of `version` at the addresses that SQLite has. */
+static void move_to(struct vfsMainFile *file, struct vfsDatabase *version)
+{
+	file->database = version;
+	int code = vfsRollbackShm(file);
+	dqlite_assert(code == SQLITE_OK);
+}
+
+static void return_if_unlocked(struct vfsMainFile *file)
+{
+	struct vfsDatabase *version = file->database;
+	if (version != file->home && file->sharedMask == 0 && file->exclMask == 0) {
+		move_to(file, file->home);
+		version->open_count--;
+	}
+}
+
+/* Closes the gate, and returns true, if the commit that is about to be published needs a checkpoint whoever reads. A version costs time
+ * for each page of the database, so a large one waits for longer. */
+static bool begin_forced_checkpoint(struct vfsMainFile *file)
+{
+	struct vfsDatabase *database = file->home;
+	const struct vfsConfig *config = file->vfs->config;
+	free_unread_versions(database);
+	bool is_due = database->wal.n_frames >= 2 * config->checkpoint_threshold + database->n_pages / 16 || is_deleted(database);
+	return config->patches != NULL && is_due && pthread_rwlock_wrlock(&database->gate) == 0;
+}
+
+/* If this cannot be done now, the next commit tries again. */
+static void end_forced_checkpoint(struct vfsMainFile *file)
+{
+	struct vfsDatabase *database = file->home;
+	bool needs_version = vfsCheckpoint(NULL, file) != SQLITE_OK;
+	/* With an exclusive lock, a reader is writing its mark into the index. */
+	for (int i = 0; i < SQLITE_SHM_NLOCK; i++) {
+		needs_version &= database->shm.lock[i] >= 0;
+	}
+	struct frozen *version = needs_version ? freeze(database) : NULL;
+	if (version != NULL) {
+		queue *item;
+		QUEUE_FOREACH (item, &database->files) {
+			struct vfsMainFile *reader = QUEUE_DATA(item, struct vfsMainFile, link);
+			if (reader->database == database && reader->sharedMask != 0) {
+				move_to(reader, &version->database);
+				version->database.open_count++;
+			}
+		}
+		int code = vfsCheckpoint(NULL, file);
+		dqlite_assert(code == SQLITE_OK && database->n_pages == version->result_count);
+		memcpy(version->result, database->pages, version->result_count * sizeof *version->result);
+		version->is_complete = true;
+	}
+	pthread_rwlock_unlock(&database->gate);
+}
+
+static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
+{
+	struct vfsMainFile *file = (struct vfsMainFile *)base;
+	PASS_GATE(file->home);
+	if (file->database != file->home && first == VFS__WAL_WRITE_LOCK && (flags & SQLITE_SHM_LOCK) != 0) {
+		return SQLITE_BUSY_SNAPSHOT;
+	}
+	int code = vfsMainFileShmLock(base, first, count, flags);
+	return_if_unlocked(file);
+	return code;
+}
+
+static int map_behind_gate(sqlite3_file *base, int region, int size, int extends, void volatile **mapped)
+{
+	PASS_GATE(((struct vfsMainFile *)base)->home);
+	return vfsMainFileShmMap(base, region, size, extends, mapped);
+}
+
+/* On the loop. */
+static void add_file(struct vfsMainFile *file)
+{
+	file->home = file->database;
+	mtx_lock(&file->home->mtx);
+	queue_insert_tail(&file->home->files, &file->link);
+	mtx_unlock(&file->home->mtx);
+}
+
+static void remove_file(struct vfsMainFile *file)
+{
+	PASS_GATE(file->home);
+	return_if_unlocked(file);
+	mtx_lock(&file->home->mtx);
+	queue_remove(&file->link);
+	mtx_unlock(&file->home->mtx);
+}
