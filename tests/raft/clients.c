@@ -15,10 +15,17 @@ static raft_id leaders[MOST_ENTRIES];
 static int apply_write(struct raft_fsm *fsm, const struct raft_buffer *entry)
 {
 	struct state *state = fsm->data;
+	struct process *process = CONTAINER_OF(state, struct process, state);
+	if (process->is_locked && process->node.raft.state == RAFT_LEADER) {
+		return RAFT_BUSY;
+	}
 	state->hash = (state->hash * 1000003 + *(uint64_t *)entry->base) | 1;
 	uint64_t *known = &hashes[++state->writes];
 	if (*known != 0 && *known != state->hash) {
 		violated("two nodes have applied different writes");
+	}
+	if (*known == 0 && process->node.raft.state != RAFT_LEADER && !process->has_led) {
+		violated("a follower applies a write before its leader");
 	}
 	*known = state->hash;
 	return 0;
@@ -128,6 +135,11 @@ void read_once(struct process *process, void *argument)
 void check_safety(struct process *process)
 {
 	struct raft *raft = &process->node.raft;
+	process->has_led |= raft->state == RAFT_LEADER;
+	if (process->is_locked && raft->state != RAFT_LEADER) {
+		process->is_locked = false;
+		counts->stuck_leaders++;
+	}
 	if (raft->state == RAFT_UNAVAILABLE && process->runs) {
 		if (!process->machine->disk.is_full) {
 			violated("raft has given up on a sound disk");

@@ -43,6 +43,10 @@ static int set_vote(struct raft_io *io, raft_id vote)
 
 static int set_term(struct raft_io *io, raft_term term)
 {
+	if (disk_of(io)->is_full && process_of(io)->node.running) {
+		counts->failed_terms++;
+		return RAFT_IOERR;
+	}
 	disk_of(io)->term = term;
 	return set_vote(io, 0);
 }
@@ -100,8 +104,10 @@ static void finish_put(struct process *process, void *argument)
 	struct disk_job *job = argument;
 	struct disk *disk = &process->machine->disk;
 	struct raft_io_snapshot_put *request = job->request;
+	disk->is_full |= job->count == 0 && is_stormy && one_in(5);
 	if (disk->is_full) {
 		counts->failed_writes++;
+		counts->failed_installs += job->count == 0;
 		return request->cb(request, RAFT_IOERR);
 	}
 	snapshotCopy(job->data, &disk->snapshot);

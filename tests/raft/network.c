@@ -81,6 +81,9 @@ int send_to_peer(struct raft_io *io, struct raft_io_send *request, const struct 
 	struct link *link = &process->machine->to[target->id - 1];
 	uint64_t time = time_of(process);
 	request->cb = sent;
+	if (link->is_cut && one_in(10)) {
+		return RAFT_NOCONNECTION;
+	}
 	if (link->is_cut || !runs(target) || (is_stormy && one_in(100))) {
 		/* The kernel may take a message that never arrives. */
 		schedule(process, time + between(0, 1000), one_in(2) ? report_sent : report_unsent, request);

@@ -84,7 +84,7 @@ static void stop_gracefully(struct machine *machine)
 static void strike(void)
 {
 	struct machine *machine = any_machine(), *other = any_machine();
-	switch (between(0, 17)) {
+	switch (between(0, 18)) {
 	case 0:
 		return crash(machine);
 	case 1:
@@ -111,6 +111,12 @@ static void strike(void)
 		if (runs(machine)) {
 			note("%s is paused", machine->address);
 			machine->process->blocked_until = time_of(machine->process) + between(100, 8000);
+		}
+		return;
+	case 15:
+		if (leader() != NULL && one_in(2)) {
+			note("%s has a lock that stays", leader()->machine->address);
+			leader()->is_locked = true;
 		}
 		return;
 	case 7:
@@ -175,15 +181,18 @@ static uint64_t await_write(uint64_t limit, const char *failure)
 
 static void await_replicas(void)
 {
-	uint64_t began = now, writes = acknowledged;
+	uint64_t began = now, writes = acknowledged, parts = 0;
 	EACH(machine) {
 		const struct raft_server *member;
 		while (runs(machine) && (member = configurationGet(&committed_members, machine->id)) != NULL && member->role != RAFT_SPARE &&
 		       machine->process->state.writes < writes && majority_runs()) {
-			if (now - began > CATCH_UP_LIMIT + 10 * slowest_sync) {
+			if (now - began > CATCH_UP_LIMIT + (10 + parts) * slowest_sync) {
 				violated("a node does not catch up");
 			}
+			uint64_t before = machine->process->state.writes;
 			pass(100);
+			/* Each part of a backlog takes a sync. */
+			parts += machine->process->state.writes > before;
 		}
 	}
 }

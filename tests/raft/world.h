@@ -73,7 +73,9 @@ struct process {
 	struct machine *machine;
 	void *rust;
 	struct state state;
-	bool runs, hands_over;
+	bool runs, hands_over, has_led;
+	/* A client keeps it from applying writes, for as long as it leads. */
+	bool is_locked;
 	/* The loop does nothing before the first, and the disk nothing before the second. */
 	uint64_t blocked_until, disk_free_at;
 	raft_io_tick_cb tick;
@@ -83,7 +85,8 @@ struct process {
 
 /* What the runs have reached; tests/raft/README.md. */
 #define COUNTS(X) X(writes) X(reads) X(elections) X(early_elections) X(role_changes) X(transfers) X(handovers) X(crashes) \
-	X(installed_snapshots) X(truncations) X(failed_writes) X(partial_majorities) X(failovers)
+	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(stuck_leaders) \
+	X(partial_majorities) X(failovers)
 #define FIELD(name) uint64_t name;
 struct counts {
 	COUNTS(FIELD)
