@@ -21,10 +21,12 @@ pub(crate) fn require() -> Result<()> {
 #[cfg(target_os = "linux")]
 mod calls {
     use std::io;
+    use std::mem::MaybeUninit;
     use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
     use std::os::unix::net::UnixStream;
+    use std::time::Duration;
 
-    use rustix::event::PollFlags;
+    use rustix::event::{PollFlags, Timespec, epoll};
     use rustix::fs::MemfdFlags;
     use rustix::io::Errno;
     use rustix::net::{RecvFlags, SocketAddrUnix, SocketFlags};
@@ -34,6 +36,48 @@ mod calls {
     pub(crate) const RECEIVED_CLOSE_ON_EXEC: RecvFlags = RecvFlags::CMSG_CLOEXEC;
     pub(crate) const PEER_HAS_CLOSED: PollFlags = PollFlags::RDHUP;
     pub(crate) const USAGE_OF_THREAD: libc::c_int = libc::RUSAGE_THREAD;
+
+    /// Waits for any number of descriptors, at no cost for those that are idle.
+    pub(crate) struct Poller(OwnedFd);
+
+    impl Poller {
+        pub(crate) fn new() -> Result<Poller, Errno> {
+            epoll::create(epoll::CreateFlags::CLOEXEC).map(Poller)
+        }
+
+        /// Changes what is `watched` of a descriptor. Its hang-up is reported unless that is `None`.
+        pub(crate) fn watch(
+            &self,
+            fd: BorrowedFd<'_>,
+            key: u64,
+            watched: &mut Option<PollFlags>,
+            wanted: Option<PollFlags>,
+        ) -> Result<(), Errno> {
+            let key = epoll::EventData::new_u64(key);
+            // The bits of poll and of epoll are the same.
+            match wanted.map(|flags| epoll::EventFlags::from_bits_retain(flags.bits() as u32)) {
+                _ if wanted == *watched => {}
+                Some(flags) if watched.is_none() => epoll::add(&self.0, fd, key, flags)?,
+                Some(flags) => epoll::modify(&self.0, fd, key, flags)?,
+                None => epoll::delete(&self.0, fd)?,
+            }
+            *watched = wanted;
+            Ok(())
+        }
+
+        /// Adds the keys of some of the descriptors that are ready. The others are first at the next call.
+        pub(crate) fn wait(
+            &self,
+            limit: Option<Duration>,
+            keys: &mut Vec<u64>,
+        ) -> Result<(), Errno> {
+            let mut events = [MaybeUninit::uninit(); 64];
+            let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
+            let (ready, _) = epoll::wait(&self.0, &mut events, limit.as_ref())?;
+            keys.extend(ready.iter().map(|event| event.data.u64()));
+            Ok(())
+        }
+    }
 
     /// Accepts a connection that a started program does not inherit.
     pub(crate) fn accept(listener: &OwnedFd) -> Result<OwnedFd, Errno> {
@@ -125,6 +169,7 @@ mod calls {
     use std::io;
     use std::os::fd::{BorrowedFd, OwnedFd};
     use std::os::unix::net::UnixStream;
+    use std::time::Duration;
 
     use rustix::event::PollFlags;
     use rustix::io::Errno;
@@ -182,5 +227,27 @@ mod calls {
 
     pub(crate) fn has_gained_privileges() -> bool {
         true
+    }
+
+    pub(crate) enum Poller {}
+
+    impl Poller {
+        pub(crate) fn new() -> Result<Poller, Errno> {
+            Err(Errno::NOSYS)
+        }
+
+        pub(crate) fn watch(
+            &self,
+            _: BorrowedFd<'_>,
+            _: u64,
+            _: &mut Option<PollFlags>,
+            _: Option<PollFlags>,
+        ) -> Result<(), Errno> {
+            match *self {}
+        }
+
+        pub(crate) fn wait(&self, _: Option<Duration>, _: &mut Vec<u64>) -> Result<(), Errno> {
+            match *self {}
+        }
     }
 }

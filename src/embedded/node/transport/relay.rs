@@ -5,6 +5,7 @@
 //! makes to other nodes. The same thread lets other processes of the machine connect, through a socket in the data
 //! directory.
 
+use std::collections::{HashMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::net::{AddressFamily, SocketType, socketpair};
 
-use crate::embedded::linux;
+use crate::embedded::linux::{self, Poller};
 use crate::embedded::node::transport::address::Bindable;
 use crate::embedded::node::transport::limit_silence;
 use crate::embedded::node::transport::socket::is_of_own_user;
@@ -125,9 +126,19 @@ impl Relay {
         for entrance in &entrances {
             ioctl_fionbio(&entrance.listener, true).map_err(|errno| no_socket(errno.into()))?;
         }
+        let poller = Poller::new().and_then(|poller| {
+            poller.watch(
+                shared.wake_event.as_fd(),
+                WAKE,
+                &mut None,
+                Some(PollFlags::IN),
+            )?;
+            Ok(poller)
+        });
+        let poller = poller.map_err(|errno| no_socket(errno.into()))?;
         let work = {
             let shared = Arc::clone(&shared);
-            move || run(&shared, &entrances, &node)
+            move || run(&shared, poller, &entrances, &node)
         };
         let thread = start_thread("quorate-relay", "for the node's connections", work)?;
         Ok(Relay {
@@ -179,85 +190,129 @@ fn no_socket(error: io::Error) -> Error {
     .with_source(error)
 }
 
-fn run(shared: &Shared, entrances: &[Entrance], node: &Bindable) {
-    let mut links: Vec<Link> = Vec::new();
-    let mut buffer = vec![0; BUFFER_SIZE];
-    let mut accepts_from = Instant::now();
-    loop {
-        {
-            let mut state = shared.state.lock();
-            if state.is_closed {
-                return;
-            }
-            links.append(&mut state.new);
+/// The keys of the wake event and of the entrances. All others are those of links.
+const WAKE: u64 = 0;
+const ENTRANCE: u64 = 1;
+
+/// The connections of the thread. One that is idle costs it no time.
+struct Links {
+    poller: Poller,
+    all: HashMap<u64, Link>,
+    last_key: u64,
+    /// Those that are served without waiting.
+    due: Vec<u64>,
+    /// When the time for each handshake ends, in order.
+    handshakes: VecDeque<(Instant, u64)>,
+}
+
+impl Links {
+    fn add(&mut self, link: Link) {
+        self.last_key += 1;
+        if link.remote.is_handshaking() {
+            self.handshakes
+                .push_back((link.since + HANDSHAKE_TIMEOUT, self.last_key));
         }
+        self.due.push(self.last_key);
+        self.all.insert(self.last_key, link);
+    }
+
+    /// Waits until there is something to do or `until` has come, and fills `keys`.
+    fn wait(&mut self, until: Option<Instant>, keys: &mut Vec<u64>) {
         let now = Instant::now();
-        let accepts = accepts_from <= now;
-        let ready = wait(shared, entrances, accepts, &links);
-        if accepts {
-            for (index, entrance) in entrances.iter().enumerate() {
-                if !ready.get(index).is_some_and(|ready| *ready) {
-                    continue;
-                }
-                match accept(entrance, node) {
-                    Ok(Some(link)) => links.push(link),
-                    Ok(None) => {}
-                    Err(error) => {
-                        log::warn!(target: "quorate", "cannot accept a client of the node: {error}");
-                        accepts_from = now + ACCEPT_PAUSE;
-                    }
-                }
-            }
+        keys.append(&mut self.due);
+        let late = self.handshakes.partition_point(|(end, _)| *end <= now);
+        keys.extend(self.handshakes.drain(..late).map(|(_, key)| key));
+        let ends = [
+            until,
+            self.handshakes.front().map(|(end, _)| *end),
+            keys.first().map(|_| now),
+        ];
+        let limit = ends
+            .into_iter()
+            .flatten()
+            .min()
+            .map(|end| end.saturating_duration_since(now));
+        if self
+            .poller
+            .wait(limit, keys)
+            .is_err_and(|errno| errno != Errno::INTR)
+        {
+            // Nothing is lost by waiting.
+            std::thread::sleep(ACCEPT_PAUSE);
         }
-        links.retain_mut(|link| match link.carry(&mut buffer) {
-            Ok(is_open) => is_open,
-            Err(error) => {
-                log::debug!(target: "quorate", "a connection of the node was closed: {error}");
-                false
-            }
+        keys.sort_unstable();
+        keys.dedup();
+    }
+
+    fn serve(&mut self, key: u64, buffer: &mut [u8]) {
+        let Some(link) = self.all.get_mut(&key) else {
+            return;
+        };
+        let served = link.carry(buffer).and_then(|is_open| {
+            link.watch(&self.poller, key, link.interest())
+                .map(|()| is_open)
         });
+        if let Ok(true) = served {
+            return self.due.extend(link.has_more.then_some(key));
+        }
+        // A socket of which there is a copy would stay in the poller after it is closed.
+        if let Err(error) = served.and(link.watch(&self.poller, key, [None; 2])) {
+            log::debug!(target: "quorate", "a connection of the node was closed: {error}");
+        }
+        self.all.remove(&key);
     }
 }
 
-/// Waits until there is something to do, and returns which entrances have a client.
-fn wait(shared: &Shared, entrances: &[Entrance], accepts: bool, links: &[Link]) -> Vec<bool> {
-    let mut descriptors = vec![PollFd::new(&shared.wake_event, PollFlags::IN)];
-    if accepts {
-        let listeners = entrances.iter().map(|entrance| &entrance.listener);
-        descriptors.extend(listeners.map(|listener| PollFd::new(listener, PollFlags::IN)));
-    }
-    let mut limit = (!accepts).then_some(ACCEPT_PAUSE);
-    for link in links {
-        let (remote, local) = link.interest();
-        // A socket without any interest would be ready again and again once its peer is gone.
-        if !remote.is_empty() || !link.to_local.is_empty() {
-            descriptors.push(PollFd::from_borrowed_fd(link.remote.as_fd(), remote));
+fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable) {
+    let mut links = Links {
+        poller,
+        all: HashMap::new(),
+        last_key: ENTRANCE,
+        due: Vec::new(),
+        handshakes: VecDeque::new(),
+    };
+    let (mut buffer, mut keys) = (vec![0; BUFFER_SIZE], Vec::new());
+    let (mut listening, mut paused_until) = (vec![None; entrances.len()], None);
+    let pause = |error: Error| {
+        log::warn!(target: "quorate", "cannot accept a client of the node: {error}");
+        Some(Instant::now() + ACCEPT_PAUSE)
+    };
+    loop {
+        paused_until = paused_until.filter(|end| Instant::now() < *end);
+        for (entrance, watched) in entrances.iter().zip(&mut listening) {
+            let wanted = paused_until.is_none().then_some(PollFlags::IN);
+            if let Err(errno) =
+                links
+                    .poller
+                    .watch(entrance.listener.as_fd(), ENTRANCE, watched, wanted)
+            {
+                paused_until = pause(no_socket(errno.into()));
+            }
         }
-        if !local.is_empty() {
-            descriptors.push(PollFd::from_borrowed_fd(link.local.as_fd(), local));
+        links.wait(paused_until, &mut keys);
+        for key in keys.drain(..) {
+            match key {
+                WAKE => {
+                    shared.wake_event.clear();
+                    let mut state = shared.state.lock();
+                    if state.is_closed {
+                        return;
+                    }
+                    state.new.drain(..).for_each(|link| links.add(link));
+                }
+                ENTRANCE => {
+                    for entrance in entrances {
+                        match accept(entrance, node) {
+                            Ok(Some(link)) => links.add(link),
+                            Ok(None) => {}
+                            Err(error) => paused_until = pause(error),
+                        }
+                    }
+                }
+                _ => links.serve(key, &mut buffer),
+            }
         }
-        let own = match (link.has_more, link.remote.is_handshaking()) {
-            (true, _) => Some(Duration::ZERO),
-            (false, true) => Some(HANDSHAKE_TIMEOUT),
-            (false, false) => None,
-        };
-        limit = match (limit, own) {
-            (Some(limit), Some(own)) => Some(limit.min(own)),
-            (limit, own) => limit.or(own),
-        };
     }
-    let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
-    match poll(&mut descriptors, limit.as_ref()) {
-        Ok(_) | Err(Errno::INTR) => {}
-        // The kernel is out of memory. Nothing is lost by waiting.
-        Err(_) => std::thread::sleep(ACCEPT_PAUSE),
-    }
-    shared.wake_event.clear();
-    let entrances = if accepts { entrances.len() } else { 0 };
-    let clients = descriptors.iter().skip(1).take(entrances);
-    clients
-        .map(|descriptor| !descriptor.revents().is_empty())
-        .collect()
 }
 
 /// Accepts one client. Returns `None` if it has already gone.
@@ -295,6 +350,8 @@ struct Link {
     /// Whether the last turn ended with work left to do.
     has_more: bool,
     since: Instant,
+    /// What the poller waits for, at the remote and at the local end.
+    watched: [Option<PollFlags>; 2],
 }
 
 impl Link {
@@ -308,11 +365,12 @@ impl Link {
             local_has_ended: false,
             has_more: true,
             since: Instant::now(),
+            watched: [None; 2],
         }
     }
 
     /// Returns the events to wait for at each end.
-    fn interest(&self) -> (PollFlags, PollFlags) {
+    fn interest(&self) -> [Option<PollFlags>; 2] {
         let when = |condition, flag| if condition { flag } else { PollFlags::empty() };
         let sends = !self.to_remote.is_empty() || self.remote.wants_write();
         let remote = when(
@@ -323,7 +381,21 @@ impl Link {
             self.to_remote.is_empty() && !self.local_has_ended,
             PollFlags::IN,
         ) | when(!self.to_local.is_empty(), PollFlags::OUT);
-        (remote, local)
+        // A socket without any interest would be ready again and again once its peer is gone.
+        [
+            (!remote.is_empty() || !self.to_local.is_empty()).then_some(remote),
+            (!local.is_empty()).then_some(local),
+        ]
+    }
+
+    fn watch(
+        &mut self,
+        poller: &Poller,
+        key: u64,
+        [remote, local]: [Option<PollFlags>; 2],
+    ) -> io::Result<()> {
+        poller.watch(self.remote.as_fd(), key, &mut self.watched[0], remote)?;
+        Ok(poller.watch(self.local.as_fd(), key, &mut self.watched[1], local)?)
     }
 
     /// Relays the available bytes without waiting. Returns false once one end has closed and the other has received
