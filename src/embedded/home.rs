@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Weak, mpsc};
 use std::time::{Duration, Instant};
 
 use crate::config::{Config, Consistency, NodeOptions, NodeProcess};
@@ -57,6 +57,8 @@ struct Home {
     /// Locked while the node starts or stops.
     state: Mutex<State>,
     is_starting: AtomicBool,
+    /// Those of its users.
+    replicas: Mutex<Vec<Weak<SharedPages>>>,
 }
 
 #[derive(Default)]
@@ -138,6 +140,7 @@ impl DirectoryUser {
                     path,
                     state: Mutex::default(),
                     is_starting: AtomicBool::new(false),
+                    replicas: Mutex::default(),
                 })
             });
             Arc::clone(home)
@@ -235,7 +238,11 @@ impl DirectoryUser {
         }
         let (own, anchor) = (Arc::clone(home), Arc::clone(&self.anchor));
         let pages = move |call: &Call<'_>| anchor.is_in_place().then(|| own.pages(call))?;
-        client.replica = Some(SharedPages::replica(Arc::clone(&self.address), pages));
+        let replica = SharedPages::replica(Arc::clone(&self.address), pages);
+        let mut replicas = home.replicas.lock();
+        replicas.retain(|one| one.strong_count() > 0);
+        replicas.push(Arc::downgrade(&replica));
+        client.replica = Some(replica);
         let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
         client.shortcut = Some(Shortcut {
             address: Arc::clone(&self.address),
@@ -339,6 +346,10 @@ impl Home {
     /// Starts the node again after the end of the host that has run it since `since`. A cluster needs it even if no
     /// call does.
     fn on_end(self: Arc<Self>, config: Config, since: Instant) {
+        let replicas = self.replicas.lock().clone();
+        for replica in replicas.iter().filter_map(Weak::upgrade) {
+            replica.free_if_dead(&Call::until(Deadline::after(RESTART_INTERVAL)));
+        }
         std::thread::sleep(RESTART_INTERVAL.saturating_sub(since.elapsed()));
         if let Err(error) = self.take_over(&config) {
             config.logger.warn(format_args!("{error}"));

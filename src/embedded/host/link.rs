@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use rustix::net::{Shutdown, shutdown};
+
 use crate::config::Config;
 use crate::embedded::host::message::{Message, Settings, receive, send};
 use crate::embedded::linux;
@@ -79,6 +81,16 @@ pub(crate) fn pages(directory: &Path, call: &Call<'_>) -> Option<OwnedFd> {
     match receive(&socket, call).ok()? {
         (Message::Connected, file) => file,
         _ => None,
+    }
+}
+
+/// Ends a connection that the host may have sent meanwhile. Merely closing it would not, since the host keeps a copy.
+fn give_up(socket: &Raw) {
+    // From here on the host cannot send, so the call below does not wait.
+    if shutdown(socket, Shutdown::Both).is_ok()
+        && let Ok((_, connection)) = receive(socket, &Call::until(Deadline::after(Duration::ZERO)))
+    {
+        drop(connection.map(Raw::from));
     }
 }
 
@@ -180,7 +192,7 @@ impl Link {
         })?;
         let socket = Raw::from(socket);
         send(&socket, &Message::Connect(self.user), None, call)?;
-        match receive(&socket, call)? {
+        match receive(&socket, call).inspect_err(|_| give_up(&socket))? {
             (Message::Connected, Some(connection)) => Ok(connection),
             (other, _) => Err(other.into_error()),
         }
@@ -287,5 +299,31 @@ impl Report {
             Some(words) => (format!("crashed ({signal}; {words})"), true),
             None => (format!("crashed ({signal})"), true),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::os::unix::net::UnixStream;
+
+    use super::*;
+
+    #[test]
+    fn a_connection_that_is_given_up_ends_although_the_host_has_a_copy() {
+        let [(user, host), (copy, mut node)] = [(); 2].map(|()| UnixStream::pair().unwrap());
+        let offer = || {
+            send(
+                &host,
+                &Message::Connected,
+                Some(copy.as_fd()),
+                &Call::until(Deadline::NONE),
+            )
+        };
+        offer().unwrap();
+        give_up(&OwnedFd::from(user).into());
+        node.set_nonblocking(true).unwrap();
+        assert_eq!(node.read(&mut [0]).unwrap(), 0);
+        offer().unwrap_err();
     }
 }

@@ -94,12 +94,20 @@ impl SharedPages {
     pub(crate) fn replica(
         address: Arc<str>,
         fetch: impl Fn(&Call<'_>) -> Option<OwnedFd> + Send + Sync + 'static,
-    ) -> Arc<dyn Replica> {
+    ) -> Arc<SharedPages> {
         Arc::new(SharedPages {
             address,
             fetch: Box::new(fetch),
             file: Mutex::default(),
         })
+    }
+
+    /// Frees the memory of a node that has died, which idle readers would keep. The engine does that when it finds the node dead.
+    pub(crate) fn free_if_dead(&self, call: &Call<'_>) {
+        let known = self.file.lock().upgrade();
+        if known.is_some() {
+            drop(self.open("", 1, call));
+        }
     }
 }
 
