@@ -101,6 +101,20 @@ pub(super) fn lag(leader: &mut Link, node: &mut Link, settle: Duration) -> Resul
     }))
 }
 
+pub(super) fn is_stalled(node: &mut Link, settle: Duration) -> Result<bool> {
+    let (start, mut first) = (system::now(), None);
+    while let Some(state) = engine::state(node)?
+        && state.applied < state.stored
+        && *first.get_or_insert(state.applied) == state.applied
+    {
+        if system::elapsed(start) > settle {
+            return Ok(true);
+        }
+        system::sleep(PAUSES.0);
+    }
+    Ok(false)
+}
+
 pub(super) fn surplus(
     leader: &mut Link,
     node: &mut Link,

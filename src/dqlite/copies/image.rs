@@ -72,17 +72,6 @@ impl Image {
         }
     }
 
-    /// Works like [`finish`](Image::finish), for a database that is known to have pages.
-    pub(crate) fn finish_existing(self, name: &str) -> Result<()> {
-        let message = format!(
-            "the node has sent no page of the database {name}, which may have been deleted meanwhile"
-        );
-        match self.finish()? {
-            true => Ok(()),
-            false => Err(Error::new(ErrorKind::Database, message)),
-        }
-    }
-
     pub(crate) fn remove(self) -> Result<()> {
         fs::remove_file(&self.path).map_err(|error| failed(&self.path, error))
     }

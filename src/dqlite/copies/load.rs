@@ -110,7 +110,16 @@ impl Load<'_> {
                 return Err(channel.unexpected("COPY"));
             }
             is_in_doubt.set(true);
-            exec(channel, "COMMIT", call).map(|()| true)
+            exec(channel, "COMMIT", call)?;
+            // Another client may have added to the schema by now.
+            if schema_version(channel, call)?.wrapping_sub(version) < VERSION_STEP {
+                return Ok(true);
+            }
+            let message = format!(
+                "the node has acknowledged pages that the database {} does not have: close its other connections, and restore it again",
+                self.name
+            );
+            Err(Error::new(ErrorKind::Node, message))
         };
         let busy_until = Deadline::after(BUSY.0);
         let done = loop {
@@ -172,6 +181,10 @@ fn begin(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<u32> {
         return Err(channel.unexpected("DB"));
     };
     exec(channel, "BEGIN IMMEDIATE", call)?;
+    schema_version(channel, call)
+}
+
+fn schema_version(channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
     let version = select(
         channel,
         "SELECT '' || schema_version FROM pragma_schema_version",

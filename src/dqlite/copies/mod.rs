@@ -30,7 +30,7 @@ pub use crate::dqlite::copies::integrity::{Verified, verify};
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::image::Image;
 use crate::dqlite::copies::link::Link;
-use crate::error::{ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// How often a copy is begun, if its node is lost meanwhile.
 const ATTEMPTS: u32 = 3;
@@ -69,7 +69,7 @@ impl Copies {
     }
 
     /// Writes the database to the new file `path`, as it is at one moment during the call. `progress` gets the bytes so far,
-    /// and about how many there are. Returns false, and makes no file, if nothing was ever written to the database.
+    /// and about how many there are. Returns false, and makes no file, if the database is deleted or was never written.
     pub fn save(
         &self,
         name: &str,
@@ -90,7 +90,15 @@ impl Copies {
             });
             attempts += 1;
             match read {
-                Ok(()) => return image.finish_existing(name).map(|()| true),
+                // The engine says so if it has no such database, and any node shows a deletion in the first page.
+                Ok(()) if done > 0 || leader.channel.has_own_engine() => return image.finish(),
+                Ok(()) => {
+                    image.remove()?;
+                    let message = format!(
+                        "the node has sent no page of the database {name}, which may have been deleted meanwhile"
+                    );
+                    return Err(Error::new(ErrorKind::Database, message));
+                }
                 Err(error) if error.kind() == ErrorKind::Disconnected && attempts < ATTEMPTS => {
                     image.remove()?;
                 }
@@ -118,6 +126,12 @@ impl Copies {
         let (mut leader, _) = self.open(self.client.own_database())?;
         let mut node = Link::to(&self.client, address, self.patience)?;
         compare::lag(&mut leader, &mut node, settle)
+    }
+
+    /// Reports whether the node at `address` has entries in its log, and applies none of them for `settle`. Only this project's
+    /// libdqlite tells.
+    pub fn is_stalled(&self, address: &str, settle: Duration) -> Result<bool> {
+        compare::is_stalled(&mut Link::to(&self.client, address, self.patience)?, settle)
     }
 
     /// Compares the leader's copy of a database with that of the node at `address`, which has `settle` to catch up.

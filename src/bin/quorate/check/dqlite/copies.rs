@@ -26,8 +26,15 @@ pub(super) fn check(
     report: &mut Report,
 ) {
     let copies = Copies::new(client.only(leader), PATIENCE.max(options.timeout));
-    let (names, is_complete) = match databases(&copies, name, report) {
-        Ok(found) => found,
+    let settle = SETTLE.max(options.timeout);
+    let found = applies_log(&copies, leader, settle, report).and_then(|applies| {
+        applies
+            .then(|| databases(&copies, name, report))
+            .transpose()
+    });
+    let (names, is_complete) = match found {
+        Ok(Some(found)) => found,
+        Ok(None) => return,
         Err(error) => {
             let text = format!(
                 "its databases cannot be listed, so no replicas are compared: {}",
@@ -42,10 +49,11 @@ pub(super) fn check(
         );
         report.skipped("databases", text);
     }
-    let settle = SETTLE.max(options.timeout);
     for node in others {
         let mut check = || {
-            if !keeps_up(&copies, node, settle, report)? {
+            if !keeps_up(&copies, node, settle, report)?
+                || !applies_log(&copies, node, settle, report)?
+            {
                 return Ok(());
             }
             if let Some(name) = copies.surplus(node, settle)? {
@@ -88,6 +96,16 @@ fn databases(copies: &Copies, name: &str, report: &mut Report) -> Result<(Vec<St
         }
     }
     Ok((names, is_complete))
+}
+
+fn applies_log(copies: &Copies, node: &str, settle: Duration, report: &mut Report) -> Result<bool> {
+    let is_stalled = copies.is_stalled(node, settle)?;
+    if is_stalled {
+        let text = format!("its log has entries, of which it has applied none in {settle:?}");
+        let advice = "unless a very large transaction is being committed, check its log messages, and restart it";
+        report.problem("stalled", node, text, advice);
+    }
+    Ok(!is_stalled)
 }
 
 /// Returns false if the node's log is known to have stopped, or to be that of another cluster.
