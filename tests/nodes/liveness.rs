@@ -19,7 +19,7 @@ use crate::common::proxy::{Direction, Proxy};
 use crate::common::raw::{Cell, Raw, STANDBY, VOTER};
 use crate::common::{loopback, size, wait_for};
 
-const OFTEN: [&str; 4] = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
+pub(crate) const OFTEN: [&str; 4] = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
 
 pub(crate) fn start(count: usize, options: &[&str]) -> Option<Cluster> {
     let cluster = Cluster::start_with(count, options);
@@ -45,7 +45,7 @@ pub(crate) fn on_leader(cluster: &Cluster, database: &str) -> Raw {
 }
 
 /// Writes to a database of its own until the log no longer has what came before.
-fn age(cluster: &Cluster) {
+pub(crate) fn age(cluster: &Cluster) {
     let pool = open(cluster, "filler");
     pool.exec("CREATE TABLE IF NOT EXISTS t (a)", ()).unwrap();
     for _ in 0..30 {
@@ -123,7 +123,8 @@ fn no_content_keeps_a_node_from_starting_or_joining() {
 
 #[test]
 fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
-    let Some(mut cluster) = start(3, &OFTEN) else {
+    let options = [&OFTEN[..], &["--snapshot-compression", "off"]].concat();
+    let Some(mut cluster) = start(3, &options) else {
         return;
     };
     let rows = "CREATE TABLE t AS SELECT zeroblob(50000) AS a";
@@ -132,6 +133,8 @@ fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
     }
     let away = (cluster.leader() + 1) % 3;
     make_leader(&cluster, away);
+    // After its restart, it has only the databases of its own snapshot.
+    age(&cluster);
     cluster.kill(away);
     for name in ["gone", "again"] {
         // The pragma may be sent twice.

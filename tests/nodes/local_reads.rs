@@ -438,3 +438,58 @@ fn a_follower_reads_its_replica_only_within_max_staleness() {
     assert_eq!(others[1].stats().local_reads, 0, "without the option");
     assert_eq!(rows(&mut warm(&first)), 2);
 }
+
+#[test]
+fn a_local_read_follows_a_replaced_view_and_new_statistics() {
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, "")) else {
+        return;
+    };
+    let mut connection = warm(&pool);
+    for rate in [16, 19] {
+        connection.exec("DROP VIEW IF EXISTS tax", ()).unwrap();
+        let view =
+            format!("CREATE VIEW tax AS WITH r (rate) AS (VALUES (7), ({rate})) SELECT * FROM r");
+        connection.exec(&view, ()).unwrap();
+        let sql = format!("SELECT rate, {rate} FROM tax");
+        wait_for("a local read", DEADLINE, || {
+            compare(&pool, &mut connection, &sql, &[]).then_some(())
+        });
+    }
+    let fill = format!(
+        "CREATE TABLE u (a, b, c); CREATE INDEX ua ON u (a, c); CREATE INDEX ub ON u (b, c DESC); ANALYZE; {NUMBERS} INSERT INTO u SELECT i / 5, 0, i FROM n LIMIT 2000"
+    );
+    connection.exec(&fill, ()).unwrap();
+    let (mut other, page) = (warm(&pool), "SELECT c FROM u WHERE a = 3 AND b = 0 LIMIT 2");
+    wait_for("a local read", DEADLINE, || {
+        compare(&pool, &mut other, page, &[]).then_some(())
+    });
+    let before = answer(&mut other, page, &[]);
+    other.exec("ANALYZE", ()).unwrap();
+    compare(&pool, &mut other, page, &[]);
+    assert_ne!(answer(&mut other, page, &[]), before);
+}
+
+#[test]
+fn an_idle_reader_keeps_no_pages_of_a_node_that_has_died() {
+    if !crate::common::run_alone("an_idle_reader_keeps_no_pages_of_a_node_that_has_died") {
+        return;
+    }
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, PROCESSES[0])) else {
+        return;
+    };
+    pool.exec("INSERT INTO t VALUES (zeroblob(2000000))", ())
+        .unwrap();
+    let _idle = warm(&pool);
+    let held = || {
+        crate::neighbours::memory_files(std::process::id(), "quorate-pages")
+            .iter()
+            .sum::<u64>()
+    };
+    assert!(held() > 2_000_000);
+    kill_process(host(&directory), Signal::KILL).unwrap();
+    wait_for("the pages are freed", DEADLINE, || {
+        (held() < 100_000).then_some(())
+    });
+}

@@ -18,6 +18,7 @@ mod limits;
 mod liveness;
 #[cfg(target_os = "linux")]
 mod local_reads;
+mod neighbours;
 mod node;
 #[cfg(feature = "portable-switch")]
 mod other_systems;
