@@ -13,6 +13,10 @@ class Fault(Exception):
     """What no ordinary use may cause."""
 
 
+class WrongAnswer(Fault):
+    """What no election excuses."""
+
+
 FAILURES = (Fault, Refusal, OSError, sqlite3.Error, subprocess.TimeoutExpired)
 BRIEF = reprlib.Repr()
 BRIEF.maxstring = BRIEF.maxother = 120
@@ -29,4 +33,4 @@ def expect(what: str, found: object, right: object) -> None:
         for at in range(max(len(found), len(right))):
             place = f"{what}, at {at} of {len(found)} (right: {len(right)})"
             expect(place, *(side[at] if at < len(side) else None for side in (found, right)))
-    raise Fault(f"{what}: found {BRIEF.repr(found)}, right is {BRIEF.repr(right)}")
+    raise WrongAnswer(f"{what}: found {BRIEF.repr(found)}, right is {BRIEF.repr(right)}")

@@ -169,7 +169,8 @@ class Nodes(DqliteNodes):
     def last_words(self) -> str:
         lines = self.deaths()
         for log in sorted(self.directory.glob("*.log")):
-            lines += [f"node {log.stem}: {line}" for line in log.read_text(errors="replace").splitlines()[-25:]]
+            last = log.read_text(errors="replace").splitlines()[-40:]
+            lines += [f"node {log.stem}: {line}" for line in last if "open without TLS" not in line]
         return "".join(f"    {line}\n" for line in lines)
 
 
