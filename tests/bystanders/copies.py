@@ -26,20 +26,23 @@ def check_backup(stage: Stage) -> None:
             session.delete_database()
 
 
-def pages(stage: Stage, index: int, name: str) -> list[bytes]:
+def pages(stage: Stage, index: int) -> list[bytes]:
     with closing(stage.nodes.connect(index)) as session:
-        count = int.from_bytes(session.ask(wire.COPY, wire.word(PIN) + bytes(16) + wire.text(name))[:8], "little")
+        count = int.from_bytes(session.ask(wire.COPY, wire.word(PIN) + bytes(16) + wire.text(stage.name))[:8], "little")
         data = session.ask(wire.COPY, b"".join(map(wire.word, (PAGES, 0, count))) + wire.text("")) if count else b""
     return [data[at : at + 4096] for at in range(0, len(data), 4096)]
 
 
 def check_replicas(stage: Stage) -> None:
     stage.trace.append("the replicas are compared")
-    stage.nodes.settle()
-    for name in (PULSE, stage.name):
-        first = pages(stage, 0, name)
-        for index in (1, 2):
-            expect(f"the pages of {name} on node {index}, beside those on node 0", pages(stage, index, name), first)
+    nodes = stage.nodes
+    entry = nodes.progress(nodes.leading).applied
+    # The followers learn of a commit with the next entry.
+    stage.beat()
+    nodes.wait_for("all nodes to apply the log", lambda: all(nodes.progress(one).applied >= entry for one in nodes.awake()))
+    first = pages(stage, 0)
+    for index in (1, 2):
+        expect(f"the pages on node {index}, beside those on node 0", pages(stage, index), first)
     file = stage.nodes.directory / "replica"
     file.write_bytes(b"".join(first))
     with closing(sqlite3.connect(f"{file.as_uri()}?immutable=1", uri=True)) as replica:

@@ -73,7 +73,7 @@ def snapshot(stage: Stage, beyond: int = 0) -> None:
     def is_taken() -> bool:
         for _ in range(8):
             stage.beat()
-        nodes.settle()
+        nodes.catch_up()
         return all(nodes.last_snapshot(index) > entry for index in nodes.awake())
 
     nodes.wait_for("a snapshot", is_taken, 0)
@@ -91,7 +91,7 @@ def write_on_new_leader(stage: Stage) -> None:
 
 def lead(stage: Stage, index: int) -> None:
     stage.trace.append(f"the nodes catch up, and node {index} gets the leadership")
-    stage.nodes.settle()
+    stage.nodes.catch_up()
     stage.nodes.transfer(index)
     write_on_new_leader(stage)
 
@@ -103,7 +103,7 @@ def transfer(stage: Stage) -> None:
 
 
 def freeze(stage: Stage, index: int) -> None:
-    stage.nodes.settle()
+    stage.nodes.catch_up()
     stage.trace.append(f"node {index} pauses")
     stage.nodes.freeze(index)
 
@@ -155,7 +155,7 @@ def kill_follower(stage: Stage) -> None:
     kill(stage, index)
     stage.write(stage.main, some_write(stage.chance))
     restart(stage, index)
-    stage.nodes.settle()
+    stage.nodes.catch_up()
 
 
 class Event:

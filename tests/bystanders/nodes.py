@@ -153,11 +153,8 @@ class Nodes(DqliteNodes):
 
         self.wait_for(f"node {index} to take the leadership", leads)
 
-    def settle(self) -> None:
-        def is_settled() -> bool:
-            return len({entry for index in self.awake() for entry in self.progress(index)[:2]}) == 1
-
-        self.wait_for("all nodes to apply the log", is_settled)
+    def catch_up(self) -> None:
+        self.wait_for("all nodes to store the log", lambda: len({self.progress(index).stored for index in self.awake()}) == 1)
 
     def had_election(self) -> bool:
         """Report whether all nodes live, and have voted since `find_leader`, as they do on a machine that stalls."""

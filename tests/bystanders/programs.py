@@ -28,7 +28,7 @@ def whole_product(chance: random.Random) -> list[Scene]:
 
 
 def short_form(chance: random.Random) -> list[Scene]:
-    events = ("delete-and-snapshot", "create-again", "restore", "many-pages", "pause", "kill-leader", "vacuum/main")
+    events = ("delete-and-snapshot", "create-again", "restore", "many-pages", "pause", "kill-follower", "vacuum/main")
     scenes = [Scene(event, EVERYBODY) for event in events]
     for name, _ in statements():
         if name.endswith("-exists"):

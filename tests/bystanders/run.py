@@ -55,7 +55,7 @@ class Run:
             stage.trace.append("all connections close, and a new one deletes the database")
             with closing(nodes.open(stage.name)) as session:
                 session.delete_database()
-            nodes.settle()
+            nodes.catch_up()
         except FAILURES as error:
             self.fail(stage, program, max(begun, 1), error)
             return False

@@ -66,6 +66,8 @@ class Session(wire.Client):
         self.prepared: dict[str, bytes] = {}
 
     def receive(self) -> bytes:
+        # A node without TCP_NODELAY holds the end of a long result back until the rest is acknowledged.
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
         deadline = time.monotonic() + self.patience
         words, kind, _, _ = struct.unpack("<IBBH", self._read(8, deadline))
         body = bytes(self._read(words * 8, deadline))
