@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from shared import wire
 
 INTEGER, FLOAT, TEXT, BLOB, NULL = range(1, 6)
-# "not leader", "leadership lost", and what a connection gets after that has closed its database.
-LOST_LEADER = (10 | 40 << 8, 10 | 41 << 8, 12)
+# "not leader", "leadership lost", what a connection gets after that has closed its database, and what a running statement gets.
+LOST_LEADER = (10 | 40 << 8, 10 | 41 << 8, 12, 9)
 # A fixed size keeps the kernel from taking in a large result that nobody reads.
 RECEIVE_BUFFER = 1 << 17
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
@@ -32,7 +33,7 @@ def contents(run: Callable[[str], list[tuple]]) -> dict[str, list[tuple]]:
 
 class Twin:
     def __init__(self, name: str, session: Session, file: Path, trace: list[str], caches: bool) -> None:
-        self.name, self.session, self.trace, self.caches = name, session, trace, caches
+        self.name, self.session, self.file, self.trace, self.caches = name, session, file, trace, caches
         self.judge = sqlite3.connect(file, timeout=0, isolation_level=None, cached_statements=1000 * caches)
         self.judge.executescript("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL")
         # Those pragmas have loaded the judge's schema.
@@ -53,6 +54,14 @@ class Twin:
             self.session.prepare(sql)
         return self.session.run(sql)
 
+    def is_locked(self) -> bool:
+        with closing(sqlite3.connect(self.file, timeout=0)) as probe:
+            try:
+                probe.execute("BEGIN IMMEDIATE")
+            except sqlite3.OperationalError as error:
+                return error.sqlite_errorcode == sqlite3.SQLITE_BUSY
+        return False
+
     def attempt(self, sql: str) -> bool:
         """Report whether a statement has succeeded on both sides. Otherwise it has failed alike on both."""
         self.note(sql)
@@ -68,6 +77,9 @@ class Twin:
                 raise
             found = Error(refusal.code)
             self.trace[-1] += f"  -- node: {refusal.message}"
+        # docs/dqlite.md: a statement that may write waits for the lock, also if it would find nothing to do.
+        if (found, right) == (Error(sqlite3.SQLITE_BUSY), []) and " EXISTS " in sql and self.is_locked():
+            return False
         expect(f"{self.name}: {sql}", found, right)
         return not isinstance(right, Error)
 
