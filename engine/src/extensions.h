@@ -69,5 +69,7 @@
  * before the leader's commit index, and sets the second whenever it is receiving or storing something large. */
 #define TAKES_PARTS 0x4000000000000000
 #define IS_BUSY 0x2000000000000000
+/* It goes on saying IS_BUSY while the questions of the lease reach it on a second connection. */
+#define TAKES_SIDE_CHANNEL 0x1000000000000000
 
 #endif

@@ -141,7 +141,7 @@ void quorate_after_message(struct raft *raft);
 void quorate_before_tick(struct raft *raft);
 void quorate_after_tick(struct raft *raft);
 /* `stream` is the usual connection to the node, or NULL. */
-bool quorate_takes_side_channel(const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
+bool quorate_takes_side_channel(struct raft_io *io, const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
 
 /* elections.c. The first returns false if the node may not become a candidate now. */
 bool quorate_begin_term_alone(struct raft *raft);

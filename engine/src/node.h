@@ -42,6 +42,8 @@ struct patches {
 	/* replication.c: the entry that the leader cannot apply, and at how many ticks it has tried. */
 	raft_index stuck_entry;
 	unsigned stuck_ticks;
+	/* replication.c: when the follower last said that a message is still arriving. */
+	raft_time said_busy;
 };
 
 /* Whether any node has been attached. */

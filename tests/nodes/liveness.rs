@@ -123,8 +123,7 @@ fn no_content_keeps_a_node_from_starting_or_joining() {
 
 #[test]
 fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
-    let options = [&OFTEN[..], &["--snapshot-compression", "off"]].concat();
-    let Some(mut cluster) = start(3, &options) else {
+    let Some(mut cluster) = start(3, &OFTEN) else {
         return;
     };
     let rows = "CREATE TABLE t AS SELECT zeroblob(50000) AS a";

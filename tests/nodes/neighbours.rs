@@ -239,11 +239,11 @@ fn unread_rows_do_not_keep_a_former_leader_from_catching_up() {
 #[test]
 fn a_read_does_not_wait_for_a_large_entry_on_a_slow_link() {
     const ENTRY: u64 = 30_000_000;
-    let Some(mut cluster) = start(1, &["--network-latency", "200"]) else {
+    let Some(mut cluster) = start(1, &["--network-latency", "100"]) else {
         return;
     };
     let inner = format!("{}:9001", loopback());
-    cluster.set_options(&["--network-latency", "200", "--bind", &inner]);
+    cluster.set_options(&["--network-latency", "100", "--bind", &inner]);
     cluster.add();
     let link = Proxy::start_at(cluster.address(1), &inner);
     cluster.join(1);
@@ -258,7 +258,11 @@ fn a_read_does_not_wait_for_a_large_entry_on_a_slow_link() {
     });
     assert_eq!(number(&mut reader, "SELECT count(*) FROM t"), 0);
     assert!(link.stats().bytes_to_server < ENTRY);
-    link.delay(Direction::ToServer, Duration::ZERO);
+    // The leader keeps its majority while the reads go on.
+    wait_for("the entry has arrived", DEADLINE, || {
+        assert_eq!(number(&mut reader, "SELECT count(*) FROM t"), 0);
+        writing.is_finished().then_some(())
+    });
     writing.join().unwrap().unwrap();
 }
 

@@ -136,10 +136,14 @@ static void ask(struct lease *lease, struct raft *raft, uint64_t time, bool repe
 }
 
 /* An answer names its question, so their order does not matter. */
-bool quorate_takes_side_channel(const struct raft_message *message, uv_stream_t *stream, bool sends_snapshot)
+bool quorate_takes_side_channel(struct raft_io *io, const struct raft_message *message, uv_stream_t *stream, bool sends_snapshot)
 {
+	if (message->type != RAFT_IO_APPEND_ENTRIES || message->append_entries.prev_log_index < NO_ENTRY || stream == NULL) {
+		return false;
+	}
 	int socket, unsent;
-	return message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.prev_log_index >= NO_ENTRY && stream != NULL &&
+	unsigned voter = configurationIndexOf(&io->raft->configuration, message->server_id);
+	return (progressGetFeatures(io->raft, voter) & TAKES_SIDE_CHANNEL) != 0 &&
 	       (sends_snapshot || uv_stream_get_write_queue_size(stream) > 0 ||
 		(uv_fileno((uv_handle_t *)stream, &socket) == 0 && ioctl(socket, TIOCOUTQ, &unsent) == 0 && unsent > CONGESTION));
 }

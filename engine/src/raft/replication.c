@@ -114,7 +114,7 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 
 uint64_t quorate_features(const struct raft *raft)
 {
-	return TAKES_PARTS | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
+	return TAKES_PARTS | TAKES_SIDE_CHANNEL | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
 }
 
 bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part)
@@ -159,7 +159,7 @@ static void report_busy(struct raft *raft)
 		.type = RAFT_IO_APPEND_ENTRIES_RESULT,
 		.server_id = raft->follower_state.current_leader.id,
 		.server_address = raft->follower_state.current_leader.address,
-		.append_entries_result = { .version = RAFT_APPEND_ENTRIES_RESULT_VERSION, .term = raft->current_term, .features = TAKES_PARTS | IS_BUSY },
+		.append_entries_result = { .version = RAFT_APPEND_ENTRIES_RESULT_VERSION, .term = raft->current_term, .features = quorate_features(raft) | IS_BUSY },
 	};
 	quorate_send(raft, &message);
 }
@@ -173,9 +173,9 @@ void quorate_note_arriving(struct raft_io *io, const struct raft_message *messag
 		return;
 	}
 	quorate_note_heard(raft);
-	raft_time time = raft->io->time(raft->io);
-	if (time - raft->election_timer_start > raft->heartbeat_timeout) {
-		raft->election_timer_start = time;
+	raft_time time = raft->election_timer_start = raft->io->time(raft->io);
+	if (raft->patches != NULL && time - raft->patches->said_busy > raft->heartbeat_timeout) {
+		raft->patches->said_busy = time;
 		report_busy(raft);
 	}
 }
