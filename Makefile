@@ -37,7 +37,7 @@ demo:
 	@scripts/install-deps.sh demo
 	@cargo run --bin quorate -- demo
 
-check: lint check-workflows test-online
+check: lint lint-c-and-shell check-workflows test-online
 
 lint:
 	@scripts/install-deps.sh check

@@ -26,9 +26,11 @@ trap 'rm -rf "$work"' EXIT
 lay_out "$sources" "$work/tree"
 cd "$work/tree"
 flags=$(ENGINE_CC=cc sh "$here/compile.sh" commands | sed -n 's|^cc \(.*\) -c quorate/node.c$|\1|p')
+# The number of paths of the analyser's shallow mode, with the inlining of its deep one.
+flags="$flags -fno-caret-diagnostics -Xclang -analyzer-config -Xclang max-nodes=75000"
 # shellcheck disable=SC2086 # a list of words
-echo "$files" | xargs -d '\n' -I FILE -P "$(nproc)" clang-tidy-19 --quiet FILE -- $flags -fno-caret-diagnostics
+echo "$files" | xargs -d '\n' -I {} -P "$(nproc)" clang-tidy-19 --quiet {} -- $flags
 # Our .inc files are parts of dqlite's vfs.c.
 # shellcheck disable=SC2086 # a list of words
 clang-tidy-19 --quiet --config-file="$root/.clang-tidy" --header-filter='\.inc$' --line-filter='[{"name": ".inc"}]' dqlite/src/vfs.c -- \
-    $flags -fno-caret-diagnostics -include quorate/hooks.h -Xclang -analyzer-opt-analyze-headers
+    $flags -include quorate/hooks.h -Xclang -analyzer-opt-analyze-headers

@@ -16,6 +16,7 @@ jobs:
         include:
           - { runner: ubuntu-latest, target: test-nightly }
           - { runner: ubuntu-latest, target: fuzz }
+          - { runner: ubuntu-latest, target: soak }
           - { runner: ubuntu-24.04-arm, target: test-all }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 350

@@ -28,7 +28,8 @@ test-online:
 # The long runs. Each is a target of its own, and a failure does not stop the others.
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
 	equivalence test-old-engine test-portable test-damage \
-	test-logins libraries suites check-released test-released test-upgrades
+	test-logins libraries suites check-released test-released test-upgrades \
+	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders
 test-nightly:
 	$(MAKE) --keep-going $(NIGHTLY)
 
@@ -55,7 +56,7 @@ test-long: export QUORATE_TEST_LONG = 1
 test-long: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program --test nodes -- every_outcome every_write a_million_rows \
-		generated_queries generated_loads
+		generated_queries generated_loads a_database_grows_beside
 
 # With the system's libdqlite, which on Debian 12 is 1.11.1.
 test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
@@ -101,12 +102,21 @@ equivalence equivalence-quick:
 	$(DEBUG_BUILD)
 	python3 tests/equivalence/run.py $(EQUIVALENCE)
 
+# Connections that wait while their database or cluster changes: tests/bystanders/README.md.
+.PHONY: bystanders soak
+bystanders: PROGRAM = run.py --all --seeds 3
+soak: PROGRAM = soak.py --minutes 45
+bystanders soak: engine
+	@scripts/install-deps.sh equivalence
+	$(DEBUG_BUILD)
+	python3 tests/bystanders/$(PROGRAM)
+
 c-test: ffi-test
 
 # Where the sources of the engine come from, and what is refused.
 test-sources:
 	@scripts/install-deps.sh python
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/stages
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py tests/stages
 
 # The crate, the sdist and a git address, each in a program outside the checkout, and a second build of the engine.
 test-installs: engine

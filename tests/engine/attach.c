@@ -26,5 +26,6 @@ int __wrap_sqlite3_wal_checkpoint_v2(sqlite3 *db, const char *schema, int mode, 
 {
 	(void)schema, (void)mode;
 	*size = *copied = 0;
-	return VfsCheckpoint(db);
+	/* SQLite refuses this before it asks the VFS. */
+	return sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE ? VfsCheckpoint(db) : SQLITE_LOCKED;
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from collections import defaultdict
@@ -18,7 +19,7 @@ LLVM = 19
 def our_lines() -> dict[tuple[str, int], tuple[str, str]]:
     """Return the file of the repository and the text of each, by its place in the tree that is compiled."""
     lines = {}
-    for path in (ENGINE / "src").rglob("*.*c"):
+    for path in (ENGINE / "src").rglob("*.*[ch]"):
         name = path.relative_to(ENGINE / "src")
         for number, text in enumerate(path.read_text("utf-8").splitlines(), 1):
             lines[f"quorate/{name}", number] = (f"src/{name}", text)
@@ -45,7 +46,7 @@ def write(library: Path, folder: Path) -> None:
     rows: defaultdict[str, list[bool]] = defaultdict(list)
     for line in lcov.splitlines():
         if line.startswith("SF:"):
-            file = line[3:]
+            file = os.path.normpath(line[3:])
         elif line.startswith("DA:"):
             number, count = map(int, line[3:].split(","))
             names = [f"total: {file.split('/')[0]}"]

@@ -28,6 +28,7 @@ class Difference:
     change: str
     # A part of the test's output, so that a failure for another reason is noticed.
     symptom: str
+    may_pass: bool
 
 
 def differences() -> dict[str, Difference]:
@@ -39,7 +40,7 @@ def differences() -> dict[str, Difference]:
                 sys.exit(f"differences.txt names {change}, which engine/ does not have")
         elif line and not line.startswith("#"):
             test, symptom = line.split(maxsplit=1)
-            found[test] = Difference(change, symptom)
+            found[test.lstrip("?")] = Difference(change, symptom, test.startswith("?"))
     return found
 
 
@@ -83,7 +84,7 @@ def main() -> int:
         for test, (result, output) in zip(tests, pool.map(lambda test: alone.get(test) or run(folder, test, options.seed), tests)):
             if test in listed and result == "failed" and listed[test].symptom in output:
                 result = "differ as listed"
-            elif test in listed or result == "failed":
+            elif (test in listed and not listed[test].may_pass) or result == "failed":
                 expected = f", and differences.txt expects {listed[test].symptom!r}" if test in listed else ""
                 print(f"{test} has {result}{expected}\n{output}", flush=True)
                 result = "unexplained"

@@ -56,12 +56,16 @@ static size_t detach(struct raft_message *message)
 		return 0;
 	}
 	struct raft_append_entries *body = &message->append_entries;
+	if (body->n_entries == 0) {
+		body->entries = NULL;
+		return 0;
+	}
 	size_t size = 0, offset = 0;
 	for (unsigned i = 0; i < body->n_entries; i++) {
 		size += body->entries[i].buf.len;
 	}
-	char *batch = size == 0 ? NULL : malloc(size);
-	body->entries = size == 0 ? NULL : copy_of(body->entries, body->n_entries * sizeof *body->entries);
+	char *batch = malloc(size);
+	body->entries = copy_of(body->entries, body->n_entries * sizeof *body->entries);
 	for (unsigned i = 0; i < body->n_entries; i++) {
 		struct raft_entry *entry = &body->entries[i];
 		entry->buf.base = memcpy(batch + offset, entry->buf.base, entry->buf.len);

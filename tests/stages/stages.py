@@ -83,6 +83,7 @@ TEST = [
         for database in ("postgres", "dqlite", "cluster", "picodata")
     ),
     *rust_stages(FIRST_RUST),
+    test("bystanders", "python3 tests/bystanders/run.py"),
     test("surface", "python3 tests/surface/run.py"),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
     *rust_alone(reversed(FIRST_RUST)),
@@ -95,6 +96,7 @@ REST = [
     build("go-compile", f"{MAKE} go-compile", "library"),
     build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
     build("lint", f"{MAKE} lint", "test-programs"),
+    build("c-and-shell-lint", f"{MAKE} lint-c-and-shell", "engine"),
     build("python-check", f"{MAKE} python-check check-workflows"),
     build("go-check", f"{MAKE} go-check", "go-compile"),
     build("conformance-lint", f"{MAKE} conformance-lint", "runners", "go-check"),

@@ -80,7 +80,7 @@ bool quorate_replica_is_gone(const struct replica *replica)
 /* Each step is checked, since a list that changes could lead anywhere. */
 static bool find(struct replica *replica, const char *name)
 {
-	struct shared_database found;
+	struct shared_database found = { 0 };
 	uint64_t sequence;
 	bool is_whole = begin_reading(replica, &sequence);
 	for (uint32_t slot = replica->node->first_database; is_whole; slot = found.next) {

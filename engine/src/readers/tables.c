@@ -148,7 +148,7 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 	uint64_t token;
 	sqlite3_randomness(sizeof token, &token);
 	table->database->token = token | 1;
-	strcpy(table->database->name, table->name);
+	memcpy(table->database->name, table->name, strlen(table->name) + 1);
 	table->database->next = node_of(table)->first_database;
 	node_of(table)->first_database = slot;
 	table->last_page = 0;

@@ -68,7 +68,7 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 		request->p += size;
 		request->cap -= size;
 	}
-	int code = pages->n_pages < count ? SQLITE_NOMEM : is_safe(pages, before, size) ? SQLITE_OK : SQLITE_NOTADB;
+	int code = pages->n_pages < count ? SQLITE_NOMEM : count > 0 && is_safe(pages, before, size) ? SQLITE_OK : SQLITE_NOTADB;
 	if (code != SQLITE_OK) {
 		free_load(load);
 		return code;
