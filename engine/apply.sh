@@ -12,13 +12,16 @@ folder=$1
 shift
 [ $# != 0 ] || set -- "$here"/changes/*.change
 
-files=$(awk '$1 == "file" { print $2, $3 }' "$@" | sort -u)
+export LC_ALL=C
+# An editor may have saved a change with CRLF and a byte order mark.
+clean='{ sub(/\r$/, ""); sub(/^\357\273\277/, "") }'
+files=$(awk "$clean"'$1 == "file" { print $2, $3 }' "$@" | sort -u)
 echo "$files" | while read -r file expected; do
     [ "$(short_sum <"$folder/$file")" = "$expected" ] ||
         fail "$(grep -l "^file $file $expected" "$@") was written for another version of $file; engine/README.md says how to upgrade"
 done
 echo "$files" | while read -r file expected; do
-    awk -v file="$file" -v target="$folder/$file" '
+    awk -v file="$file" -v target="$folder/$file" "$clean"'
         function refuse(why) { print "the engine: " FILENAME ":" FNR ": " why >"/dev/stderr"; failed = 1; exit 1 }
         /^#/ || /^$/ { next }
         /^file / { is_mine = $2 == file; at = has_reason = 0; next }

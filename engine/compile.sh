@@ -53,7 +53,9 @@ if [ "$1" = object ]; then
     if [ ! -e "$object" ] || [ ! -e "$object.sum" ] || [ "$(sha256sum <"$object")" != "$(cat "$object.sum")" ] ||
         { [ -n "$strict" ] && [ -s "$object.log" ]; }; then
         [ "$part" != sqlite ] || echo "compiling the engine, once, which takes about two minutes" >&2
-        $cc $flags $strict "-ffile-prefix-map=$PWD=." -c -o "$file.o" "$file" 2>"$object.log" || { cat "$object.log" >&2 && exit 255; }
+        # The second folder has zig's headers (scripts/packages.sh).
+        $cc $flags $strict "-ffile-prefix-map=$PWD=." "-ffile-prefix-map=${here%/*}/target/packages-tools=tools" \
+            -c -o "$file.o" "$file" 2>"$object.log" || { cat "$object.log" >&2 && exit 255; }
         cat "$object.log" >&2
         sha256sum <"$file.o" >"$object.sum"
         mv "$file.o" "$object"

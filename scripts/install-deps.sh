@@ -456,6 +456,7 @@ test)
     need_test_servers
     ;;
 all)
+    has patch || need patch patch
     need_engine
     need_linters
     need_shells

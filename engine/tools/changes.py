@@ -1,7 +1,8 @@
-"""A change to the pinned sources: as a file of engine/changes, and as the message of a commit. engine/README.md has both formats."""
+"""A change to the pinned sources: as a file of engine/changes and as a commit's message. engine/README.md has both formats."""
 
 from __future__ import annotations
 
+import codecs
 import hashlib
 import re
 from collections import Counter
@@ -9,9 +10,13 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
 
-DELETION = re.compile(r"^Deletes: (\d+) in (\S+) (\S+): +(\S.*)\n?", re.M)
+DELETION = re.compile(r"^Deletes: (\d+) in (\S+) (\S+): +(?!\.\.\.)(\S.*)\n?", re.M)
 # The first line of a function, a struct, a macro, or an opcode of SQLite.
-DEFINITION = re.compile(r"#define (\w+)|case (OP_\w+):|struct (\w+)\s*\{?\s*$|(?!__attribute__)(?=[A-Za-z_])[^(;=]*?(\w+)\([^;]*$")
+DEFINITION = re.compile(
+    r"#define (\w+)|case (OP_\w+):|struct (\w+)\s*\{?\s*$|(?!__attribute__)(?=[A-Za-z_])[^(;=]*?(\w+)\([^;]*$"
+)
+# So many equal lines in a row are no accident.
+COPY = 6
 
 
 class Refusal(Exception):
@@ -28,6 +33,11 @@ def bytes_of(lines: list[str]) -> bytes:
     return "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
 
 
+def bare(lines: list[str]) -> list[str]:
+    """Leave out indentation, empty lines and lone braces."""
+    return [line.strip() for line in lines if len(line.strip()) > 1]
+
+
 def defined_by(line: str) -> str:
     found = DEFINITION.match(line)
     return found[found.lastindex or 0] if found else ""
@@ -42,6 +52,15 @@ class Edit:
     drop: int = 0
     added: list[str] = field(default_factory=list)
     function: str = ""
+
+    def require_own_lines(self, change: str, pinned: str) -> None:
+        """The repository holds none of upstream's code. `pinned` has the bare lines of the file."""
+        if any(line.endswith("\r") for line in self.added):
+            raise Refusal(f"{change} has CRLF in {self.file}, which makes each line ours: save that file with LF")
+        ours = bare(self.added)
+        for start in range(len(ours) - COPY + 1):
+            if "\n".join(ours[start : start + COPY]) in pinned:
+                raise Refusal(f"{change} copies lines of {self.file}, from {ours[start]!r} on: call or edit them in place")
 
     def find_function(self, pinned: list[str]) -> None:
         """Name the definition that the edit is in, or else the first one that it deletes or adds."""
@@ -70,7 +89,7 @@ class Change:
     @classmethod
     def from_file(cls, path: Path) -> Change:
         """Read a file that apply.sh has accepted."""
-        lines = lines_of(path.read_bytes())
+        lines = lines_of(path.read_bytes().removeprefix(codecs.BOM_UTF8).replace(b"\r\n", b"\n"))
         change = cls(path.stem, "\n".join(line[2:] for line in lines if line.startswith("#")))
         file, function, reasons = "", "", {}
         for line in lines:

@@ -25,7 +25,9 @@ class Origins:
                     if isinstance(origin, int):
                         self.deleted_by[origin] = name
                     elif origin != name:
-                        raise Refusal(f"{name} edits a line that {origin} has added to {self.file}: make that a fixup of {origin}")
+                        raise Refusal(
+                            f"{name} edits a line that {origin} has added to {self.file}: make that a fixup of {origin}"
+                        )
                 self.lines[start : start + drop] = [name] * add
 
     def restore(self, text: list[str]) -> None:
@@ -43,7 +45,7 @@ class Origins:
                 self.lines[index] = last = number
 
     def edits(self, text: list[str]) -> list[tuple[str, Edit]]:
-        """Return what makes `text`, the file after the last diff. Lines that are added at one place apply by their files' names."""
+        """Return what makes `text`, the file after the last diff. Lines added at one place apply by their files' names."""
         self.restore(text)
         edits: dict[tuple[int, str], Edit] = {}
         for number, name in sorted(self.deleted_by.items()):
@@ -55,7 +57,9 @@ class Origins:
             if isinstance(origin, int):
                 if at > origin:
                     place = f"{self.file}:{next(run)[0]}"
-                    raise Refusal(f"the lines of {previous} and another change meet at {place}: put them into one, or move them apart")
+                    raise Refusal(
+                        f"the lines of {previous} and another change meet at {place}: put them into one, or move them apart"
+                    )
                 at, previous = origin + 1, ""
                 continue
             at += bool(previous) and f"{origin}.change" < f"{previous}.change"

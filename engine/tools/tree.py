@@ -1,4 +1,4 @@
-"""The engine's sources as a git repository: the tag `upstream` has the pinned sources, and each commit after it is one change."""
+"""The engine's sources as a git repository: the tag `upstream` has the pinned sources, and each later commit is one change."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from changes import Change, Edit, Refusal, apply, bytes_of, lines_of, table_of
+from changes import Change, Edit, Refusal, apply, bare, bytes_of, lines_of, table_of
 from origins import Origins
 
 ENGINE = Path(__file__).resolve().parents[1]
@@ -87,8 +87,11 @@ class Tree:
             script("apply.sh", shutil.copytree(self.sources, f"{scratch}/sources"))
         if self.folder.exists() and any(self.folder.iterdir()):
             self.require_committed()
-            if self.id_of("HEAD") != self.id_of("saved"):
-                raise Refusal(f"{self.folder} has commits that are not saved: run `make engine-save`, or `git checkout saved` there")
+            if {self.id_of("HEAD"), self.id_of("engine")} != {self.id_of("saved")}:
+                raise Refusal(
+                    f"{self.folder} has commits that are not saved: run `make engine-save`, "
+                    "or discard them with `git checkout -B engine saved` there"
+                )
         else:
             self.folder.mkdir(parents=True, exist_ok=True)
             self.git("init", "--quiet", "--initial-branch=engine")
@@ -101,7 +104,9 @@ class Tree:
         for change in map(Change.from_file, stored_files()):
             edits += change.edits
             for file in {edit.file for edit in change.edits}:
-                (self.folder / file).write_bytes(bytes_of(apply(self.pinned(file), [edit for edit in edits if edit.file == file])))
+                (self.folder / file).write_bytes(
+                    bytes_of(apply(self.pinned(file), [edit for edit in edits if edit.file == file]))
+                )
             self.git("commit", "--quiet", "--all", "--cleanup=verbatim", "--file=-", stdin=change.as_message())
         self.note_saved()
         print(f"{self.folder} has {len(stored_files())} commits after the tag upstream")
@@ -120,28 +125,37 @@ class Tree:
             for line in self.git("diff-tree", "-r", "--no-commit-id", "--name-status", commit):
                 status, file = line.split("\t")
                 if status != "M":
-                    raise Refusal(f"{change.name} adds or removes {file}: a change only edits, and a new file belongs in engine/src")
+                    raise Refusal(
+                        f"{change.name} adds or removes {file}: a change only edits, and a new file belongs in engine/src"
+                    )
                 if file not in files:
                     files[file] = Origins(file, self.pinned(file))
                 files[file].follow(change.name, self.git("diff-tree", "--patch", "--text", "--unified=0", commit, "--", file))
         for file in sorted(files):
+            pinned = "\n".join(bare(self.pinned(file)))
             for name, edit in files[file].edits(lines_of((self.folder / file).read_bytes())):
+                edit.require_own_lines(name, pinned)
                 changes[name].edits.append(edit)
         return [changes[name] for name in sorted(changes) if changes[name].edits]
 
     def save(self) -> None:
         """Write engine/changes from the commits. After a refusal, nothing is written."""
         self.require_committed()
+        if self.git("branch", "--show-current") != ["engine"]:
+            raise Refusal(f"{self.folder} is not on the branch engine: run `git checkout engine` there")
         if self.state.read_text() != stored_state():
             raise Refusal(
-                f"engine/changes has changed since {self.folder} was made: run `git branch mine && git checkout saved` there, "
+                f"engine/changes has changed since {self.folder} was made: "
+                "run `git branch mine && git checkout -B engine saved` there, "
                 "then `make engine-tree`, and cherry-pick your work from that branch"
             )
         if self.id_of("upstream^{tree}") != self.store_sources():
             raise Refusal("engine/versions pins other sources than the tag upstream has: run `make engine-rebase`")
         changes = self.read_changes()
         if missing := [f"  {change.name}: {line} ..." for change in changes for line in change.missing_lines()]:
-            raise Refusal("\n".join(["add these lines to the messages of these commits; `Deletes:` may also be in a fixup:", *missing]))
+            raise Refusal(
+                "\n".join(["add these lines to the messages of these commits; `Deletes:` may also be in a fixup:", *missing])
+            )
         contents = {CHANGES / f"{change.name}.change": change.as_file(self.sources) for change in changes}
         for file in set(stored_files()) - set(contents):
             file.unlink()

@@ -20,7 +20,7 @@ export QUORATE_ENGINE := system
 ENGINE_BUILD := scripts/install-deps.sh engine && engine/place.sh wanted
 
 # -Werror, unless the engine is only built to be used: a newer compiler has new warnings.
-export ENGINE_WARNINGS ?= $(if $(filter-out build install demo wheel deb packages release,$(MAKECMDGOALS)),error,print)
+export ENGINE_WARNINGS ?= $(if $(filter-out build engine install demo wheel deb packages release,$(MAKECMDGOALS)),error,print)
 
 # The git repository in which the sources are changed: engine/README.md.
 TREE ?= target/engine-tree

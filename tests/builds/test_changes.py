@@ -12,7 +12,9 @@ import pytest
 from conftest import ROOT
 
 FILE = "dqlite/src/a.c"
-SOURCE = "".join(f"int {name}(void)\n{{\n" + "".join(f"\t{name}{n}();\n" for n in range(8)) + "}\n\n" for name in ("one", "two", "three"))
+SOURCE = "".join(
+    f"int {name}(void)\n{{\n" + "".join(f"\t{name}{n}();\n" for n in range(8)) + "}\n\n" for name in ("one", "two", "three")
+)
 
 
 class Fork:
@@ -39,7 +41,9 @@ class Fork:
         text = (self.tree / FILE).read_text()
         assert old in text
         (self.tree / FILE).write_text(text.replace(old, new, 1))
-        self.git("commit", "-a", "--allow-empty", "-m", "\n".join([f"{name}: A subject\n\nWhy.\n\nTest: t\nUpstream: u", *trailers]))
+        self.git(
+            "commit", "-a", "--allow-empty", "-m", "\n".join([f"{name}: A subject\n\nWhy.\n\nTest: t\nUpstream: u", *trailers])
+        )
 
     def stored(self):
         return {file.name: file.read_bytes() for file in (self.engine / "changes").iterdir()}
@@ -83,7 +87,11 @@ def test_a_deletion_is_stored_with_its_function_and_its_reason_and_without_its_t
     assert fork.stored() == before
     fork.commit("fixup! second", "", "", f"Deletes: 2 in {FILE} two: Both: wrong.")
     assert fork.tool("save") is None
-    assert fork.stored()["second.change"].decode().endswith("in two: Both: wrong.\nat 18 drop 2\n+at 1 drop 1\n+\\n & %s é\n+ \n+# end\n")
+    assert (
+        fork.stored()["second.change"]
+        .decode()
+        .endswith("in two: Both: wrong.\nat 18 drop 2\n+at 1 drop 1\n+\\n & %s é\n+ \n+# end\n")
+    )
     fork.assert_built_as_in_git()
     fork.commit("fixup! second", "\ttwo7();\n", "")
     assert f"Deletes: 3 in {FILE} two:" in fork.tool("save")
@@ -103,7 +111,12 @@ def test_a_line_that_is_put_back_is_not_stored(fork):
 
 @pytest.mark.parametrize(
     ("name", "old", "cure"),
-    [("../x", "{", "small letters"), ("first", "{", "--fixup"), ("fixup! none", "{", "of its own"), ("second", "ours", "fixup of first")],
+    [
+        ("../x", "{", "small letters"),
+        ("first", "{", "--fixup"),
+        ("fixup! none", "{", "of its own"),
+        ("second", "ours", "fixup of first"),
+    ],
 )
 def test_a_commit_that_cannot_be_stored_changes_nothing(fork, name, old, cure):
     before = fork.stored()
@@ -142,7 +155,11 @@ def test_generated_commits_are_built_as_git_has_them_or_refused(fork):
     for step in range(20):
         lines = (fork.tree / FILE).read_text().splitlines(keepends=True)
         at, name = choose.randrange(len(lines) + 1), choose.choice(["a", "a-b", "first", "z"])
-        new = [*lines[:at], *choose.sample([f"\tnew{step}();\n", "\n", "}\n"], choose.randrange(3)), *lines[at + choose.randrange(3) :]]
+        new = [
+            *lines[:at],
+            *choose.sample([f"\tnew{step}();\n", "\n", "}\n"], choose.randrange(3)),
+            *lines[at + choose.randrange(3) :],
+        ]
         fork.commit(f"fixup! {name}" if f"{name}: " in fork.git("log", "--format=%s") else name, "".join(lines), "".join(new))
         refusal = fork.tool("save")
         for owner, line in re.findall(r"(\S+): (Deletes: \d.*)", refusal or ""):
@@ -157,8 +174,36 @@ def test_generated_commits_are_built_as_git_has_them_or_refused(fork):
 
 def test_each_c_file_has_its_row_and_wraps_no_function_of_dqlite(sources):
     table = (ROOT / "engine/src/README.md").read_text()
-    of_dqlite = {name for file in (sources / "dqlite").rglob("*.c") for name in re.findall(r"^\w[\w *]*?(\w+)\(", file.read_text(), re.M)}
+    of_dqlite = {
+        name for file in (sources / "dqlite").rglob("*.c") for name in re.findall(r"^\w[\w *]*?(\w+)\(", file.read_text(), re.M)
+    }
     assert "tickCb" in of_dqlite
     for file in (ROOT / "engine/src").rglob("*.*c"):
         assert f"`{file.name}`" in table
         assert not of_dqlite & set(re.findall(r"__wrap_(\w+)", file.read_text()))
+
+
+def test_a_detached_head_loses_neither_commits_nor_files(fork):
+    before = fork.stored()
+    fork.commit("second", "\ttwo1();\n", "\ttwo1();\n\tmore();\n")
+    fork.git("checkout", "saved")
+    assert "not saved" in fork.tool("open")
+    fork.git("checkout", "upstream")
+    assert "not on the branch engine" in fork.tool("save")
+    assert fork.stored() == before
+
+
+@pytest.mark.parametrize(
+    ("added", "cause"), [("\tmore();\r\n", "CRLF"), ("".join(f"  three{n}();\n" for n in range(8)), "copies")]
+)
+def test_lines_of_upstream_are_not_saved(fork, added, cause):
+    fork.commit("second", "\ttwo1();\n", f"\ttwo1();\n{added}")
+    assert cause in fork.tool("save")
+
+
+def test_a_change_may_have_a_bom_and_crlf(fork):
+    before, file = fork.git("rev-parse", "HEAD"), fork.engine / "changes/first.change"
+    file.write_bytes(b"\xef\xbb\xbf" + file.read_bytes().replace(b"\n", b"\r\n"))
+    assert fork.tool("open") is None
+    assert fork.git("rev-parse", "HEAD") == before
+    fork.assert_built_as_in_git()
