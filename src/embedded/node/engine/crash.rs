@@ -3,6 +3,7 @@
 
 use std::ffi::c_int;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 /// The text before the name of the signal.
 pub(crate) const CRASH: &str = "\nquorate: fatal signal ";
@@ -25,6 +26,9 @@ const REPORT_TIME: u32 = 2;
 /// The function of `engine/src/backtrace.c`. Another libdqlite does not have it.
 static PRINT_BACKTRACE: OnceLock<extern "C" fn()> = OnceLock::new();
 
+/// The signal of the first thread that has crashed, or 0.
+static SIGNAL: AtomicI32 = AtomicI32::new(0);
+
 pub(super) fn look_up(library: &'static libloading::Library) {
     // SAFETY: that is the function's type, and the library is never unloaded.
     if let Ok(print) =
@@ -45,21 +49,45 @@ pub fn report_crashes() {
 /// Tells of the signal before the connections end, and lets it end the process.
 extern "C" fn report(signal: c_int) {
     let name = FAULTS.iter().find(|(number, _)| *number == signal);
-    // SAFETY: these functions of libc are async-signal-safe, the texts are constants, and an empty set is all zeros. The
-    // signal is blocked until the handler returns.
+    let first = SIGNAL.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
+    // SAFETY: these functions of libc are async-signal-safe, and the texts are constants.
     unsafe {
-        let mut alarm: libc::sigset_t = std::mem::zeroed();
-        libc::sigaddset(&raw mut alarm, libc::SIGALRM);
-        libc::signal(libc::SIGALRM, libc::SIG_DFL);
-        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const alarm, std::ptr::null_mut());
+        if first.is_err() {
+            loop {
+                libc::pause();
+            }
+        }
+        libc::signal(
+            libc::SIGALRM,
+            end as extern "C" fn(c_int) as libc::sighandler_t,
+        );
+        unblock(libc::SIGALRM);
         libc::alarm(REPORT_TIME);
         for text in [CRASH, name.map_or("\n", |(_, name)| name)] {
             libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len());
         }
-        if let Some(print) = PRINT_BACKTRACE.get() {
-            print();
-        }
+    }
+    if let Some(print) = PRINT_BACKTRACE.get() {
+        print();
+    }
+    end(signal);
+}
+
+extern "C" fn end(_: c_int) {
+    let signal = SIGNAL.load(Ordering::SeqCst);
+    // SAFETY: both are async-signal-safe.
+    unsafe {
         libc::signal(signal, libc::SIG_DFL);
         libc::raise(signal);
+    }
+    unblock(signal);
+}
+
+fn unblock(signal: c_int) {
+    // SAFETY: both are async-signal-safe, and an empty set is all zeros.
+    unsafe {
+        let mut set: libc::sigset_t = std::mem::zeroed();
+        libc::sigaddset(&raw mut set, signal);
+        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const set, std::ptr::null_mut());
     }
 }
