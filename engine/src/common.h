@@ -27,6 +27,18 @@
  * NAME to __wrap_NAME, and __real_NAME is the original. That is for SQLite, libuv and the C library; dqlite calls hooks.h. */
 #define WRAPPED(name) __typeof__(name) __wrap_##name, __real_##name
 
+/* Tells ThreadSanitizer, which sees no lock of the Rust code, that this thread has the object to itself until the block ends. */
+#ifdef __SANITIZE_THREAD__
+void *quorate_take_over(void *object);
+void quorate_hand_over(void **object);
+#define OWNS(object) void *owned __attribute__((cleanup(quorate_hand_over))) = quorate_take_over(object)
+/* Rust finalizes the statements of a reader itself. */
+#define READER_MUTEX SQLITE_OPEN_FULLMUTEX
+#else
+#define OWNS(object) (void)0
+#define READER_MUTEX SQLITE_OPEN_NOMUTEX
+#endif
+
 /* The stack of a statement's thread, as for libuv's threads. SQLite's limits on nesting count on it. */
 #define STACK_SIZE (8 << 20)
 /* The bytes of a request, or of a row. SQLite's largest value has 1,000,000,000. */

@@ -91,6 +91,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 /* Frees the patches of a node that has stopped, or has never run. */
 void quorate_engine_detach(struct patches *patches)
 {
+	OWNS(&patches->node->loop);
 	quorate_threads_end(patches);
 	quorate_lease_end(patches);
 	patches->node->raft_io.time = patches->time;

@@ -10,8 +10,29 @@ WRAPPED(mtx_lock);
 WRAPPED(mtx_unlock);
 WRAPPED(memcpy);
 WRAPPED(memset);
+WRAPPED(uv_run);
+void __tsan_acquire(void *object);
+void __tsan_release(void *object);
 void __tsan_read_range(void *start, long size);
 void __tsan_write_range(void *start, long size);
+
+void *quorate_take_over(void *object)
+{
+	__tsan_acquire(object);
+	return object;
+}
+
+void quorate_hand_over(void **object)
+{
+	__tsan_release(*object);
+}
+
+/* One thread waits for the end of a node's loop, and another detaches the node. */
+int __wrap_uv_run(uv_loop_t *loop, uv_run_mode mode)
+{
+	OWNS(loop);
+	return __real_uv_run(loop, mode);
+}
 
 /* In glibc, a mutex of C11 is one of pthreads, whose functions it calls past the sanitizer. */
 int __wrap_mtx_lock(mtx_t *mutex)

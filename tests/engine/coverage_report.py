@@ -40,7 +40,9 @@ def write(library: Path, folder: Path) -> None:
     """`folder` has the counters, and gets lcov.info and untested.txt."""
     merged = folder / "merged.profdata"
     subprocess.run([f"llvm-profdata-{LLVM}", "merge", "-o", merged, *folder.glob("*.profraw")], check=True)
-    lcov = subprocess.check_output([f"llvm-cov-{LLVM}", "export", "-format=lcov", f"-instr-profile={merged}", library], text=True)
+    lcov = subprocess.check_output(
+        [f"llvm-cov-{LLVM}", "export", "-format=lcov", f"-instr-profile={merged}", library], text=True
+    )
     (folder / "lcov.info").write_text(lcov, "utf-8")
     ours, untested, file = our_lines(), [], ""
     rows: defaultdict[str, list[bool]] = defaultdict(list)

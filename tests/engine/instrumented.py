@@ -30,8 +30,8 @@ def variables_of(variant: str, reports: Path) -> dict[str, str]:
         address = f"{shared}:detect_leaks=0:quarantine_size_mb=64:intercept_tls_get_addr=0:handle_sigill=2"
         return {"ENGINE_CC": "gcc", "LD_PRELOAD": runtime("asan"), "ASAN_OPTIONS": address}
     if variant == "thread":
-        thread = f"{shared}:ignore_noninstrumented_modules=1:report_thread_leaks=0:report_signal_unsafe=0:die_after_fork=0:exitcode=0"
-        thread += f":atexit_sleep_ms=0:suppressions='{HERE}/thread.supp'"
+        thread = f"{shared}:ignore_noninstrumented_modules=1:report_thread_leaks=0:report_signal_unsafe=0"
+        thread += f":die_after_fork=0:exitcode=0:atexit_sleep_ms=0:suppressions='{HERE}/thread.supp'"
         return {"ENGINE_CC": "gcc", "LD_PRELOAD": runtime("tsan"), "TSAN_OPTIONS": thread}
     return {"ENGINE_CC": f"clang-{coverage_report.LLVM}", "LLVM_PROFILE_FILE": f"{reports}/%m%c.profraw"}
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-# The tests use fixed ports and foreign addresses, so each has a network of its own, with only loopback. Some fill a file system, and
+# The tests use fixed ports and foreign addresses, so each has its own network, only loopback. Some fill a file system, and
 # some expect a folder to be closed to them, which for root none is.
 ISOLATE = """PATH=$PATH:/usr/sbin:/sbin && ip link set lo up && mount -t tmpfs -o size=32m tmpfs /dev/shm &&
     RAFT_TMP_TMPFS=/dev/shm exec setpriv --bounding-set=-all "$@" """
@@ -47,7 +47,16 @@ def differences() -> dict[str, Difference]:
 def run(folder: Path, test: str, seed: int) -> tuple[str, str]:
     """Return `passed`, `skipped` or `failed`, and the output. A test with parameters runs with each."""
     program, name = test.split(":")
-    command = ["timeout", "--signal=KILL", str(TIME_LIMIT), *ISOLATED, str(folder / f"{program}-test"), "--seed", str(seed), name]
+    command = [
+        "timeout",
+        "--signal=KILL",
+        str(TIME_LIMIT),
+        *ISOLATED,
+        str(folder / f"{program}-test"),
+        "--seed",
+        str(seed),
+        name,
+    ]
     done = subprocess.run(command, cwd=folder / "dqlite", stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     output = done.stdout.decode(errors="replace")
     return "failed" if done.returncode else "passed" if re.search(r"\[ OK +\]", output) else "skipped", output
@@ -79,9 +88,15 @@ def main() -> int:
         sys.exit(f"no test matches {options.only!r}; names are like raft-core-integration:election/twoVoters")
     counts = Counter({"passed": 0, "skipped": 0, "differ as listed": 0, "unexplained": 0})
     # These take all of the machine's asynchronous I/O for a moment, and skip themselves if any is in use.
-    alone = {test: run(folder, test, options.seed) for test in tests if test.endswith(("/noResources", "/ioSetupError", "/writeError"))}
+    alone = {
+        test: run(folder, test, options.seed)
+        for test in tests
+        if test.endswith(("/noResources", "/ioSetupError", "/writeError"))
+    }
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        for test, (result, output) in zip(tests, pool.map(lambda test: alone.get(test) or run(folder, test, options.seed), tests)):
+        for test, (result, output) in zip(
+            tests, pool.map(lambda test: alone.get(test) or run(folder, test, options.seed), tests)
+        ):
             if test in listed and result == "failed" and listed[test].symptom in output:
                 result = "differ as listed"
             elif (test in listed and not listed[test].may_pass) or result == "failed":

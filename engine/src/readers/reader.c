@@ -243,6 +243,7 @@ static bool run(struct reader *reader, struct read *read)
 
 enum read_result quorate_engine_read(struct reader *reader, struct read *read)
 {
+	OWNS(reader);
 	struct client *client = &reader->client;
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
 	if (!has_stack(client->memory.stack) || !has_standard_arithmetic() || !is_acceptable(&reader->replica, read) ||
@@ -278,6 +279,7 @@ enum read_result quorate_engine_read(struct reader *reader, struct read *read)
 /* The statements are finalized, and no other thread uses the reader. */
 void quorate_engine_reader_close(struct reader *reader)
 {
+	OWNS(reader);
 	sqlite3_close_v2(reader->client.db);
 	quorate_memory_end(&reader->client);
 	quorate_replica_close(&reader->replica);
@@ -292,6 +294,7 @@ enum read_result quorate_engine_reader_open(int file, const char *name, struct r
 	if (reader == NULL) {
 		return NOT_NOW;
 	}
+	OWNS(reader);
 	/* dqlite ends a message of rows after a page of its buffer. */
 	reader->answer = (struct buffer){ .data = malloc(LARGEST_RESULT), .page_size = LARGEST_RESULT, .n_pages = 1 };
 	bool has_memory = reader->answer.data != NULL && quorate_memory_begin(&reader->client);

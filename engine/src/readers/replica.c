@@ -285,5 +285,5 @@ int quorate_replica_connect(sqlite3 **db)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	pthread_once(&once, register_file_system);
-	return sqlite3_open_v2("replica", db, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX, "quorate-replica");
+	return sqlite3_open_v2("replica", db, SQLITE_OPEN_READONLY | READER_MUTEX, "quorate-replica");
 }
