@@ -202,7 +202,7 @@ fn a_database_exists_from_its_first_write_until_its_deletion() {
             .unwrap();
         assert_eq!(number(&mut idle, "SELECT a FROM t"), 7);
     }
-    idle.exec(DELETE).unwrap();
+    idle.exec(&format!("{DELETE}; {DELETE}")).unwrap();
     age(&cluster);
     for _ in 0..2 {
         assert_eq!(copies.names().unwrap().unwrap(), ["filler", "marked"]);
@@ -212,6 +212,26 @@ fn a_database_exists_from_its_first_write_until_its_deletion() {
     wait_for("two databases at rest", DEADLINE, || {
         (memory_files(cluster.pid(0), "dqlite-shm") == [0, 0]).then_some(())
     });
+}
+
+#[test]
+fn a_pool_reads_a_later_database_with_another_encoding() {
+    let Some(cluster) = start(1, &[]) else {
+        return;
+    };
+    let pool = Pool::open(&format!("dqlite://{}/tenant", cluster.address(0))).unwrap();
+    for encoding in ["UTF-16le", "UTF-8", "UTF-16be"] {
+        let mut owner = connect(&cluster, "tenant");
+        let create = format!(
+            "PRAGMA encoding = '{encoding}'; CREATE TABLE t AS SELECT * FROM pragma_encoding"
+        );
+        owner.exec(&create).unwrap();
+        assert_eq!(
+            pool.query_row::<String>("SELECT * FROM t", ()).unwrap(),
+            encoding
+        );
+        owner.exec(DELETE).unwrap();
+    }
 }
 
 #[test]

@@ -328,13 +328,21 @@ fn only_a_commit_deletes_a_database() {
         return;
     };
     other.exec("CREATE TABLE t (a)").unwrap();
-    for end in ["ROLLBACK", "ROLLBACK; BEGIN IMMEDIATE; COMMIT", ""] {
-        let sql = format!("BEGIN IMMEDIATE; PRAGMA delete_database; {end}");
+    for end in [
+        "ROLLBACK",
+        "ROLLBACK; BEGIN IMMEDIATE; COMMIT",
+        "/**/ rollback TO s; COMMIT",
+        "",
+    ] {
+        let sql = format!("BEGIN IMMEDIATE; SAVEPOINT s; PRAGMA delete_database; {end}");
         connect(&cluster, "test").exec(&sql).unwrap();
         wait_for(&sql, DEADLINE, || {
             other.exec("INSERT INTO t VALUES (1)").ok()
         });
     }
+    other.exec("BEGIN IMMEDIATE").unwrap();
+    other.query("EXPLAIN PRAGMA delete_database").unwrap();
+    other.exec("COMMIT; INSERT INTO t VALUES (1)").unwrap();
 }
 
 #[test]

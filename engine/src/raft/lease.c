@@ -215,14 +215,17 @@ bool quorate_lease_is_fresh(const struct client *client)
 }
 
 /* Followers would learn of the last commit only with the next heartbeat. */
-static void announce_commit(struct lease *lease, struct raft *raft)
+void quorate_announce_applied(struct patches *patches)
 {
+	struct lease *lease = &patches->lease;
+	struct raft *raft = &patches->node->raft;
+	quorate_lease_publish(patches);
 	for (unsigned i = 0; lease->awaited > 0 && leads(lease, raft) && i < raft->configuration.n; i++) {
 		struct raft_progress *progress = &raft->leader_state.progress[i];
 		bool has_all = raft->configuration.servers[i].id != raft->id && progress->state == PROGRESS__PIPELINE &&
 			       progress->match_index == logLastIndex(raft->log);
 		struct voter *follower = has_all ? find_or_add(lease, raft->configuration.servers[i].id) : NULL;
-		if (follower != NULL && follower->announced < lease->awaited) {
+		if (follower != NULL && follower->announced < lease->awaited && follower->announced < raft->last_applied) {
 			follower->announced = raft->last_applied;
 			/* That makes a heartbeat due. If it fails, the next tick sends one. */
 			progress->last_send = raft->io->time(raft->io) - raft->heartbeat_timeout;
@@ -389,8 +392,7 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 void quorate_after_message(struct raft *raft)
 {
 	if (raft->patches != NULL) {
-		quorate_lease_publish(raft->patches);
-		announce_commit(&raft->patches->lease, raft);
+		quorate_announce_applied(raft->patches);
 		release(&raft->patches->lease, raft, false);
 	}
 }

@@ -52,6 +52,8 @@ void quorate_note_heard(struct raft *raft);
 bool quorate_lease_is_fresh(const struct client *client);
 /* Tells other threads and processes what holds now. */
 void quorate_lease_publish(struct patches *patches);
+/* Does that, and tells the followers that wait for it of the last commit. */
+void quorate_announce_applied(struct patches *patches);
 /* Nanoseconds. This clock also runs while the machine is suspended. */
 uint64_t quorate_boot_time(void);
 void quorate_lease_begin(struct patches *patches);

@@ -47,11 +47,21 @@ static bool is_denied(const struct client *client, sqlite3 *db)
 	return client != NULL && client->denial != 0 && (client->has_lost_row || sqlite3_errcode(db) == SQLITE_NOMEM);
 }
 
+/* A connection keeps its encoding, so it cannot read a later database of its name that has another. No attached one can differ. */
+static bool has_former_encoding(sqlite3 *db)
+{
+	return sqlite3_errcode(db) == SQLITE_ERROR && sqlite3_strglob("attached databases*text encoding*", __real_sqlite3_errmsg(db)) == 0;
+}
+
 int __wrap_sqlite3_extended_errcode(sqlite3 *db)
 {
 	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
 	if (client != NULL && client->turn.has_overrun) {
 		return TURN_OVERRUN;
+	}
+	/* At this code, each driver connects anew. */
+	if (client != NULL && has_former_encoding(db)) {
+		return SQLITE_IOERR_NOT_LEADER;
 	}
 	return is_denied(client, db) ? client->denial : __real_sqlite3_extended_errcode(db);
 }
@@ -62,6 +72,9 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	const char *message = __real_sqlite3_errmsg(db);
 	if (client == NULL) {
 		return message;
+	}
+	if (has_former_encoding(db)) {
+		return "the database was created with another text encoding than this connection has: connect again";
 	}
 	/* SQLite has one fixed message for each of these codes. */
 	int code = sqlite3_errcode(db) & 0xff;

@@ -159,6 +159,7 @@ static bool conclude(struct run *run, int code)
 		}
 		return true;
 	}
+	quorate_review_deletion(client);
 	sqlite3_stmt *ended = exec->stmt, *next = NULL;
 	if (type == DQLITE_REQUEST_EXEC_SQL && exec->tail != NULL && exec->tail[0] != '\0') {
 		const char *tail;

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-static bool is_blank(const char *sql)
+const char *quorate_skip_blanks(const char *sql)
 {
 	while (sql != NULL && *(sql += strspn(sql, " \t\n\f\r;")) != '\0') {
 		if (strncmp(sql, "--", 2) == 0) {
@@ -19,10 +19,15 @@ static bool is_blank(const char *sql)
 			/* SQLite takes a byte order mark for a blank. */
 			sql += 3;
 		} else {
-			return false;
+			return sql;
 		}
 	}
-	return true;
+	return "";
+}
+
+static bool is_blank(const char *sql)
+{
+	return *quorate_skip_blanks(sql) == '\0';
 }
 
 bool quorate_is_blank(sqlite3 *connection, const char *tail)

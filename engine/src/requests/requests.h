@@ -70,4 +70,9 @@ bool quorate_has_written_virtual_table(sqlite3 *db);
 /* requests.c. Returns false unless it has answered the request. */
 bool quorate_requests_refuse(const struct request_call *call);
 
+/* prepare.c: returns the text from its first token on. NULL is an empty text. */
+const char *quorate_skip_blanks(const char *sql);
+/* writes.c: for after each statement. */
+void quorate_review_deletion(struct client *client);
+
 #endif

@@ -21,7 +21,7 @@ bool quorate_restart_as_write(struct exec *request)
 {
 	struct gateway *gateway = request->data;
 	struct client *client = sqlite3_get_clientdata(request->leader->conn, CLIENT_DATA);
-	if (client == NULL || !client->was_refused_lock || sqlite3_stmt_readonly(request->stmt) ||
+	if (client == NULL || !client->was_refused_lock || client->has_lock || sqlite3_stmt_readonly(request->stmt) ||
 	    sqlite3_bind_parameter_count(request->stmt) > 0 || gateway->req->cancellation_requested) {
 		return false;
 	}
@@ -54,6 +54,13 @@ void quorate_undo_write(sqlite3_stmt *statement)
 		sqlite3_interrupt(sqlite3_db_handle(statement));
 		sqlite3_step(statement);
 	}
+}
+
+/* The authorizer takes the pragma when it is parsed, so also under EXPLAIN. ROLLBACK TO may have undone it. */
+void quorate_review_deletion(struct client *client)
+{
+	client->deletes_database = client->deletes_database && !sqlite3_stmt_isexplain(client->statement) &&
+				   sqlite3_strnicmp(quorate_skip_blanks(sqlite3_sql(client->statement)), "ROLLBACK", 8) != 0;
 }
 
 /* dqlite learns of PRAGMA delete_database only now. It would delete the database however the transaction ends, and abort if the

@@ -133,7 +133,7 @@ static bool copy_pages(void *context, uint64_t until)
 	if (staging != NULL && !is_pending(staging) && IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER)) {
 		/* If this fails, so does the next try, whose caller deals with it: a leader's tick, or a follower's next message. */
 		replicationApply(raft);
-		quorate_lease_publish(patches);
+		quorate_announce_applied(patches);
 	}
 	return patches->is_staging = is_pending(current_staging(patches));
 }

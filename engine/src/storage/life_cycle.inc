@@ -18,6 +18,17 @@ static bool is_deleted(struct vfsDatabase *database)
 	return vfsDatabaseNumPages(database, true) <= 1 && ByteGetBe32(newest_header(database) + VFS__IN_HEADER_DATABASE_SIZE_OFFSET) == 0;
 }
 
+/* Each write transaction on a deleted database corrects that size. This must not keep it from being deleted again. */
+static void forget_corrected_size(struct vfsDatabase *database)
+{
+	if (is_deleted(database) && database->wal.n_tx == 1) {
+		vfsFrameDestroy(database->wal.tx[0]);
+		sqlite3_free(database->wal.tx);
+		database->wal.tx = NULL;
+		database->wal.n_tx = 0;
+	}
+}
+
 /* Opening a name makes one page on the leader, in which all fields from the freelist on are 0. */
 static bool exists(struct vfsDatabase *database)
 {

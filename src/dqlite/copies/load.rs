@@ -62,7 +62,7 @@ impl Load<'_> {
             pages.push(1, &empty_database(next + step - 1, next, version));
             pages.push(next, &trunk(trunks.last().copied(), leaves.clone()));
             pages.read(leaves, &read)?;
-            let committed = self.commit(&pages, version);
+            let committed = self.commit(&pages, version, next == 2);
             if !committed.map_err(|error| error.with_outcome(Outcome::Rejected))? {
                 return Ok(false);
             }
@@ -75,18 +75,19 @@ impl Load<'_> {
         set_header(&mut first, count, version);
         pages.push(1, &first);
         pages.read(trunks.into_iter().chain(used(next..count + 1)), &read)?;
-        self.commit(&pages, version)
+        self.commit(&pages, version, next == 2)
     }
 
     /// Commits pages that have this schema version, once.
-    fn commit(&mut self, pages: &Pages, version: u32) -> Result<bool> {
+    fn commit(&mut self, pages: &Pages, version: u32, is_first: bool) -> Result<bool> {
         let (attempts, is_in_doubt) = (Cell::new(0), Cell::new(false));
         let attempt = |channel: &mut Channel, call: &Call<'_>| {
             let found = begin(channel, self.name, call)?;
             if found == version {
                 return exec(channel, "ROLLBACK", call).map(|()| true);
             }
-            if found != self.version {
+            // A deleted database has its version only on this leader, and until its last connection ends.
+            if found != self.version && !(is_first && found == 0) {
                 // The end of the connection would free the lock only some time after the call has returned.
                 exec(channel, "ROLLBACK", call)?;
                 let message = format!(
