@@ -114,7 +114,7 @@ int quorate_engine_pages(struct patches *patches)
 }
 
 /* May be called from any thread. Raft reads each value anew at each use, and any pair of them is harmless. */
-void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing)
+__attribute__((no_sanitize("thread"))) void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing)
 {
 	__atomic_store_n(&patches->node->raft.snapshot.threshold, threshold, __ATOMIC_RELAXED);
 	__atomic_store_n(&patches->node->raft.snapshot.trailing, trailing, __ATOMIC_RELAXED);

@@ -32,7 +32,8 @@ def variables_of(variant: str, reports: Path) -> dict[str, str]:
     if variant == "thread":
         thread = f"{shared}:ignore_noninstrumented_modules=1:report_thread_leaks=0:report_signal_unsafe=0"
         thread += f":die_after_fork=0:exitcode=0:atexit_sleep_ms=0:suppressions='{HERE}/thread.supp'"
-        return {"ENGINE_CC": "gcc", "LD_PRELOAD": runtime("tsan"), "TSAN_OPTIONS": thread}
+        # The sanitizer's state is on the stack of each thread, where a local read wants room too.
+        return {"ENGINE_CC": "gcc", "LD_PRELOAD": runtime("tsan"), "TSAN_OPTIONS": thread, "RUST_MIN_STACK": str(8 << 20)}
     return {"ENGINE_CC": f"clang-{coverage_report.LLVM}", "LLVM_PROFILE_FILE": f"{reports}/%m%c.profraw"}
 
 

@@ -263,7 +263,10 @@ fn databases_leave_descriptors_for_the_log() {
     let node = Pid::from_raw(cluster.pid(0).try_into().unwrap());
     let (current, maximum) = (Some(240), Some(240));
     prlimit(node, Resource::Nofile, Rlimit { current, maximum }).unwrap();
-    let open = |number| Raw::open(cluster.address(0), &format!("db{number}")).map(drop);
+    let open = |number| {
+        let mut own = Raw::open(cluster.address(0), &format!("db{number}"))?;
+        own.exec("PRAGMA user_version = 1").map(drop)
+    };
     let message = refusal((0..240).try_for_each(open));
     assert!(message.contains("limit of open files"), "{message}");
     open(0).unwrap();
