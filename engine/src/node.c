@@ -73,6 +73,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	if (patches == NULL) {
 		return NULL;
 	}
+	OWNS(patches);
 	quorate_is_used = true;
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
@@ -110,6 +111,7 @@ void quorate_engine_detach(struct patches *patches)
 /* Returns the descriptor of the file in shared.h, which stays the node's, or -1. May be called from any thread. */
 int quorate_engine_pages(struct patches *patches)
 {
+	OWNS(patches);
 	return patches->arena == NULL ? -1 : quorate_arena_file(patches->arena);
 }
 

@@ -163,7 +163,7 @@ def test_generated_commits_are_built_as_git_has_them_or_refused(fork):
         fork.commit(f"fixup! {name}" if f"{name}: " in fork.git("log", "--format=%s") else name, "".join(lines), "".join(new))
         refusal = fork.tool("save")
         for owner, line in re.findall(r"(\S+): (Deletes: \d.*)", refusal or ""):
-            fork.commit(f"fixup! {owner}", "", "", line)
+            fork.commit(f"fixup! {owner}", "", "", line.replace("...", "It is wrong."))
         if refusal and (refusal := fork.tool("save")):
             assert re.search("make that a fixup|move them apart", refusal)
             fork.git("reset", "--hard", "saved")

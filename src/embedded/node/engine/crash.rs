@@ -31,9 +31,8 @@ static SIGNAL: AtomicI32 = AtomicI32::new(0);
 
 pub(super) fn look_up(library: &'static libloading::Library) {
     // SAFETY: that is the function's type, and the library is never unloaded.
-    if let Ok(print) =
-        unsafe { library.get::<extern "C" fn()>(b"quorate_engine_print_backtrace\0") }
-    {
+    let found = unsafe { library.get::<extern "C" fn()>(b"quorate_engine_print_backtrace\0") };
+    if let Ok(print) = found {
         PRINT_BACKTRACE.get_or_init(|| *print);
     }
 }
