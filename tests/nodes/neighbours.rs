@@ -244,7 +244,7 @@ fn unread_rows_do_not_keep_a_former_leader_from_catching_up() {
     pool.exec("CREATE TABLE t AS SELECT zeroblob(20000000) AS a", ())
         .unwrap();
     let _unread = pool
-        .query(&format!("{NUMBERS} SELECT a FROM t, n"), ())
+        .query(format!("{NUMBERS} SELECT a FROM t, n"), ())
         .unwrap();
     make_leader(&cluster, (former + 1) % 3);
     // Its lock ends with its connection, after which the database is at rest.
