@@ -56,17 +56,18 @@ static size_t detach(struct raft_message *message)
 		return 0;
 	}
 	struct raft_append_entries *body = &message->append_entries;
-	if (body->n_entries == 0) {
+	unsigned count = body->n_entries;
+	if (count == 0) {
 		body->entries = NULL;
 		return 0;
 	}
 	size_t size = 0, offset = 0;
-	for (unsigned i = 0; i < body->n_entries; i++) {
+	for (unsigned i = 0; i < count; i++) {
 		size += body->entries[i].buf.len;
 	}
 	char *batch = malloc(size);
-	body->entries = copy_of(body->entries, body->n_entries * sizeof *body->entries);
-	for (unsigned i = 0; i < body->n_entries; i++) {
+	body->entries = copy_of(body->entries, count * sizeof *body->entries);
+	for (unsigned i = 0; i < count; i++) {
 		struct raft_entry *entry = &body->entries[i];
 		entry->buf.base = memcpy(batch + offset, entry->buf.base, entry->buf.len);
 		entry->batch = batch;
