@@ -118,6 +118,7 @@ static struct frozen *freeze(struct vfsDatabase *database)
 	}
 	struct vfsDatabase *old = &version->database;
 	unsigned count = database->wal.n_frames;
+	dqlite_assert(count > 0);
 	vfsWalInit(&old->wal);
 	version->result_count = vfsDatabaseNumPages(database, true);
 	version->result = malloc(version->result_count * sizeof *version->result);
