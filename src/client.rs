@@ -176,7 +176,7 @@ impl<C: AsMut<Connection>> Client<C> {
         self.connection.as_mut().notifications()
     }
 
-    /// Runs a statement and returns the number of changed rows.
+    /// Runs a statement and returns the number of rows that it has changed or selected.
     ///
     /// # Errors
     ///

@@ -15,7 +15,7 @@ use crate::value::{Value, ValueRef, decimal, json, time};
 /// A type that a column can be read as.
 ///
 /// Conversions lose nothing: a number that does not fit is an error. So is NULL, unless it is read as an `Option`, a
-/// [`Value`] or a [`ValueRef`].
+/// [`Value`] or a [`ValueRef`]. Only a number in a `serde_json::Value` is rounded to the nearest float.
 pub trait FromValue<'a>: Sized {
     /// Converts a value.
     ///
@@ -190,8 +190,7 @@ impl<'a, const N: usize> FromValue<'a> for [u8; N] {
 impl<'a> FromValue<'a> for serde_json::Value {
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         match value {
-            ValueRef::Json(text) => json::parse(text, false),
-            ValueRef::Text(text) => json::parse(text, true),
+            ValueRef::Json(text) | ValueRef::Text(text) => json::parse(text),
             // In a column declared JSON, SQLite stores a document that is a number as that number.
             ValueRef::Int(number) => Ok(number.into()),
             ValueRef::Float(number) if number.is_finite() => Ok(number.into()),

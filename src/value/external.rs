@@ -25,13 +25,29 @@ mod decimal {
                 }
                 other => return mismatch(other, "decimal"),
             };
-            Decimal::from_str_exact(text).map_err(|error| {
-                Error::new(
-                    ErrorKind::Conversion,
-                    format!("{text:?} does not fit a decimal: {error}"),
-                )
-            })
+            Decimal::from_str_exact(text)
+                .or_else(|error| without_zeros(text).ok_or(error))
+                .map_err(|error| {
+                    Error::new(
+                        ErrorKind::Conversion,
+                        format!("{text:?} does not fit a decimal: {error}"),
+                    )
+                })
         }
+    }
+
+    /// Returns a number that fits once the zeros at its ends are left out, with as much of its scale as there is room for.
+    fn without_zeros(text: &str) -> Option<Decimal> {
+        let number = crate::value::decimal::Decimal::parse(text)?;
+        let (digits, power) = number.significant();
+        let add = |sum: i128, digit: u8| sum.checked_mul(10)?.checked_add(digit.into());
+        let zeros = 10_i128.checked_pow(power.max(0).try_into().ok()?)?;
+        let whole = digits.into_iter().try_fold(0, add)?.checked_mul(zeros)?;
+        let scale = u32::try_from(-power.min(0)).ok()?;
+        let signed = if number.is_negative { -whole } else { whole };
+        let mut found = Decimal::try_from_i128_with_scale(signed, scale).ok()?;
+        found.rescale(scale.max(number.fraction.len().min(28) as u32));
+        Some(found)
     }
 
     /// SQLite converts the number to a float in a dqlite column declared DECIMAL or NUMERIC. A
@@ -61,6 +77,20 @@ mod decimal {
                 Decimal::from_value(ValueRef::Int(-3)).unwrap(),
                 Decimal::from(-3)
             );
+            for (start, zeros) in [
+                ("-100000000000.5", 17),
+                ("0.0", 40),
+                ("0.25", 40),
+                ("79228162514264337593543950335.", 1),
+            ] {
+                let read = Decimal::from_value(ValueRef::Decimal(
+                    &(start.to_owned() + &"0".repeat(zeros)),
+                ));
+                assert_eq!(
+                    read.unwrap().normalize().to_string(),
+                    start.trim_end_matches(['0']).trim_end_matches('.')
+                );
+            }
             let long = "0.12345678901234567890123456789012345";
             for value in [
                 ValueRef::Decimal(long),

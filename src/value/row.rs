@@ -320,7 +320,22 @@ impl<'a> Row<'a> {
     fn get_uncommon<T: FromValue<'a>>(&self, index: usize) -> Result<T> {
         match self.bytes(index).and_then(T::from_bytes) {
             Some(value) => Ok(value),
-            None => self.value_at(index).and_then(T::from_value),
+            None => (self.value_at(index).and_then(T::from_value)).or_else(|error| {
+                let stored = self
+                    .as_stored(index)
+                    .and_then(|one| T::from_value(one).ok());
+                stored.ok_or(error)
+            }),
+        }
+    }
+
+    /// Returns what SQLite has stored, if the declared type of a column has made a time of it.
+    #[cold]
+    fn as_stored(&self, index: usize) -> Option<ValueRef<'a>> {
+        match self.cell(index)? {
+            Cell::UnixTime(seconds) => Some(ValueRef::Int(seconds)),
+            Cell::TimeText(span) => self.text(span).ok().map(ValueRef::Text),
+            _ => None,
         }
     }
 

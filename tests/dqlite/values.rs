@@ -676,3 +676,19 @@ fn a_value_that_is_stored_as_a_number_is_read_as_its_own_type() {
         db.query_row("SELECT x, x FROM v", ()).unwrap();
     assert_eq!(read, (price, serde_json::json!(19.99)));
 }
+
+#[test]
+fn a_time_is_read_as_what_is_stored() {
+    for declared in ["DATETIME", "DATE", "TIMESTAMP"] {
+        let db = table(declared);
+        for text in ["2024-03-01", "2024-03-01T10:00:00Z"] {
+            assert!(matches!(store(&db, text), Value::Timestamp(_)));
+            let read: (String, Option<Box<str>>) = db.query_row("SELECT x, x FROM v", ()).unwrap();
+            assert_eq!(read, (text.into(), Some(text.into())));
+        }
+        store(&db, 86_400);
+        let read: (i64, f64) = db.query_row("SELECT x, x FROM v", ()).unwrap();
+        assert_eq!(read, (86_400, 86_400.0));
+        assert!(db.query_row::<String>("SELECT x FROM v", ()).is_err());
+    }
+}

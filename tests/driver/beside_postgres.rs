@@ -54,6 +54,15 @@ macro_rules! statements {
         let insert = "INSERT INTO t VALUES ($1, $2)";
         $log.note("execute", $on.execute(insert, &[&1_i32, &"a"]));
         $log.note("a count of a query", $on.execute("SELECT * FROM t", &[]));
+        for sql in [
+            "CREATE TABLE copy AS SELECT generate_series(1, 3) AS id",
+            "WITH gone AS (DELETE FROM copy RETURNING id) SELECT id FROM gone",
+            "DROP TABLE copy",
+            "VALUES (1), (2)",
+            "SHOW search_path",
+        ] {
+            $log.note(sql, $on.execute(sql, &[]));
+        }
         $log.note("no count", $on.execute("SET search_path = public", &[]));
         $log.note("no statement", $on.execute("", &[]));
         $log.note("too few parameters", $on.execute(insert, &[&1_i32]));
@@ -156,8 +165,6 @@ fn a_client_gives_what_that_of_the_crate_gives() {
     let ours = walk!(ours, quorate::client::Row);
     // The guide names these.
     let different = [
-        ("a count of a query", "Ok(0)"),
-        ("a count of a query", "Ok(0)"),
         ("the commit of a failed transaction", "Err(None)"),
         ("two statements", "Err(None)"),
     ];

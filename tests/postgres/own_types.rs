@@ -114,11 +114,12 @@ fn numbers_are_read_exactly_or_not_at_all() {
         pool.query_row::<(i64, f64, u8)>(sql, ()).unwrap(),
         (10, 2.5, 5)
     );
+    // A document has the nearest floats, as with the crate `postgres`.
+    let read: Value = pool
+        .query_row("SELECT json_build_array(50 / 3.0, 1e20 + 1)", ())
+        .unwrap();
+    assert_eq!(read, serde_json::json!([50.0 / 3.0, 1e20]));
     for error in [
-        pool.query_row::<Value>("SELECT ARRAY[12345678901234567.89]", ())
-            .unwrap_err(),
-        pool.query_row::<Value>("SELECT '[123456789012345678901]'::json", ())
-            .unwrap_err(),
         pool.query_row::<f64>("SELECT 1 / 3.0", ()).unwrap_err(),
         pool.query_row::<i64>("SELECT 2.5", ()).unwrap_err(),
         pool.query_row::<u8>("SELECT 256.0", ()).unwrap_err(),

@@ -57,7 +57,16 @@ impl PostgresSession {
                 finished.map_err(|failure| self.error_of(run.sql, &prepared, failure))?
             }
         };
-        self.completed(&prepared.kind, &response, count)
+        let done = self.completed(&prepared.kind, &response, count)?;
+        Ok(match run.given {
+            StatementParams::Values(_) => done,
+            // The crate `postgres` returns the count of any command tag.
+            #[cfg(feature = "postgres")]
+            StatementParams::Own(_) => ExecResult {
+                rows_affected: count,
+                ..done
+            },
+        })
     }
 
     /// Runs a text of one statement, and begins to read its rows.
