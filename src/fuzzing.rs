@@ -158,6 +158,7 @@ pub fn statements(data: &[u8]) {
         assert_eq!((facts.keyword, facts.verb), (shape.keyword, shape.verb));
         assert!(facts.is_empty() || facts.without_end(text).len() == end);
         sql::command_and_table(text, dialect);
+        assert!(sql::flows(text, dialect).is_sorted_by(|a, b| a.place.end <= b.place.start));
         let shown = sql::redacted(text, dialect, 64);
         assert!(shown.len() <= 64 + " …".len(), "{text:?}");
         for from in [

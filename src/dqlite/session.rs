@@ -15,11 +15,11 @@ mod effects;
 mod exchange;
 mod failure;
 mod files;
+mod form_lookup;
 mod forms;
 mod guard;
 mod hazards;
 mod kind;
-mod known_forms;
 mod local;
 pub(super) mod local_state;
 mod name;
@@ -410,11 +410,15 @@ impl Session for DqliteSession {
         self.proof.obtain(self.transaction.is_open(), call)?;
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
-        self.with_adapted(items, |session, items| session.begin_batch(items, call))
+        self.with_adapted(items, call, |session, items| {
+            session.begin_batch(items, call)
+        })
     }
 
     fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.with_adapted(items, |session, items| session.find_fault(items, call))
+        self.with_adapted(items, call, |session, items| {
+            session.find_fault(items, call)
+        })
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {

@@ -10,7 +10,7 @@ use crate::postgres::own_types::Declared;
 use crate::postgres::server::Server;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::encode::base;
-use crate::sql::{self, Dialect, Role};
+use crate::sql::{self, Dialect};
 use crate::value::ValueRef;
 
 /// The length of `2024-01-31`.
@@ -42,8 +42,9 @@ impl NarrowParams {
         };
         let mut params: Vec<_> = types.enumerate().filter(is_narrow).collect();
         if !params.is_empty() {
-            let operands = sql::operands(text, Dialect::Postgres).into_iter();
-            let casts = operands.filter(|operand| matches!(operand.role, Role::Cast));
+            let casts = sql::flows(text, Dialect::Postgres)
+                .into_iter()
+                .filter(|flow| flow.is_cast);
             let casts: std::collections::HashSet<_> = casts.map(|cast| cast.index).collect();
             params.retain(|(index, _)| !casts.contains(index));
         }

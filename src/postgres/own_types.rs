@@ -46,16 +46,16 @@ struct Reach {
 }
 
 impl Reach {
-    /// Returns that of each parameter.
-    fn all(text: &str, dialect: Dialect, usages: &[Usage]) -> Vec<Reach> {
-        let mut all = vec![Reach::default(); usages.len()];
-        if usages.iter().all(|usage| *usage == Usage::Converted) {
-            return all;
-        }
-        for flow in sql::flows(text, dialect) {
-            let Some(reach) = all.get_mut(flow.index) else {
+    /// Returns that of each parameter, and the highest usage of its places.
+    fn all(text: &str, dialect: Dialect) -> Vec<(Usage, Reach)> {
+        let flows = sql::flows(text, dialect);
+        let count = flows.iter().map(|flow| flow.index + 1).max();
+        let mut all = vec![(Usage::Converted, Reach::default()); count.unwrap_or(0)];
+        for flow in flows {
+            let Some((usage, reach)) = all.get_mut(flow.index) else {
                 continue;
             };
+            *usage = flow.usage.max(*usage);
             for path in flow.paths() {
                 reach.is_compared |= matches!(path.fate, Fate::Compared(_) | Fate::Listed);
                 reach.is_stored |= path.fate == Fate::Stored;
@@ -79,7 +79,8 @@ impl Reach {
     /// Returns the type of a whole float or decimal number, if that is not its own.
     fn type_of_whole(self, value: ValueRef<'_>, derived: Option<&Type>) -> Option<Type> {
         let (whole, is_float) = match value {
-            _ if self.needs_type => return None,
+            // The type of a result does not depend on the value.
+            _ if self.needs_type || self.is_returned => return None,
             // Sums of larger ones could overflow.
             ValueRef::Float(number) if number.fract() == 0.0 && number.abs() < 4e18 => {
                 (number as i64, true)
@@ -90,11 +91,10 @@ impl Reach {
         let is_long = derived == Some(&Type::INT8);
         let is_integer = is_long || matches!(derived, Some(&Type::INT2 | &Type::INT4));
         let is_open = matches!(derived, None | Some(&Type::TEXT));
-        // A decimal number loses no digits, and a result keeps its type where it cannot lose any.
-        let is_wanted = match (self.is_returned, self.is_stored) {
-            (true, _) => is_float && is_long && !self.is_multiplied,
-            (false, true) => is_float && (is_integer || is_open && self.is_computed),
-            (false, false) => self.is_compared && (is_integer || is_open),
+        // A decimal number loses no digits.
+        let is_wanted = match self.is_stored {
+            true => is_float && (is_integer || is_open && self.is_computed),
+            false => self.is_compared && (is_integer || is_open),
         };
         let may_overflow = self.is_multiplied
             && (is_long || !is_integer || i32::try_from(whole).is_err())
@@ -179,9 +179,7 @@ impl OwnTypes {
 
 /// Returns the index of each parameter, and what is done with it.
 fn parameters(text: &str, dialect: Dialect) -> impl Iterator<Item = (usize, (Usage, Reach))> {
-    let usages = sql::usages(text, dialect);
-    let reaches = Reach::all(text, dialect, &usages);
-    usages.into_iter().zip(reaches).enumerate()
+    Reach::all(text, dialect).into_iter().enumerate()
 }
 
 /// Reports whether a value, as a double, has no fraction. Returns `None` if it is no number.

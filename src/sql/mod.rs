@@ -13,8 +13,7 @@
 //! | `words` | which words does a statement have? |
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
-//! | `operand` | is a parameter compared, listed or cast? |
-//! | `flow` | where does the value of a parameter end up? `terms` has the expressions on its way |
+//! | `parameters/` | where does the value of a parameter end up? which text keeps its fraction on Picodata? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
@@ -22,15 +21,12 @@
 //! | `session` | does it change the session permanently? |
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
-//! | `written` | which columns are its parameters written to? does it insert one row? |
-//! | `row_insert` | which text inserts many rows as it inserts one? |
-//! | `doubles` | which text keeps the fractions of its parameters on Picodata? |
+//! | `row_insert` | does it insert one row? which text inserts many in the same way? |
 //! | `marks` | which text has numbers for Picodata's own `?`? |
 //! | `tables` | which table does it write, and does it name others? |
 //! | `table_query` | can its rows be read page by page? |
 //! | `block_write` | does a write do the same in a block of Picodata, and how are its rows counted there? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
-//! | `usage` | is a parameter stored, compared or computed with? |
 //! | `redact` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
@@ -44,13 +40,11 @@ mod block_write;
 mod commits;
 mod copy;
 mod dialect;
-mod doubles;
 mod facts;
-mod flow;
 mod functions;
 mod marks;
-mod operand;
 mod parameter;
+mod parameters;
 mod placeholder;
 mod redact;
 mod row_insert;
@@ -62,14 +56,11 @@ mod sqlite;
 pub(crate) mod statement_cache;
 mod table_query;
 mod tables;
-mod terms;
 mod texts;
 mod token;
 mod transaction;
-mod usage;
 mod words;
 mod work;
-mod written;
 
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(
@@ -88,17 +79,18 @@ pub(crate) use crate::sql::commits::Commits;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
-pub(crate) use crate::sql::doubles::{bare_doubles, with_casts, with_fewer_casts};
 pub(crate) use crate::sql::facts::{Facts, Writes};
-pub(crate) use crate::sql::flow::{Fate, Flow, Function, Path, Slot, flows, relations};
 pub(crate) use crate::sql::marks::with_numbered_marks;
-pub(crate) use crate::sql::operand::{Role, operands};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
+pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};
+pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations};
+pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
+pub(crate) use crate::sql::parameters::terms::Comparison;
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, original_position, placeholders, pyformat_placeholders, rewrite,
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
-pub(crate) use crate::sql::row_insert::RowInsert;
+pub(crate) use crate::sql::row_insert::{RowInsert, inserts_one_row};
 pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{History, Tables};
@@ -111,13 +103,10 @@ pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{
     is_call, may_name_several_tables, may_name_table, written_table,
 };
-pub(crate) use crate::sql::terms::Comparison;
 pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 #[cfg(test)]
 pub(crate) use crate::sql::token::SCANNED;
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{Effect, may_end_transaction};
-pub(crate) use crate::sql::usage::{Usage, usages};
 pub(crate) use crate::sql::words::names;
 pub(crate) use crate::sql::work::Work;
-pub(crate) use crate::sql::written::{Target, inserts_one_row, written};

@@ -11,9 +11,8 @@ use crate::lock::{Mutex, MutexGuard};
 use crate::process;
 use crate::sql::dialect::Dialect;
 use crate::sql::facts::Facts;
-use crate::sql::flow::{Flow, flows};
-use crate::sql::operand::{Operand, operands};
 use crate::sql::parameter::{ParameterList, parameters};
+use crate::sql::parameters::flow::{Flow, flows};
 use crate::sql::placeholder::{Placeholders, rewrite};
 use crate::sql::sharing::Names;
 
@@ -114,7 +113,6 @@ pub(crate) struct Scanned {
     dialect: Dialect,
     facts: Facts,
     parameters: OnceLock<Arc<ParameterList>>,
-    operands: OnceLock<Vec<Operand>>,
     flows: OnceLock<Vec<Flow>>,
     without_pyformat: OnceLock<Box<str>>,
     names: OnceLock<Names>,
@@ -127,7 +125,6 @@ impl Scanned {
             dialect,
             facts: Facts::of(sql, dialect),
             parameters: OnceLock::new(),
-            operands: OnceLock::new(),
             flows: OnceLock::new(),
             without_pyformat: OnceLock::new(),
             names: OnceLock::new(),
@@ -139,11 +136,6 @@ impl Scanned {
         get_or_try(&self.parameters, || {
             parameters(&self.sql, self.dialect).map(Arc::new)
         })
-    }
-
-    /// See [`operands`].
-    pub(crate) fn operands(&self) -> &[Operand] {
-        (self.operands).get_or_init(|| operands(&self.sql, self.dialect))
     }
 
     /// See [`flows`].

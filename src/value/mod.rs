@@ -55,8 +55,8 @@ pub enum ValueRef<'a> {
     Json(&'a str),
     /// A parameter of a type that has no variant, such as `interval`: PostgreSQL's OID of the type, and the value in the
     /// server's text format. Unlike a [`Text`](ValueRef::Text), it keeps that type where the statement would give it another
-    /// one. The text of a `timestamp` is `2024-01-31T12:00:00`, and for a `timestamptz` that is UTC. Rows never return this
-    /// variant.
+    /// one. The text of a `timestamp` is `2024-01-31T12:00:00`, and for a `timestamptz` that is UTC. dqlite stores any as its
+    /// text, and compares a `timestamptz` such as `2024-01-31` or `2024-01-31 12:00:00` as a time. Rows never return this variant.
     Typed(u32, &'a str),
 }
 

@@ -482,6 +482,17 @@ pub(crate) enum OwnedParams {
     Named(Vec<(String, Value)>),
 }
 
+impl ParamsRef<'_> {
+    /// Reports whether `test` holds for any value.
+    #[inline]
+    pub(crate) fn any(self, test: impl Fn(&ValueRef<'_>) -> bool) -> bool {
+        match self {
+            ParamsRef::Positional(values) => values.iter().any(test),
+            ParamsRef::Named(named) => named.iter().any(|(_, value)| test(value)),
+        }
+    }
+}
+
 impl From<ParamsRef<'_>> for OwnedParams {
     fn from(params: ParamsRef<'_>) -> Self {
         match params {
@@ -499,6 +510,14 @@ impl From<ParamsRef<'_>> for OwnedParams {
 }
 
 impl OwnedParams {
+    /// Returns the values without their names.
+    pub(crate) fn into_values(self) -> Vec<Value> {
+        match self {
+            OwnedParams::Positional(values) => values,
+            OwnedParams::Named(named) => named.into_iter().map(|(_, value)| value).collect(),
+        }
+    }
+
     /// Returns the number of values.
     pub(crate) fn len(&self) -> usize {
         match self {

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::session::form_lookup::has_forms;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::adapted_items;
 use crate::dqlite::session::pending::Step;
@@ -25,12 +26,59 @@ impl DqliteSession {
     pub(super) fn with_adapted(
         &mut self,
         items: &[BatchItem],
+        call: &Call<'_>,
         then: impl FnOnce(&mut Self, &[BatchItem]) -> Result<()>,
     ) -> Result<()> {
         let items = self.native_items(items)?;
         let items = self.answered_items(&items);
-        let items = adapted_items(&items, &self.texts)?;
+        let mut items = adapted_items(&items, &self.texts)?;
+        for (index, sql) in self.check_forms_of(&items, call)? {
+            if let Some(item) = items.to_mut().get_mut(index) {
+                item.sql = sql.into();
+            }
+        }
         then(self, &items)
+    }
+
+    /// See [`check_forms`](Self::check_forms).
+    fn check_forms_of(
+        &mut self,
+        items: &[BatchItem],
+        call: &Call<'_>,
+    ) -> Result<Vec<(usize, String)>> {
+        if self.has_old_schema() {
+            self.read_schema(call)?;
+        }
+        let mut all = Vec::new();
+        for (index, item) in items.iter().enumerate() {
+            let unchecked = item.params.with_values(|params| {
+                if !params.any(has_forms) {
+                    return Ok(None);
+                }
+                let kind = self.kind_of(&item.sql)?;
+                let statement = self.statement_of(item, kind, false, params)?;
+                Ok(self.unchecked(&item.sql, &statement, params))
+            });
+            if let Some(mut one) = unchecked.map_err(|error| error.with_item(index))? {
+                one.item = Some(index);
+                all.push(one);
+            }
+        }
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.check_usable()?;
+        let is_write = |kind: Kind| kind.has_counts() || kind.facts.defines;
+        let writes = items
+            .iter()
+            .any(|item| self.kind_of(&item.sql).is_ok_and(is_write));
+        let params = || {
+            items
+                .iter()
+                .flat_map(|item| item.params.clone().into_values())
+                .collect()
+        };
+        self.check_forms(&all, &params, writes, call)
     }
 
     /// Sends all statements of a batch at once. Those that are not prepared yet are prepared in a round trip before.
@@ -94,16 +142,12 @@ impl DqliteSession {
             self.catch_up(call)?;
             self.prepare_batch(&kinds, call)?;
         }
-        self.guards.forms.begin_call();
-        let writes = kinds
-            .iter()
-            .any(|(_, kind)| kind.has_counts() || kind.facts.defines);
         for (index, (item, kind)) in kinds.iter().enumerate() {
             self.check_support(*kind, item.params.len(), call)
                 .and_then(|()| {
                     item.params.with_values(|params| {
                         let statement = self.statement_of(item, *kind, false, params)?;
-                        self.check_item(&statement, params, writes, call)
+                        self.check_values(&statement, params, call)
                     })
                 })
                 .map_err(|error| error.with_item(index))?;

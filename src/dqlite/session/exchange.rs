@@ -165,7 +165,7 @@ impl DqliteSession {
             || self.may_need_settings(kind)
             || kind.has_counts() && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
             || self.would_open_reader(&statement)
-            || !self.guards.forms.is_settled(&statement, params)
+            || self.unchecked(&statement.sql, &statement, params).is_some()
             // Before the end of a transaction, the connection is checked.
             || kind.facts.effect == Effect::End;
         // The call itself must find that a connection is closed, because it knows of the transaction that is lost.

@@ -6,24 +6,34 @@
 //! table once, when it first writes a value into it that could do harm.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::form_lookup::Lookup;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::known_forms::StoredForms;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::driver::NextRow;
-use crate::sql::{self, Target, Writes};
+use crate::sql::{Fate, Target, Wrapping, Writes};
 use crate::value::ValueRef;
 use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
-const TYPES: &str = "SELECT name, upper(type), cid IN (SELECT min(part.cid) FROM pragma_index_list(?1) AS list, \
-                     pragma_index_info(list.name) AS part WHERE list.`unique` AND NOT list.partial GROUP BY list.name \
-                     HAVING count(*) = 1) FROM pragma_table_info(?1)";
+/// The name of each column, its type, and the number of columns in the smallest unique key that has it.
+const TYPES: &str = "SELECT name, upper(type), (SELECT min((SELECT count(*) FROM pragma_index_info(list.name))) \
+                     FROM pragma_index_list(?1) AS list, pragma_index_info(list.name) AS part \
+                     WHERE list.`unique` AND NOT list.partial AND part.name = one.name) FROM pragma_table_info(?1) AS one";
+
+/// How much of a unique key a column is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Key {
+    No,
+    Part,
+    Whole,
+}
 
 /// The values that dqlite expects in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,8 +48,7 @@ enum Holds {
 pub(super) struct Column {
     pub(super) name: String,
     declared: String,
-    /// Whether it is unique by itself.
-    pub(super) is_key: bool,
+    pub(super) key: Key,
 }
 
 /// A parameter that is written to a column which does not accept every value.
@@ -54,7 +63,8 @@ pub(super) struct Guards {
     tables: HashMap<String, Vec<Column>>,
     /// The guarded parameters, by the id of the statement. The list of a statement that needs no guard is empty.
     statements: HashMap<u32, Vec<Guarded>>,
-    pub(super) forms: StoredForms,
+    /// Where the UUIDs and times of a statement are looked up, by its hash.
+    pub(super) lookups: HashMap<u64, Arc<[Lookup]>>,
 }
 
 impl Guards {
@@ -72,12 +82,12 @@ impl Guards {
     pub(super) fn clear(&mut self) {
         self.tables.clear();
         self.statements.clear();
-        self.forms = StoredForms::default();
+        self.lookups.clear();
     }
 }
 
 impl DqliteSession {
-    /// Fails if a parameter would crash the server when it is read back or miss its row, or a write would go to an attached database.
+    /// Fails if a parameter would crash the server when it is read back, or a write would go to an attached database.
     ///
     /// # Errors
     ///
@@ -89,25 +99,7 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
-        self.guards.forms.begin_call();
-        self.check_item(statement, params, statement.kind.has_counts(), call)
-    }
-
-    /// Like [`check_values`](Self::check_values), for a statement of a call that `writes` or not.
-    #[inline]
-    pub(super) fn check_item(
-        &mut self,
-        statement: &Statement<'_>,
-        params: ParamsRef<'_>,
-        writes: bool,
-        call: &Call<'_>,
-    ) -> Result<()> {
         let kind = statement.kind;
-        if !kind.facts.is_own && !self.guards.forms.is_settled(statement, params) {
-            statement.bind(params, |values| {
-                self.check_forms(statement, values, writes, call)
-            })?;
-        }
         if self.setup.has_attached()
             && kind.facts.writes != Writes::Nothing
             && !kind.pragma
@@ -158,75 +150,70 @@ impl DqliteSession {
     /// Returns the parameters of a statement that are written to columns which do not accept every value, or `None`
     /// if the server must not be asked now.
     fn guarded(&mut self, sql: &str, call: &Call<'_>) -> Result<Option<Vec<Guarded>>> {
-        let Some(written) = sql::written(sql) else {
+        let scanned = self.texts.get(sql);
+        // Only the server knows the value of an expression, and whether a query has a row.
+        let written = scanned.flows().iter().filter(|flow| {
+            flow.path.fate == Fate::Stored
+                && flow.path.wrapping <= Wrapping::Parentheses
+                && !flow.path.is_selected
+        });
+        let written: Vec<_> = written
+            .filter_map(|flow| Some((flow.index, flow.path.columns.first()?)))
+            .collect();
+        let Some((_, (Some(table), _))) = written.first() else {
             return Ok(Some(Vec::new()));
         };
-        let known = self.guards.tables.get(&written.table);
-        let has_all = known.is_some_and(|table| {
-            let mut targets = written.columns.iter().map(|(_, target)| target);
-            targets.all(|target| column(table, target).is_some())
-        });
-        let is_known = known.is_some();
+        let targets: Vec<_> = written.iter().map(|(_, (_, target))| target).collect();
         // Reading within a deferred transaction would fix its snapshot, and its first write could fail for that reason.
-        let may_read = !self.transaction.is_open() || self.transaction.holds_lock();
-        if !may_read && !is_known {
-            return Ok(None);
-        }
-        // The table may be new, or have new columns.
-        if may_read && !has_all {
-            let columns = self.columns_of(&written.table, call)?;
-            self.guards.tables.insert(written.table.clone(), columns);
-        }
-        let table = self.guards.tables.get(&written.table);
-        let table = table.map_or(&[][..], Vec::as_slice);
-        let mut guarded = Vec::new();
-        for (parameter, target) in written.columns {
-            if let Some(column) = column(table, &target)
-                && holds(&column.declared) != Holds::Anything
-            {
-                guarded.push(Guarded {
-                    parameter,
-                    column: column.clone(),
-                });
+        let columns = match self.guards.tables.get(table) {
+            _ if !self.transaction.is_open() || self.transaction.holds_lock() => {
+                self.find_columns(table, &targets, call)?
             }
-        }
-        Ok(Some(guarded))
-    }
-
-    /// Returns the columns of a table, or none if the server does not tell them.
-    fn columns_of(&mut self, table: &str, call: &Call<'_>) -> Result<Vec<Column>> {
-        let rows = self.ask_about(table, TYPES, &[ValueRef::Text(table)], call)?;
-        let column = |(name, declared, is_key)| Column {
-            name,
-            declared,
-            is_key,
+            Some(known) => columns(known, &targets),
+            None => return Ok(None),
         };
-        Ok(rows.into_iter().map(column).collect())
+        let guarded = written
+            .iter()
+            .zip(columns)
+            .filter_map(|(&(parameter, _), column)| {
+                let column = column.filter(|one| holds(&one.declared) != Holds::Anything)?;
+                Some(Guarded { parameter, column })
+            });
+        Ok(Some(guarded.collect()))
     }
 
-    /// Returns a column of a table. Asks the server if it is not known.
-    pub(super) fn find_column(
+    /// Returns columns of a table. Asks the server unless all are known: the table may be new, or have new columns.
+    pub(super) fn find_columns(
         &mut self,
         table: &str,
-        target: &Target,
+        targets: &[&Target],
         call: &Call<'_>,
-    ) -> Result<Option<Column>> {
-        if let Some(known) = self
-            .guards
-            .tables
-            .get(table)
-            .and_then(|all| column(all, target))
-        {
-            return Ok(Some(known.clone()));
+    ) -> Result<Vec<Option<Column>>> {
+        let known = columns(
+            self.guards.tables.get(table).map_or(&[], Vec::as_slice),
+            targets,
+        );
+        if known.iter().all(Option::is_some) {
+            return Ok(known);
         }
-        let all = self.columns_of(table, call)?;
-        let found = column(&all, target).cloned();
+        let statement = Statement::plain(TYPES, Kind::QUERY);
+        let rows = self.ask_about(table, statement, &[ValueRef::Text(table)], call)?;
+        let column = |(name, declared, width): (_, _, Option<i64>)| Column {
+            name,
+            declared,
+            key: width.map_or(
+                Key::No,
+                |width| if width == 1 { Key::Whole } else { Key::Part },
+            ),
+        };
+        let all: Vec<_> = rows.into_iter().map(column).collect();
+        let found = columns(&all, targets);
         self.guards.tables.insert(table.to_owned(), all);
         Ok(found)
     }
 
-    /// Returns the rows of a query about a table, or none if the server refuses it.
-    pub(super) fn ask_about<T: for<'r> FromRow<'r>>(
+    /// Like [`ask_about`](Self::ask_about), for a query that is worth preparing.
+    pub(super) fn ask_often<T: for<'r> FromRow<'r>>(
         &mut self,
         table: &str,
         sql: &str,
@@ -234,6 +221,24 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<Vec<T>> {
         let mut statement = Statement::plain(sql, Kind::QUERY);
+        statement.id = self.statements.get(sql).map(|one| one.id);
+        if statement.id.is_none() && self.statements.size() > 1 {
+            match self.prepare_text(sql, Kind::QUERY, call) {
+                Ok(prepared) => statement.id = Some(prepared.id),
+                Err(error) => return self.unanswered(table, error),
+            }
+        }
+        self.ask_about(table, statement, params, call)
+    }
+
+    /// Returns the rows of a query about a table, or none if the server refuses it.
+    pub(super) fn ask_about<T: for<'r> FromRow<'r>>(
+        &mut self,
+        table: &str,
+        mut statement: Statement<'_>,
+        params: &[ValueRef<'_>],
+        call: &Call<'_>,
+    ) -> Result<Vec<T>> {
         statement.parameters = params.len();
         let asked = self.query_statement(&statement, ParamsRef::Positional(params), call);
         let mut rows = Vec::new();
@@ -250,20 +255,22 @@ impl DqliteSession {
                 }
             }
         });
-        match read {
-            Ok(()) => Ok(rows),
+        read.map_or_else(|error| self.unanswered(table, error), |()| Ok(rows))
+    }
+
+    fn unanswered<T>(&self, table: &str, error: Error) -> Result<Vec<T>> {
+        use ErrorKind::{Busy, Cancelled, NotLeader, Timeout};
+        if self.channel.is_broken()
+            || matches!(error.kind(), Busy | Cancelled | NotLeader | Timeout)
+        {
             // The statement itself has not been sent.
-            Err(error) if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader => {
-                Err(as_not_sent(error))
-            }
-            Err(error) => {
-                self.logger.debug(format_args!(
-                    "{}: the types of {table} are not known: {error}",
-                    self.address
-                ));
-                Ok(Vec::new())
-            }
+            return Err(as_not_sent(error));
         }
+        self.logger.debug(format_args!(
+            "{}: the values for {table} are not checked: {error}",
+            self.address
+        ));
+        Ok(Vec::new())
     }
 }
 
@@ -278,13 +285,7 @@ fn holds(declared: &str) -> Holds {
 
 /// Reports whether any of the values is one that some columns do not accept.
 pub(super) fn may_crash_server(params: ParamsRef<'_>) -> bool {
-    let harms = |value: &ValueRef<'_>| {
-        !matches!(value, ValueRef::Null | ValueRef::Bool(_) | ValueRef::Int(_))
-    };
-    match params {
-        ParamsRef::Positional(values) => values.iter().any(harms),
-        ParamsRef::Named(named) => named.iter().any(|(_, value)| harms(value)),
-    }
+    params.any(|value| !matches!(value, ValueRef::Null | ValueRef::Bool(_) | ValueRef::Int(_)))
 }
 
 /// Returns the error of the first value that its column does not accept.
@@ -350,12 +351,13 @@ fn as_number(text: &str) -> Option<f64> {
     text.chars().all(is_number).then(|| text.parse().ok())?
 }
 
-/// Returns the column to which a parameter is written.
-fn column<'t>(table: &'t [Column], target: &Target) -> Option<&'t Column> {
-    match target {
+/// Returns the columns that parameters meet.
+fn columns(table: &[Column], targets: &[&Target]) -> Vec<Option<Column>> {
+    let find = |target: &&Target| match target {
         Target::At(index) => table.get(*index),
         Target::Named(name) => table
             .iter()
             .find(|column| column.name.eq_ignore_ascii_case(name)),
-    }
+    };
+    targets.iter().map(|one| find(one).cloned()).collect()
 }

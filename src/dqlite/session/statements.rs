@@ -25,7 +25,7 @@ use crate::net::call::Call;
 use crate::sql::statement_cache::Cached;
 use crate::sql::{self, Dialect, Facts, Keyword, ParameterList, Text, Texts};
 use crate::value::ValueRef;
-use crate::value::params::{ParamsRef, by_position, check_count};
+use crate::value::params::{OwnedParams, ParamsRef, by_position, check_count};
 
 /// A statement that the server keeps prepared for this session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,6 +194,31 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<Statement<'a>> {
         let sql = adapted(self.native(text)?, params, &self.texts)?;
+        let statement = self.find(text, sql, params, call)?;
+        let Some(unchecked) = self.unchecked(&statement.sql, &statement, params) else {
+            return Ok(statement);
+        };
+        let all = || OwnedParams::from(params).into_values();
+        let writes = statement.kind.has_counts() || statement.kind.facts.defines;
+        let other = self.check_forms(&[unchecked], &all, writes, call)?.pop();
+        // The lookups may have taken its place among the prepared statements.
+        self.find(
+            text,
+            other.map_or(statement.sql, |(_, sql)| sql.into()),
+            params,
+            call,
+        )
+    }
+
+    /// Returns the statement of `sql`, which the server gets for `text`.
+    #[inline]
+    fn find<'a>(
+        &mut self,
+        text: &Text<'_>,
+        sql: Cow<'a, str>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<Statement<'a>> {
         if !self.has_old_schema()
             && let Some(prepared) = self.statements.get(&sql)
         {

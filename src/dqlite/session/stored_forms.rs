@@ -1,54 +1,43 @@
-//! UUIDs and times that would miss their row, because another program has stored them in another form. They are refused.
+//! UUIDs and times that would miss their row or duplicate its key, because they are stored in another form. They are refused.
 //!
-//! rusqlite and sqlx store a UUID as 16 bytes, Django as 32 digits, and this driver as a text with hyphens. The declared type
-//! does not tell which a column has, and neither does an empty table, so choosing a form would leave keys that no join matches.
-//! A session therefore looks at the first rows of the column, once for each text. Only if they have several forms does it look
-//! for each value.
+//! rusqlite and sqlx store a UUID as 16 bytes, Django as 32 digits, and this driver as a text with hyphens. Neither the declared type
+//! nor other rows tell which form a value has, so each one is looked up. A lookup reads a whole table only if its statement does.
 //!
 //! A time is checked where `operands` cannot give it all of its forms: as a new key, and in some tests for equality.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::known_forms::{Forms, StoredForms, Watched};
-use crate::dqlite::session::operands::all_spellings;
+use crate::dqlite::session::form_lookup::{Lookup, has_forms};
+use crate::dqlite::session::guard::Key;
+use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::edits::{Edits, Layer};
+use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::sql::{self, Comparison, Fate, Keyword};
-use crate::value::ValueRef;
+use crate::sql::{self, Comparison, Dialect, Facts, Fate, Keyword, Target, Wrapping};
 use crate::value::params::{ParamsRef, at};
+use crate::value::time::{from_unix, parse_timestamp};
+use crate::value::{Value, ValueRef};
 
-/// The number of rows that stand for a column.
-const SAMPLE: i64 = 1000;
 /// The most texts that a session remembers.
 const MOST_TEXTS: usize = 1024;
+/// The most other columns that narrow a lookup.
+const MOST_NARROWING: usize = 4;
+/// The numbers of values in a query. With few of them, few texts are prepared. A server before 1.15 takes 255 parameters.
+const FEW: usize = 32;
+const MANY: usize = 256;
 
-impl StoredForms {
-    /// Notes that a statement or a batch begins, before which empty tables may have got rows.
-    pub(super) fn begin_call(&mut self) {
-        self.calls += 1;
-    }
-
-    /// Reports whether a statement needs no question to the server.
-    #[inline]
-    pub(super) fn is_settled(&self, statement: &Statement<'_>, params: ParamsRef<'_>) -> bool {
-        let is_known = |values: &[ValueRef<'_>]| {
-            let known = self.watched.get(&key(&statement.sql, values));
-            Ok(known.is_some_and(Vec::is_empty))
-        };
-        let matters = match params {
-            ParamsRef::Positional(values) => values.iter().any(has_forms),
-            ParamsRef::Named(named) => named.iter().any(|(_, value)| has_forms(value)),
-        };
-        // Sending the values reports what is wrong with them.
-        !matters || statement.bind(params, is_known).unwrap_or(true)
-    }
-}
-
-fn has_forms(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Uuid(_) | ValueRef::Timestamp(_))
+/// A statement whose values have to be looked up.
+pub(super) struct Unchecked<'a> {
+    /// Its place in a batch.
+    pub(super) item: Option<usize>,
+    sql: &'a str,
+    key: u64,
+    values: Vec<Value>,
 }
 
 /// Returns the hash of a text and of the places of its UUIDs and times.
@@ -61,54 +50,115 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
     hasher.finish()
 }
 
+/// The parameters that meet a column of a table in the same way.
+struct Meeting<'a> {
+    qualifier: &'a Option<String>,
+    target: &'a Target,
+    is_inserted: bool,
+    /// Those that are equal to the column as they are.
+    bare: Vec<usize>,
+    uuids: Vec<usize>,
+    times: Vec<usize>,
+}
+
 impl DqliteSession {
-    /// Fails if a parameter is stored in another form. `writes` tells whether the statement or its batch does.
+    /// Returns `None` if a statement needs no question to the server.
+    #[inline]
+    pub(super) fn unchecked<'a>(
+        &self,
+        sql: &'a str,
+        statement: &Statement<'_>,
+        params: ParamsRef<'_>,
+    ) -> Option<Unchecked<'a>> {
+        if !params.any(has_forms) || statement.kind.facts.is_own {
+            return None;
+        }
+        let found = statement.bind(params, |values| {
+            let key = key(sql, values);
+            let is_needed = self
+                .guards
+                .lookups
+                .get(&key)
+                .is_none_or(|all| !all.is_empty());
+            let values = || values.iter().map(ValueRef::to_owned).collect();
+            Ok(is_needed.then(|| Unchecked {
+                item: None,
+                sql,
+                key,
+                values: values(),
+            }))
+        });
+        // Sending the values reports what is wrong with them.
+        found.ok()?
+    }
+
+    /// Looks up the values of a call that `writes` or not. A stored form that is among all its `params` is one that the program
+    /// knows, as when it converts a column.
+    ///
+    /// Returns other texts for the statements with a time that has the program's form, and is stored in the driver's.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Conversion`], which names the parameter, the column and what to pass.
+    /// [`ErrorKind::Conversion`](crate::ErrorKind::Conversion), which names the parameter, the column and what to pass.
     #[inline(never)]
     pub(super) fn check_forms(
         &mut self,
-        statement: &Statement<'_>,
-        values: &[ValueRef<'_>],
+        all: &[Unchecked<'_>],
+        params: &dyn Fn() -> Vec<Value>,
         writes: bool,
         call: &Call<'_>,
-    ) -> Result<()> {
-        let key = key(&statement.sql, values);
-        // After an error, all is read again: the program may convert the column.
-        let mut watched = match self.guards.forms.watched.remove(&key) {
-            Some(known) => known,
-            None => self.watch(statement, values, writes, call)?,
-        };
-        for one in &mut watched {
-            self.lock_before_reading(writes, call)?;
-            let forms = match one.forms {
-                Some(Forms::Unknown(then)) if then != self.guards.forms.calls => {
-                    self.sample(one, call)?
-                }
-                Some(known) => known,
-                None => self.sample(one, call)?,
+    ) -> Result<Vec<(usize, String)>> {
+        let mut alike = BTreeMap::<_, Vec<_>>::new();
+        for one in all {
+            alike.entry(one.key).or_default().push(one);
+        }
+        let (mut known, mut in_own_form) = (None, BTreeMap::new());
+        for statements in alike.values() {
+            let Some(first) = statements.first() else {
+                continue;
             };
-            one.forms = Some(forms);
-            for index in &one.parameters {
-                let misses = match (forms, values.get(*index)) {
-                    (Forms::Other, _) => true,
-                    (Forms::Mixed, Some(value)) => self.has_other_form(one, *value, call)?,
-                    _ => false,
-                };
-                if misses {
-                    return Err(at(*index, one.refusal()));
+            for lookup in self.lookups_of(first, writes, call)?.iter() {
+                self.lock_before_reading(writes, call)?;
+                for (one, index, stored) in self.other_forms(lookup, statements, call)? {
+                    let time = one
+                        .values
+                        .get(index)
+                        .and_then(|value| Time::of(&value.as_ref()));
+                    let known: &HashSet<_> = known.get_or_insert_with(|| {
+                        params().iter().map(|one| format!("{one:?}")).collect()
+                    });
+                    if known.contains(&format!("{stored:?}")) {
+                        continue;
+                    } else if time.is_some_and(|time| stored == Value::Text(time.own())) {
+                        in_own_form
+                            .entry(one.item)
+                            .or_insert((one, BTreeSet::new()))
+                            .1
+                            .insert(index);
+                    } else if lookup.refuses {
+                        // The column may be no key by now.
+                        self.guards.clear();
+                        return Err(one
+                            .item
+                            .into_iter()
+                            .fold(at(index, lookup.refusal()), Error::with_item));
+                    }
                 }
             }
         }
-        watched.retain(|one| one.forms != Some(Forms::Own));
-        let known = &mut self.guards.forms.watched;
-        if known.len() >= MOST_TEXTS {
-            known.clear();
-        }
-        known.insert(key, watched);
-        Ok(())
+        let rewrite = |(one, indexes): (&Unchecked<'_>, BTreeSet<usize>)| {
+            let (scanned, mut edits) = (self.texts.get(one.sql), Edits::new(one.sql));
+            for flow in scanned
+                .flows()
+                .iter()
+                .filter(|flow| indexes.contains(&flow.index))
+            {
+                let (open, close) = Time::of(&one.values.get(flow.index)?.as_ref())?.to_own_form();
+                edits.wrap(&flow.place, Layer::Value, open, close);
+            }
+            Some((one.item.unwrap_or(0), edits.apply()?))
+        };
+        Ok(in_own_form.into_values().filter_map(rewrite).collect())
     }
 
     /// Reading would fix the snapshot of a deferred transaction, whose first write could then not wait for the lock.
@@ -119,141 +169,256 @@ impl DqliteSession {
         }
     }
 
-    /// Returns the columns that the UUIDs and times of a statement meet.
-    fn watch(
+    /// Returns each statement and parameter whose value a column has in another form, with that form.
+    fn other_forms<'a, 's>(
         &mut self,
-        statement: &Statement<'_>,
-        values: &[ValueRef<'_>],
+        lookup: &Lookup,
+        statements: &[&'a Unchecked<'s>],
+        call: &Call<'_>,
+    ) -> Result<Vec<(&'a Unchecked<'s>, usize, Value)>> {
+        let each = |one: &&'a Unchecked<'s>| {
+            std::iter::repeat(*one).zip(lookup.parameters.iter().copied().enumerate())
+        };
+        let (sought, mut found): (Vec<_>, _) =
+            (statements.iter().flat_map(each).collect(), Vec::new());
+        let most = match self.abilities.since_1_15() {
+            Some(true) if lookup.scans => MANY * FEW,
+            Some(true) => MANY,
+            _ => FEW,
+        };
+        for part in sought.chunks(most) {
+            let count = [1, FEW, MANY]
+                .into_iter()
+                .find(|count| *count >= part.len())
+                .unwrap_or(part.len());
+            let rows = part
+                .iter()
+                .flat_map(|(one, (position, _))| lookup.row(*position, &one.values));
+            let owned: Vec<_> = rows.collect();
+            let mut values: Vec<_> = owned.iter().map(Value::as_ref).collect();
+            values.resize(count * lookup.width(), ValueRef::Null);
+            let rows: Vec<(usize, Value)> =
+                self.ask_often(&lookup.table, &lookup.sql(count), &values, call)?;
+            found.extend(rows.into_iter().filter_map(|(position, stored)| {
+                let (one, (_, index)) = *part.get(position)?;
+                let is_same =
+                    Time::of(&one.values.get(index)?.as_ref()).is_none_or(|given| match &stored {
+                        Value::Text(text) => parse_timestamp(text) == Some(given.time),
+                        Value::Int(seconds) => from_unix(*seconds) == Some(given.time),
+                        _ => false,
+                    });
+                is_same.then_some((one, index, stored))
+            }));
+        }
+        Ok(found)
+    }
+
+    fn lookups_of(
+        &mut self,
+        one: &Unchecked<'_>,
         writes: bool,
         call: &Call<'_>,
-    ) -> Result<Vec<Watched>> {
-        let scanned = self.texts.get(&statement.sql);
+    ) -> Result<Arc<[Lookup]>> {
+        if let Some(known) = self.guards.lookups.get(&one.key) {
+            return Ok(Arc::clone(known));
+        }
+        let scanned = self.texts.get(one.sql);
         let inserts = matches!(
-            statement.kind.facts.verb,
+            self.texts.facts_of(one.sql).verb,
             Keyword::Insert | Keyword::Replace
         );
-        let mut met = HashMap::<_, Vec<usize>>::new();
-        for flow in scanned.flows() {
-            for path in flow.paths() {
-                let is_equal = path.fate == Fate::Compared(Comparison::Equal);
-                let (is_uuid, only_keys) = match values.get(flow.index) {
-                    Some(ValueRef::Uuid(_)) => (true, false),
-                    Some(ValueRef::Timestamp(_)) if is_equal => (false, false),
-                    Some(ValueRef::Timestamp(_)) if inserts && path.fate == Fate::Stored => {
-                        (false, true)
-                    }
-                    _ => continue,
+        let (meetings, mut found) = (meetings(scanned.flows(), &one.values, inserts), Vec::new());
+        if meetings
+            .iter()
+            .any(|one| one.uuids.len() + one.times.len() > 0)
+        {
+            self.lock_before_reading(writes, call)?;
+            let tables = sql::relations(one.sql);
+            let names_of = |table: &'_ str| -> Vec<&String> {
+                let same = tables.iter().filter(|(name, _)| name == table);
+                same.flat_map(|(name, alias)| alias.iter().chain([name]))
+                    .collect()
+            };
+            let is_known = |name: &&String| {
+                tables
+                    .iter()
+                    .any(|one| one.0 == **name || one.1.as_ref() == Some(name))
+            };
+            for table in tables.iter().map(|(name, _)| name).collect::<BTreeSet<_>>() {
+                let names = names_of(table);
+                let is_meant = |one: &&Meeting<'_>| {
+                    one.qualifier
+                        .as_ref()
+                        .filter(is_known)
+                        .is_none_or(|name| names.contains(&name))
                 };
-                for column in &path.columns {
-                    met.entry((column, is_uuid, only_keys))
-                        .or_default()
-                        .push(flow.index);
+                let meant: Vec<_> = meetings.iter().filter(is_meant).collect();
+                for (alone, narrowed) in self.lookups_in(table, &meant, &one.values, call)? {
+                    found.extend(self.affordable(alone, narrowed, one, &names, call)?);
                 }
             }
         }
-        if met.is_empty() {
-            return Ok(Vec::new());
+        if self.guards.lookups.len() >= MOST_TEXTS {
+            self.guards.lookups.clear();
         }
-        let mut met: Vec<_> = met.into_iter().collect();
-        met.sort_by_key(|(_, parameters)| parameters.first().copied());
-        self.lock_before_reading(writes, call)?;
-        let (tables, mut watched) = (sql::relations(&statement.sql), Vec::new());
-        for (((qualifier, target), is_uuid, only_keys), parameters) in met {
-            let is_named = |(name, alias): &(String, Option<String>)| {
-                qualifier.is_some() && (qualifier.as_ref() == Some(name) || qualifier == alias)
-            };
-            let has_table = tables.iter().any(is_named);
-            let mut found = Vec::new();
-            for (table, _) in tables.iter().filter(|one| !has_table || is_named(one)) {
-                let column = self.find_column(table, target, call)?;
-                found.extend(
-                    column
-                        .filter(|one| one.is_key || !only_keys)
-                        .map(|one| (table, one.name)),
-                );
-            }
-            found.dedup();
-            let is_certain = found.len() == 1 && (has_table || qualifier.is_none());
-            watched.extend(found.into_iter().map(|(table, column)| Watched {
-                table: table.clone(),
-                column,
-                is_uuid,
-                is_certain,
-                parameters: parameters.clone(),
-                forms: None,
-            }));
-        }
-        Ok(watched)
+        Ok(Arc::clone(
+            self.guards.lookups.entry(one.key).or_insert(found.into()),
+        ))
     }
 
-    fn sample(&mut self, one: &Watched, call: &Call<'_>) -> Result<Forms> {
-        let (is_any, is_own) = match one.is_uuid {
-            true => (
-                "CASE typeof(v) WHEN 'blob' THEN length(v) = 16 \
-                 ELSE length(replace(v, '-', '')) = 32 AND v NOT GLOB '*[^0-9a-fA-F-]*' END",
-                "length(v) = 36 AND v = lower(v)",
-            ),
-            false => (
-                "v IS NOT NULL",
-                "v GLOB '????-??-?? ??:??:??*[+-]??:??' AND v NOT GLOB '*.*0[+-]??:??'",
-            ),
-        };
-        // An index would give the texts before the blobs. With NOCASE, capitals are no other form.
-        let sql = format!(
-            "SELECT count(*), count(v), ifnull(sum({is_any}), 0), ifnull(sum({is_own}), 0) \
-             FROM (SELECT {} AS v FROM {} NOT INDEXED LIMIT {SAMPLE})",
-            quoted(&one.column),
-            quoted(&one.table)
-        );
-        let counts: Vec<(i64, i64, i64, i64)> = self.ask_about(&one.table, &sql, &[], call)?;
-        Ok(match counts.first().copied().unwrap_or_default() {
-            (..SAMPLE, 0, ..) => Forms::Unknown(self.guards.forms.calls),
-            (_, values, any, own) if own >= any || any * 2 < values => Forms::Own,
-            (_, values, any, 0) if any == values && one.is_uuid && one.is_certain => Forms::Other,
-            _ => Forms::Mixed,
-        })
-    }
-
-    /// Reports whether a column has a value in another form than the driver's.
-    fn has_other_form(
+    /// Returns the lookups in a table: each by itself if that means the same, and narrowed by other columns.
+    fn lookups_in(
         &mut self,
-        one: &Watched,
-        value: ValueRef<'_>,
+        table: &str,
+        meetings: &[&Meeting<'_>],
+        values: &[Value],
         call: &Call<'_>,
-    ) -> Result<bool> {
-        let (forms, values) = match &value {
-            ValueRef::Uuid(uuid) => (
-                "upper(?1), ?2, hex(?2), lower(hex(?2))".to_owned(),
-                vec![value, ValueRef::Blob(uuid.as_bytes())],
-            ),
-            ValueRef::Timestamp(time) => (all_spellings(time, "?1"), vec![value]),
-            _ => return Ok(false),
+    ) -> Result<Vec<(Option<Lookup>, Lookup)>> {
+        let targets: Vec<_> = meetings.iter().map(|one| one.target).collect();
+        let columns = meetings
+            .iter()
+            .zip(self.find_columns(table, &targets, call)?);
+        let columns = columns.filter_map(|(one, column)| Some((one, column?)));
+        let columns: Vec<_> = columns
+            .filter(|(one, column)| !one.is_inserted || column.key != Key::No)
+            .collect();
+        let mut found = Vec::new();
+        for (one, column) in &columns {
+            for (parameters, is_uuid) in [(&one.uuids, true), (&one.times, false)] {
+                let refuses = !one.is_inserted || column.key == Key::Whole;
+                let has_chosen_form =
+                    |index: &usize| matches!(values.get(*index), Some(Value::Typed(..)));
+                if !parameters
+                    .iter()
+                    .any(|index| refuses || has_chosen_form(index))
+                {
+                    continue;
+                }
+                let others = columns.iter().filter(|(other, its)| {
+                    other.is_inserted == one.is_inserted
+                        && its.name != column.name
+                        && !(one.is_inserted && its.key == Key::Whole)
+                        && (other.bare.len() == 1
+                            || one.is_inserted && other.bare.len() == parameters.len())
+                });
+                let alone = Lookup {
+                    table: table.to_owned(),
+                    column: column.name.clone(),
+                    is_uuid,
+                    refuses,
+                    parameters: parameters.clone(),
+                    narrowed_by: Vec::new(),
+                    scans: false,
+                };
+                let others = others.map(|(other, its)| (its.name.clone(), other.bare.clone()));
+                let narrowed = Lookup {
+                    narrowed_by: others.take(MOST_NARROWING).collect(),
+                    ..alone.clone()
+                };
+                found.push((refuses.then_some(alone), narrowed));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the lookup that an index serves, or one that scans if the statement scans the table too, under one of its `names`.
+    fn affordable(
+        &mut self,
+        alone: Option<Lookup>,
+        narrowed: Lookup,
+        statement: &Unchecked<'_>,
+        names: &[&String],
+        call: &Call<'_>,
+    ) -> Result<Option<Lookup>> {
+        let mut scanned = Vec::new();
+        for lookup in alone.iter().chain([&narrowed]) {
+            scanned = self.scanned_by(&lookup.table, &lookup.sql(1), lookup.width(), call)?;
+            if scanned.is_empty() {
+                return Ok(Some(lookup.clone()));
+            }
+        }
+        let own = self.scanned_by(&narrowed.table, statement.sql, statement.values.len(), call)?;
+        let scans = own
+            .iter()
+            .any(|name| scanned.contains(name) || names.contains(&name));
+        Ok(alone.filter(|_| scans).map(|one| Lookup { scans, ..one }))
+    }
+
+    /// Returns the tables that the plan of a statement reads whole.
+    fn scanned_by(
+        &mut self,
+        table: &str,
+        sql: &str,
+        parameters: usize,
+        call: &Call<'_>,
+    ) -> Result<Vec<String>> {
+        let sql = format!("EXPLAIN QUERY PLAN {sql}");
+        let kind = Kind::of(&sql, Facts::of(&sql, Dialect::Sqlite))?;
+        let steps: Vec<(i64, i64, i64, String)> = self.ask_about(
+            table,
+            Statement::plain(sql, kind),
+            &vec![ValueRef::Null; parameters],
+            call,
+        )?;
+        let scanned = |(.., step): (_, _, _, String)| {
+            let indexed = step
+                .strip_prefix("SEARCH ")
+                .filter(|rest| rest.contains(" USING AUTOMATIC "));
+            let name = step
+                .strip_prefix("SCAN ")
+                .or(indexed)?
+                .split(" USING ")
+                .next()?;
+            let name = name
+                .trim_end_matches(" LEFT-JOIN")
+                .trim_end_matches(" EXISTS")
+                .trim_start_matches("main.");
+            (!["quorate_given", "CONSTANT ROW"].contains(&name)).then(|| name.to_ascii_lowercase())
         };
-        let (table, column) = (quoted(&one.table), quoted(&one.column));
-        let sql =
-            format!("SELECT 1 FROM {table} WHERE {column} IN ({forms}) AND {column} <> ?1 LIMIT 1");
-        let rows: Vec<i64> = self.ask_about(&one.table, &sql, &values, call)?;
-        Ok(!rows.is_empty())
+        Ok(steps.into_iter().filter_map(scanned).collect())
     }
 }
 
-impl Watched {
-    fn refusal(&self) -> Error {
-        let (table, column) = (&self.table, &self.column);
-        let text = match self.is_uuid {
-            true => format!(
-                "{table}.{column} has UUIDs in a different format from the hyphenated string that would be sent; pass the \
-                 stored form: the 16 bytes as a blob, or the digits as a string"
-            ),
-            false => format!(
-                "{table}.{column} has this timestamp in a different format from the one that would be sent; pass the stored \
-                 form, which `SELECT +{column}` returns, or find the row with `{column} = ?`"
-            ),
+/// Returns the columns that parameters are compared with or, if the statement `inserts`, written to.
+fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
+    let mut all = HashMap::new();
+    for (flow, path) in flows
+        .iter()
+        .flat_map(|flow| std::iter::repeat(flow).zip(flow.paths()))
+    {
+        let is_inserted = path.fate == Fate::Stored;
+        let Some(value) = values.get(flow.index).filter(|_| inserts || !is_inserted) else {
+            continue;
         };
-        Error::new(ErrorKind::Conversion, text)
+        let is_equal = is_inserted || path.fate == Fate::Compared(Comparison::Equal);
+        for (qualifier, target) in &path.columns {
+            let count = all.len();
+            let (_, one) = all
+                .entry((qualifier, target, is_inserted))
+                .or_insert_with(|| {
+                    let (bare, uuids, times) = Default::default();
+                    (
+                        count,
+                        Meeting {
+                            qualifier,
+                            target,
+                            is_inserted,
+                            bare,
+                            uuids,
+                            times,
+                        },
+                    )
+                });
+            if is_equal && path.wrapping <= Wrapping::Parentheses {
+                one.bare.push(flow.index);
+            }
+            match value {
+                Value::Uuid(_) => one.uuids.push(flow.index),
+                time if is_equal && has_forms(&time.as_ref()) => one.times.push(flow.index),
+                _ => {}
+            }
+        }
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
+    let ordered: BTreeMap<_, _> = all.into_values().collect();
+    ordered.into_values().collect()
 }

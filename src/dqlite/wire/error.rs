@@ -47,7 +47,7 @@ pub(super) enum Place {
 
 /// The problem, worded as the end of a sentence that begins with the place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Problem {
+pub(crate) enum Problem {
     Unterminated,
     CutShort { needed: u64, left: usize },
     NotUtf8,

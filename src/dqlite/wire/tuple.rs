@@ -120,7 +120,7 @@ pub(super) fn encode_value(
 ///
 /// An offset with seconds, which only historical times have, is cut to minutes. The text still means the same
 /// instant.
-fn timestamp_text(time: &DateTime<FixedOffset>) -> Result<String, Problem> {
+pub(crate) fn timestamp_text(time: &DateTime<FixedOffset>) -> Result<String, Problem> {
     let minutes = time.offset().local_minus_utc() / 60;
     let time = match FixedOffset::east_opt(minutes * 60) {
         Some(offset) => time.with_timezone(&offset),

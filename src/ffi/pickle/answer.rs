@@ -333,8 +333,8 @@ impl<'b> Pickle<'b> {
     }
 }
 
-/// Reports whether Python's `datetime` holds all of the text of a time, and every comparison with it finds that text
-/// (`dqlite/session/operands`).
+/// Reports whether the text of a time has an offset, Python's `datetime` holds all of it, and every comparison with that finds the
+/// text (`dqlite/session/operands`).
 fn is_usual_time(text: &[u8]) -> bool {
     let end = text.get("2024-03-01 10:00:00".len()..).unwrap_or_default();
     let fraction = end.strip_prefix(b".").unwrap_or(end);
@@ -344,9 +344,7 @@ fn is_usual_time(text: &[u8]) -> bool {
         0 | 3 | 6 => true,
         len => len < 6 && !fraction.ends_with(b"0"),
     };
-    is_usual_fraction
-        && matches!(offset.len(), 0 | 6)
-        && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
+    is_usual_fraction && offset.len() == 6 && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
 }
 
 /// Returns the year in two bytes, if Python supports it.

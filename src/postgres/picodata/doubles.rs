@@ -1,5 +1,5 @@
-//! Keeps Picodata from cutting the fraction off a double because the same text has run with a whole one. `sql::doubles` has
-//! the cause.
+//! Keeps Picodata from cutting the fraction off a double because the same text has run with a whole one. The cause is in
+//! `sql::parameters::doubles`.
 
 use std::borrow::Cow;
 

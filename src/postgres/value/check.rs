@@ -8,7 +8,7 @@ use crate::postgres::server::Server;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::array::parameter::split_texts;
 use crate::postgres::value::encode::{base, misuse};
-use crate::sql::{self, Dialect, Role};
+use crate::sql::{self, Dialect};
 use crate::value::ValueRef;
 use crate::value::params::{at, is_list, list_as_member};
 
@@ -29,20 +29,17 @@ impl Checks {
     pub(crate) fn of(text: &str, types: &[Type], server: Server) -> Checks {
         let mut is_cast = vec![false; types.len()];
         let mut checks = Vec::new();
-        for operand in sql::operands(text, Dialect::Postgres) {
-            let index = operand.index;
+        for flow in sql::flows(text, Dialect::Postgres) {
+            let index = flow.index;
             let (Some(kind), Some(is_cast)) = (types.get(index).map(base), is_cast.get_mut(index))
             else {
                 continue;
             };
             let takes_lists =
                 element_of(kind).is_some() || matches!(*kind, Type::JSON | Type::JSONB);
-            match operand.role {
-                Role::Cast => *is_cast = true,
-                Role::Member | Role::InnerMember if !takes_lists => {
-                    checks.push((index, Check::NoList(server)));
-                }
-                _ => {}
+            *is_cast |= flow.is_cast;
+            if flow.is_member() && !takes_lists {
+                checks.push((index, Check::NoList(server)));
             }
         }
         for (index, (kind, is_cast)) in types.iter().map(base).zip(is_cast).enumerate() {

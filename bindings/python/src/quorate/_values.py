@@ -18,7 +18,7 @@ from quorate._adapters import PrepareProtocol, adapters, conformed
 from quorate._errors import DataError, Error, ProgrammingError
 from quorate._library import shown
 from quorate._statements import names
-from quorate._stored_time import StoredTime
+from quorate._stored_time import StoredTime, short_form
 
 Parameters = Union[Sequence[Any], Mapping[str, Any], None]
 """By position, for `?`; or by name, for `:name`, if the database supports names (dqlite). None means no
@@ -28,7 +28,7 @@ _EPOCH = datetime.datetime(1970, 1, 1)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
 # PostgreSQL's numbers of types.
-_TIME, _TIMESTAMP, _INTERVAL, _TIMETZ, _NUMERIC = 1083, 1114, 1186, 1266, 1700
+_TIME, _TIMESTAMP, _TIMESTAMPTZ, _INTERVAL, _TIMETZ, _NUMERIC = 1083, 1114, 1184, 1186, 1266, 1700
 
 
 class Json:
@@ -110,6 +110,13 @@ def _put_datetime(slot: c.Value, value: datetime.datetime) -> None:
 def _put_any_datetime(slot: c.Value, value: datetime.datetime) -> None:
     if value.utcoffset() is None:
         _put_typed(slot, (_TIMESTAMP, datetime.datetime.isoformat(value)))
+    else:
+        _put_datetime(slot, value)
+
+
+def _put_datetime_as_read(slot: c.Value, value: datetime.datetime) -> None:
+    if text := short_form(value):
+        _put_typed(slot, (_TIMESTAMPTZ, text))
     else:
         _put_datetime(slot, value)
 
@@ -291,7 +298,7 @@ _PUT: dict[type, _Put] = {
     bytes: _put_blob,
     bytearray: _put_blob,
     memoryview: _put_blob,
-    datetime.datetime: _put_datetime,
+    datetime.datetime: _put_datetime_as_read,
     StoredTime: _put_stored_time,
     datetime.date: _put_date,
     datetime.time: _put_time,

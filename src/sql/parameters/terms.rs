@@ -1,8 +1,14 @@
-//! Cuts a statement into terms: the expressions between its commas, keywords and comparisons. [`flow`](super::flow) follows a
+//! Cuts a statement into terms: the expressions between its commas, keywords and comparisons. `follow` takes a
 //! value through them.
 
-use crate::sql::dialect::Dialect;
-use crate::sql::token::{Token, TokenKind, Tokens};
+use crate::sql::token::{Token, TokenKind};
+
+/// The most wrappers, neighbours and uses of a name that are looked at, which keeps the time linear.
+pub(super) const MOST: usize = 64;
+/// The most subqueries through which a column is followed, and the most columns that a value is compared with.
+pub(super) const FEW: usize = 4;
+
+const COMPARISONS: [&str; 8] = ["=", "==", "<>", "!=", "<", "<=", ">", ">="];
 
 /// The keywords that end a term, in order.
 #[rustfmt::skip]
@@ -81,6 +87,10 @@ pub(super) struct Term {
     pub(super) arithmetic: Operators,
     pub(super) has_other_operator: bool,
     pub(super) link: Option<(Link, usize)>,
+    /// The token that makes that link.
+    pub(super) joint: usize,
+    /// The later terms that are linked to it.
+    pub(super) partners: Vec<usize>,
     /// The last group in it.
     pub(super) inner: Option<usize>,
 }
@@ -93,6 +103,8 @@ pub(super) struct Group {
     pub(super) is_case: bool,
     /// Whether a THEN or ELSE has a string.
     pub(super) yields_text: bool,
+    /// Whether a DISTINCT, a UNION or the like keeps its columns from taking the types of those that they are inserted into.
+    pub(super) has_own_types: bool,
     /// The number of its elements or, for a SELECT, of its columns.
     pub(super) width: usize,
     pub(super) terms: Vec<usize>,
@@ -121,6 +133,8 @@ struct Level {
     last: Option<usize>,
     /// The link of the next term, that of the earlier term in return, and that term.
     pending: Option<(Link, Link, usize)>,
+    /// The last token that has ended a term.
+    joint: usize,
     /// The term before a BETWEEN whose AND has not come yet.
     between: Option<usize>,
     /// The term between CASE and its first WHEN.
@@ -129,12 +143,13 @@ struct Level {
 
 impl Level {
     /// Ends the open term at a keyword, a comma or a comparison.
-    fn delimit(&mut self, word: &str, follows_distinct: bool, is_case: bool) {
+    fn delimit(&mut self, at: usize, word: &str, follows_distinct: bool, is_case: bool) {
         use Comparison::{End, Equal, Sorted, Start};
         self.open = None;
         if matches!(word, "not" | "distinct" | "all") || word == "from" && follows_distinct {
             return;
         }
+        self.joint = at;
         let last = self.last.take();
         let compare = |next, earlier, term: Option<usize>| {
             term.map(|term| (Link::Compared(next), Link::Compared(earlier), term))
@@ -174,45 +189,87 @@ impl Level {
 }
 
 impl<'a> Terms<'a> {
-    /// Returns `None` for several statements, and if a group is not closed.
-    pub(super) fn of(sql: &'a str, dialect: Dialect) -> Option<Self> {
+    /// Takes the tokens of one statement. If a group is not closed, there are no terms.
+    pub(super) fn of(sql: &'a str, tokens: &[Token]) -> Self {
         let mut all = Terms {
             sql,
-            tokens: tokens(sql, dialect)?,
+            tokens: with_whole_operators(sql, tokens),
             terms: Vec::new(),
             groups: vec![Group::default()],
             owners: Vec::new(),
         };
+        if all.scan().is_none() {
+            all.terms.clear();
+        }
+        all
+    }
+
+    /// Reports whether the place of a word shows that it is a name, although it may be a keyword elsewhere.
+    fn stands_as_name(&self, at: usize) -> bool {
+        let (before, after) = (self.text(at.wrapping_sub(1)), self.text(at + 1));
+        let follows = |words| self.is_word(at.wrapping_sub(1), words);
+        let is_operand = COMPARISONS.contains(&after)
+            || COMPARISONS.contains(&before)
+            || self.is_word(at + 1, &["in", "between", "is"])
+            || self.is_word(at + 1, &["not"]) && self.is_word(at + 2, &["in", "between"]);
+        [before, after].contains(&".")
+            || matches!(before, "(" | ",") && matches!(after, ")" | ",")
+            || is_operand && !self.is_word(at, &["not", "case", "end", "isnull", "notnull"])
+            || follows(&["into"])
+            || follows(&["update"]) && self.is_word(at + 1, &["set"])
+            || follows(&["as"]) && self.is_word(at, &["case"])
+            || after == "(" && self.is_word(at, &["left", "right"])
+    }
+
+    fn scan(&mut self) -> Option<()> {
         let (mut level, mut outer) = (Level::default(), Vec::new());
-        for at in 0..all.tokens.len() {
-            let (kind, before) = (all.kind(at)?, at.wrapping_sub(1));
-            let is_qualified = [before, at + 1].iter().any(|at| all.text(*at) == ".");
+        for at in 0..self.tokens.len() {
+            let (kind, before) = (self.kind(at)?, at.wrapping_sub(1));
             let word = match kind {
-                TokenKind::Word if !is_qualified => all.text(at).to_ascii_lowercase(),
-                TokenKind::Operator | TokenKind::Comma => all.text(at).to_owned(),
+                TokenKind::Word if !self.stands_as_name(at) => self.text(at).to_ascii_lowercase(),
+                TokenKind::Operator | TokenKind::Comma => self.text(at).to_owned(),
                 _ => String::new(),
             };
-            let is_case = all.groups.get(level.group)?.is_case;
+            // LET and OPTION are Picodata's.
+            let is_let = word == "let"
+                && (at == 0 || self.is_word(before, &["begin", "then"]) && outer.is_empty());
+            let has_own_types = matches!(&*word, "union" | "intersect" | "except")
+                || word == "distinct" && self.is_word(before, &["select"]);
+            let group = self.groups.get_mut(level.group)?;
+            group.has_own_types |= has_own_types;
+            let is_case = group.is_case;
             if KEYWORDS.binary_search(&&*word).is_ok()
-                || [",", "=", "==", "<>", "!=", "<", "<=", ">", ">="].contains(&&*word)
-                || word == "all" && all.is_word(before, &["select", "union"])
+                || COMPARISONS.contains(&&*word)
+                || word == ","
+                || is_let
+                || word == "option" && self.text(at + 1) == "(" && level.open.is_some()
+                || word == "all" && self.is_word(before, &["select", "union"])
             {
-                level.delimit(&word, all.is_word(before, &["distinct"]), is_case);
-                all.owners.push(None);
+                let word = if is_let { "set" } else { &word };
+                level.delimit(at, word, self.is_word(before, &["distinct"]), is_case);
+                self.owners.push(None);
                 continue;
             }
-            if kind == TokenKind::Text && all.is_word(before, &["then", "else"]) {
-                all.groups.get_mut(level.group)?.yields_text = true;
+            if kind == TokenKind::Text && self.is_word(before, &["then", "else"]) {
+                self.groups.get_mut(level.group)?.yields_text = true;
             }
-            if matches!(kind, TokenKind::Close | TokenKind::CloseBracket)
-                || is_case && word == "end" && level.open.is_some()
-            {
-                all.groups.get_mut(level.group)?.close = at;
+            let ends_case = is_case
+                && word == "end"
+                && self.kind(before) != Some(TokenKind::Operator)
+                && !self.is_word(
+                    before,
+                    &[
+                        "case", "when", "then", "else", "and", "or", "not", "between", "is",
+                    ],
+                );
+            if ends_case || matches!(kind, TokenKind::Close | TokenKind::CloseBracket) {
+                self.tokens.get_mut(at)?.kind = TokenKind::Close;
+                self.groups.get_mut(level.group)?.close = at;
                 level = outer.pop()?;
             }
-            let index = level.open.or_else(|| all.begin_term(at, &mut level))?;
-            all.owners.push(Some(index));
-            let term = all.terms.get_mut(index)?;
+            let index = level.open.or_else(|| self.begin_term(at, &mut level))?;
+            self.owners.push(Some(index));
+            let term = self.terms.get_mut(index)?;
             term.last = at;
             match &*word {
                 "+" => term.arithmetic.adds = true,
@@ -224,25 +281,26 @@ impl<'a> Terms<'a> {
             }
             if matches!(kind, TokenKind::Open | TokenKind::OpenBracket) || word == "case" {
                 outer.push(std::mem::take(&mut level));
-                level.group = all.groups.len();
+                level.group = self.groups.len();
                 term.inner = Some(level.group);
-                all.groups.push(Group {
+                self.groups.push(Group {
                     open: at,
                     is_case: word == "case",
                     ..Group::default()
                 });
             }
         }
-        outer.is_empty().then_some(all)
+        outer.is_empty().then_some(())
     }
 
     fn begin_term(&mut self, at: usize, level: &mut Level) -> Option<usize> {
         let (index, pending) = (self.terms.len(), level.pending.take());
         if let Some((_, link, earlier)) = pending {
-            let earlier = &mut self.terms.get_mut(earlier)?.link;
+            let earlier = self.terms.get_mut(earlier)?;
+            earlier.partners.push(index);
             // In `SET a = b < c`, it is not `b` that is assigned.
-            if matches!(earlier, None | Some((Link::Assigned, _))) {
-                *earlier = Some((link, index));
+            if matches!(earlier.link, None | Some((Link::Assigned, _))) {
+                (earlier.link, earlier.joint) = (Some((link, index)), level.joint);
             }
         }
         self.terms.push(Term {
@@ -251,6 +309,7 @@ impl<'a> Terms<'a> {
             clause: level.clause,
             column: level.column,
             is_inserted: level.inserts,
+            joint: level.joint,
             link: pending.map(|(link, _, earlier)| (link, earlier)),
             ..Term::default()
         });
@@ -285,29 +344,38 @@ impl<'a> Terms<'a> {
 
     /// Returns the name at a token, in lower case and without quotes.
     pub(super) fn name(&self, at: usize) -> Option<String> {
-        let text = self.term_at(at).map(|_| self.text(at))?;
-        let name = match self.kind(at)? {
-            TokenKind::Word if !self.is_word(at, &["end", "null"]) => text,
-            TokenKind::QuotedName => text.get(1..text.len() - 1)?,
-            _ => return None,
-        };
-        Some(name.to_ascii_lowercase())
+        let is_name = self.kind(at)? != TokenKind::Text && !self.is_word(at, &["null"]);
+        self.name_or_string(at).filter(|_| is_name)
+    }
+
+    /// Like [`name`](Self::name), for a place where SQLite takes a string for one.
+    pub(super) fn name_or_string(&self, at: usize) -> Option<String> {
+        let text = self
+            .term_at(at)
+            .map(|_| self.text(at).to_ascii_lowercase())?;
+        match self.kind(at)? {
+            TokenKind::Word => Some(text),
+            TokenKind::QuotedName | TokenKind::Text => {
+                let (inner, quote) = text
+                    .get(1..)?
+                    .split_at_checked(text.len().checked_sub(2)?)?;
+                Some(inner.replace(&quote.repeat(2), quote))
+            }
+            _ => None,
+        }
     }
 }
 
-/// Returns the tokens of a single statement, with whole operators.
-fn tokens(sql: &str, dialect: Dialect) -> Option<Vec<Token>> {
-    let (mut all, mut has_ended) = (Vec::<Token>::new(), false);
-    for token in Tokens::new(sql, dialect) {
+fn with_whole_operators(sql: &str, tokens: &[Token]) -> Vec<Token> {
+    let mut all = Vec::<Token>::with_capacity(tokens.len());
+    for token in tokens {
         let goes_on = token.kind == TokenKind::Operator && !matches!(token.text(sql), "+" | "-");
         match all.last_mut() {
-            last if token.kind == TokenKind::Semicolon => has_ended = last.is_some(),
-            _ if has_ended => return None,
             Some(last) if goes_on && last.kind == token.kind && last.end == token.start => {
                 last.end = token.end;
             }
-            _ => all.push(token),
+            _ => all.push(*token),
         }
     }
-    Some(all)
+    all
 }

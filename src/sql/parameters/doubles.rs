@@ -10,9 +10,9 @@
 //! double that may be looked up as a key gets a sum, which the server does not fold, and then it searches all buckets. A block has
 //! only one, so there it stays bare.
 
-use std::ops::Range;
-
 use crate::sql::marks::opened;
+use crate::sql::parameters::path::{Fate, Path, Wrapping};
+use crate::sql::parameters::terms::{Clause, Term, Terms};
 use crate::sql::token::{Token, TokenKind};
 
 const CAST: &str = "::double";
@@ -42,53 +42,66 @@ pub(crate) fn bare_doubles(
     is_global: bool,
     is_double: impl Fn(usize) -> bool,
 ) -> Vec<BareDouble> {
-    let (open, tokens) = opened(sql);
+    let (open, mut tokens) = opened(sql);
+    for mark in tokens.iter_mut().filter(|one| one.text(&open) == "?") {
+        mark.kind = TokenKind::Parameter;
+    }
     if !is_global && inserts_constants(&open, &tokens) {
         return Vec::new();
     }
-    let places = Places::of(&open, &tokens);
     let is_block = (tokens.first()).is_some_and(|first| first.is_word(&open, "do"));
-    let (mut found, mut marks, mut takes_casts) = (Vec::new(), 0, true);
-    for (at, token) in tokens.iter().enumerate() {
-        let text = token.text(&open);
-        let mut note = |index: usize, end: usize| {
-            if takes_casts && is_double(index) && !is_cast(open.get(end..).unwrap_or_default()) {
-                let used = places.use_of(at).filter(|_| !is_global);
-                let if_whole = match (used, is_block) {
-                    (Some(_), true) => Some(""),
-                    (Some(Use::Compared), false) => Some(UNROUTED),
-                    _ => None,
-                };
-                found.push(BareDouble {
-                    index,
-                    end,
-                    if_whole,
-                    may_refuse_cast: is_block && used == Some(Use::Inserted),
-                });
-            }
-        };
-        match token.kind {
-            TokenKind::Parameter => {
-                let number = text
-                    .get(1..)
-                    .and_then(|number| number.parse::<usize>().ok());
-                if let Some(index) = number.and_then(|number| number.checked_sub(1)) {
-                    note(index, token.end);
-                }
-            }
-            TokenKind::Operator => {
-                for (offset, _) in text.match_indices('?') {
-                    note(marks, token.start + offset + 1);
-                    marks += 1;
-                }
-            }
-            TokenKind::Semicolon => takes_casts = true,
+    let (mut found, mut marks) = (Vec::new(), 0..);
+    for statement in tokens.split(|one| one.kind == TokenKind::Semicolon) {
+        let (terms, mut takes_casts) = (Terms::of(&open, statement), true);
+        for (at, token) in terms.tokens.iter().enumerate() {
             // ON CONFLICT DO UPDATE takes only a bare parameter, and casts it to the type of its column.
-            _ if token.is_word(&open, "do") => {
-                let next = tokens.get(at + 1);
-                takes_casts &= !next.is_some_and(|next| next.is_word(&open, "update"));
-            }
-            _ => {}
+            takes_casts &= !(terms.is_word(at, &["do"]) && terms.is_word(at + 1, &["update"]));
+            let index = match terms.text(at).strip_prefix('$') {
+                _ if token.kind != TokenKind::Parameter => None,
+                Some(number) => number
+                    .parse()
+                    .ok()
+                    .and_then(|number: usize| number.checked_sub(1)),
+                None => marks.next(),
+            };
+            let is_cast = || {
+                terms
+                    .cast_of(at)
+                    .is_some_and(|name| terms.is_word(name, &["double"]))
+            };
+            let Some(index) = index.filter(|index| takes_casts && is_double(*index) && !is_cast())
+            else {
+                continue;
+            };
+            let mut path = Path::default();
+            terms.follow(at, at, &mut path);
+            let may_be_key = !is_global && path.wrapping <= Wrapping::Parentheses;
+            let is_inserted = may_be_key
+                && path.fate == Fate::Stored
+                && path.joint.is_none()
+                && !path.is_selected;
+            // A result column and a CASE choose no bucket.
+            let is_condition = |one: &Term| {
+                !matches!(one.clause, Clause::Select | Clause::Set)
+                    && terms
+                        .groups
+                        .get(one.group)
+                        .is_some_and(|group| !group.is_case)
+            };
+            let equals = path.joint.filter(|at| terms.text(*at) == "=");
+            let is_equal = equals
+                .and_then(|at| terms.term_at(at + 1))
+                .is_some_and(is_condition);
+            let is_sought = may_be_key && (is_equal || path.list.is_some());
+            found.push(BareDouble {
+                index,
+                end: token.end,
+                if_whole: match is_block {
+                    true => (is_inserted || is_sought).then_some(""),
+                    false => is_sought.then_some(UNROUTED),
+                },
+                may_refuse_cast: is_block && is_inserted,
+            });
         }
     }
     found
@@ -136,109 +149,6 @@ fn with_added(
     is_changed.then_some(text + sql.get(start..)?)
 }
 
-/// What happens to a value that nothing is computed with.
-#[derive(Clone, Copy, PartialEq)]
-enum Use {
-    Inserted,
-    /// By `=` or IN.
-    Compared,
-}
-
-/// What a statement does with the values outside of all parentheses.
-#[derive(Clone, Copy, PartialEq)]
-enum Part {
-    /// The VALUES of an INSERT.
-    Rows,
-    /// After SET or LET, where `=` compares nothing.
-    Assignments,
-    Other,
-}
-
-/// The surroundings of each token.
-struct Places<'a> {
-    sql: &'a str,
-    tokens: &'a [Token],
-    /// The innermost parenthesis that is open before it, and its part.
-    around: Vec<(Option<usize>, Part)>,
-    /// For an opening parenthesis, the closing one.
-    closes: Vec<usize>,
-}
-
-impl<'a> Places<'a> {
-    fn of(sql: &'a str, tokens: &'a [Token]) -> Self {
-        let (mut around, mut closes) = (Vec::new(), vec![0; tokens.len()]);
-        let (mut open, mut part, mut inserts) = (Vec::new(), Part::Other, false);
-        for (at, token) in tokens.iter().enumerate() {
-            let is = |words: &[&str]| words.iter().any(|word| token.is_word(sql, word));
-            around.push((open.last().copied(), part));
-            match token.kind {
-                TokenKind::Open => open.push(at),
-                TokenKind::Close => {
-                    if let Some(close) = open.pop().and_then(|open| closes.get_mut(open)) {
-                        *close = at;
-                    }
-                }
-                TokenKind::Semicolon => (part, inserts) = (Part::Other, false),
-                _ if is(&["insert"]) => inserts = true,
-                _ if is(&["values"]) && inserts && open.is_empty() => part = Part::Rows,
-                _ if is(&["set", "let"]) => part = Part::Assignments,
-                _ if is(&["where", "on"]) => part = Part::Other,
-                _ => {}
-            }
-        }
-        Places {
-            sql,
-            tokens,
-            around,
-            closes,
-        }
-    }
-
-    fn is(&self, at: usize, texts: &[&str]) -> bool {
-        let text = self.tokens.get(at).map_or(";", |one| one.text(self.sql));
-        texts.iter().any(|one| text.eq_ignore_ascii_case(one))
-    }
-
-    /// Returns the use of a token that is all of a value in a row of an INSERT, in the list of an IN, or on a side of `=`.
-    fn use_of(&self, at: usize) -> Option<Use> {
-        const BEFORE: [&str; 6] = ["(", "where", "on", "and", "or", "having"];
-        const AFTER: [&str; 11] = [
-            ")", ";", "and", "or", "where", "group", "order", "limit", "union", "except", "option",
-        ];
-        let mut operand: Range<usize> = at..at + 1;
-        // A parameter, a row of them, and parentheses around either.
-        for _ in 0..4 {
-            let &(open, part) = self.around.get(operand.start)?;
-            let (before, after) = (operand.start.wrapping_sub(1), operand.end);
-            let is_side = self.is(before, &["="])
-                && !self.is(before.wrapping_sub(1), &["<", ">", "!"])
-                && self.is(after, &AFTER)
-                || self.is(after, &["="]) && self.is(before, &BEFORE);
-            if part == Part::Rows && open.is_none() {
-                return Some(Use::Inserted);
-            }
-            if self.is(before, &["in"]) || is_side && part != Part::Assignments {
-                return Some(Use::Compared);
-            }
-            let is_listed = self.is(before, &["(", ","]) && self.is(after, &[",", ")"]);
-            let open = open.filter(|_| is_listed)?;
-            operand = open..self.closes.get(open)? + 1;
-        }
-        None
-    }
-}
-
-/// Reports whether the text after a parameter casts it to a double.
-fn is_cast(rest: &str) -> bool {
-    let after = |rest, word: &str| {
-        let (first, rest) = str::trim_start(rest).split_at_checked(word.len())?;
-        first.eq_ignore_ascii_case(word).then_some(rest)
-    };
-    let call = || after(after(after(rest, "as")?, "double")?, ")");
-    let operator = || after(after(rest, "::")?, "double");
-    call().or_else(operator).is_some()
-}
-
 /// Reports whether a statement inserts rows of bare parameters and literals, which the server stores without running SQL
 /// (`materialize_values`).
 fn inserts_constants(sql: &str, tokens: &[Token]) -> bool {
@@ -257,7 +167,7 @@ fn inserts_constants(sql: &str, tokens: &[Token]) -> bool {
                 TokenKind::Close => std::mem::take(&mut is_in_row),
                 TokenKind::Parameter | TokenKind::Number | TokenKind::Text => true,
                 TokenKind::Comma | TokenKind::Semicolon => true,
-                _ => token.text(sql) == "?" || is(token, &["null", "true", "false"]),
+                _ => is(token, &["null", "true", "false"]),
             })
 }
 

@@ -1,0 +1,181 @@
+//! Parameters that SQLite would take for something else: lists, and decimal numbers and times that are compared.
+
+mod decimals;
+pub(super) mod edits;
+mod ties;
+pub(super) mod times;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use crate::dqlite::session::operands::decimals::{as_number, is_number};
+use crate::dqlite::session::operands::edits::{Edits, Layer};
+use crate::dqlite::session::operands::ties::Ties;
+use crate::dqlite::session::operands::times::{Spellings, Time};
+use crate::error::Result;
+use crate::sql::{Comparison, Fate, Flow, Texts, Wrapping};
+use crate::value::ValueRef;
+use crate::value::decimal::check_range;
+use crate::value::params::{
+    BatchItem, Params, ParamsRef, at, by_position, is_list, list_as_member,
+};
+
+/// From this length on, a query derives the forms of the values in a list. SQLite prepares constant expressions in quadratic time.
+const LONG_LIST: usize = 8;
+
+/// Returns the text to run in place of `sql` with these parameters.
+///
+/// # Errors
+///
+/// [`ErrorKind::Misuse`] for a list in `IN (…)`, and for a decimal number out of range.
+#[inline]
+pub(super) fn adapted<'a>(
+    sql: Cow<'a, str>,
+    params: ParamsRef<'_>,
+    texts: &Texts,
+) -> Result<Cow<'a, str>> {
+    let matters = |value: &ValueRef<'_>| {
+        matches!(
+            value,
+            ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_) | ValueRef::Typed(..)
+        )
+    };
+    let other = match params {
+        ParamsRef::Positional(values) if values.iter().any(matters) => {
+            adapt(&sql, texts.get(&sql).flows(), values)?
+        }
+        ParamsRef::Named(named) if named.iter().any(|(_, value)| matters(value)) => {
+            let scanned = texts.get(&sql);
+            adapt(
+                &sql,
+                scanned.flows(),
+                &by_position(named, scanned.parameters()?)?,
+            )?
+        }
+        _ => None,
+    };
+    Ok(other.map_or(sql, Cow::Owned))
+}
+
+/// Like [`adapted`], for the statements of a batch.
+pub(super) fn adapted_items<'a>(
+    items: &'a [BatchItem],
+    texts: &Texts,
+) -> Result<Cow<'a, [BatchItem]>> {
+    let mut all = Cow::Borrowed(items);
+    for (index, item) in items.iter().enumerate() {
+        let sql = item
+            .params
+            .with_values(|params| adapted(Cow::Borrowed(&item.sql), params, texts));
+        if let Cow::Owned(sql) = sql.map_err(|error| error.with_item(index))?
+            && let Some(item) = all.to_mut().get_mut(index)
+        {
+            item.sql = sql.into();
+        }
+    }
+    Ok(all)
+}
+
+#[inline(never)]
+fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<String>> {
+    for (index, value) in values.iter().enumerate() {
+        if let ValueRef::Decimal(text) = value {
+            check_range(text).map_err(|error| at(index, error))?;
+        }
+    }
+    let is_refused = |flow: &&Flow| flow.is_member() && values.get(flow.index).is_some_and(is_list);
+    if let Some(flow) = flows.iter().find(is_refused) {
+        let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
+        return Err(list_as_member(flow.index, cure));
+    }
+    let (mut edits, mut ties) = (Edits::new(sql), Ties::new(flows));
+    for members in flows.chunk_by(|one, next| one.path.list == next.path.list) {
+        if let Some(list) = long_list(members) {
+            adapt_list(list, members, values, &mut edits);
+            continue;
+        }
+        for flow in members {
+            match values.get(flow.index) {
+                Some(ValueRef::Decimal(text)) => {
+                    as_number(text, flow, &mut edits, &mut ties)
+                        .map_err(|error| at(flow.index, error))?;
+                }
+                Some(value) => adapt_time(value, flow, &mut edits),
+                None => {}
+            }
+        }
+    }
+    ties.write(&mut edits);
+    Ok(edits.apply())
+}
+
+fn adapt_time(value: &ValueRef<'_>, flow: &Flow, edits: &mut Edits<'_>) {
+    let path = &flow.path;
+    let Some(time) = Time::of(value).filter(|_| path.row.is_none() && path.functions.is_empty())
+    else {
+        return;
+    };
+    let spellings = || Spellings::of(&time, &edits.name(flow));
+    match path.fate {
+        _ if flow.equality.is_some() => edits.replace_by_list(flow, spellings().all()),
+        Fate::Listed if path.wrapping == Wrapping::None => edits.replace(flow, spellings().all()),
+        Fate::Compared(Comparison::Start) => edits.replace(flow, spellings().least()),
+        Fate::Compared(Comparison::End) => edits.replace(flow, spellings().greatest()),
+        _ => {}
+    }
+}
+
+/// Returns the bytes of a long list that consists of these placeholders.
+fn long_list(members: &[Flow]) -> Option<&Range<usize>> {
+    let (bytes, width) = members.first()?.path.list.as_ref()?;
+    let is_bare = |one: &Flow| one.path.wrapping == Wrapping::None;
+    (*width >= LONG_LIST && *width == members.len() && members.iter().all(is_bare)).then_some(bytes)
+}
+
+fn adapt_list(
+    list: &Range<usize>,
+    members: &[Flow],
+    values: &[ValueRef<'_>],
+    edits: &mut Edits<'_>,
+) {
+    let values = || {
+        members
+            .iter()
+            .map(|flow| values.get(flow.index).unwrap_or(&ValueRef::Null))
+    };
+    let is_decimal =
+        |value: &ValueRef<'_>| matches!(value, ValueRef::Decimal(text) if is_number(text));
+    let (has_numbers, has_times) = (
+        values().any(is_decimal),
+        values().any(|one| Time::of(one).is_some()),
+    );
+    if !has_numbers && !has_times {
+        return;
+    }
+    for (flow, value) in members.iter().zip(values()) {
+        let (kind, (open, close)) = match Time::of(value) {
+            Some(time) => ("t", time.to_own_form()),
+            None => (if is_decimal(value) { "n" } else { "" }, Default::default()),
+        };
+        edits.wrap(
+            &flow.place,
+            Layer::Value,
+            format!("({open}"),
+            format!("{close},'{kind}')"),
+        );
+    }
+    let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind='n'";
+    let close = [
+        ")",
+        if has_times { times::OF_GIVEN } else { "" },
+        // The function does nothing, but `stored_forms` does not follow a time through it.
+        " SELECT likely(v) FROM given WHERE kind<>'t'",
+        if has_numbers { numbers } else { "" },
+    ];
+    edits.wrap(
+        list,
+        Layer::Value,
+        "WITH given(v,kind) AS (VALUES",
+        close.concat(),
+    );
+}

@@ -1,0 +1,203 @@
+//! SQLite compares times as texts, and one time has many: its own functions write `2024-03-01 10:00:00`, this driver and
+//! go-dqlite `2024-03-01 10:00:00+00:00`. Both are read as the same value, so that value must find both. The
+//! statement derives the other texts from the one that is sent, with constant expressions, which leave the
+//! column free to be looked up in an index.
+
+use std::fmt::Write;
+
+use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
+
+use crate::dqlite::wire::tuple::timestamp_text;
+use crate::value::ValueRef;
+use crate::value::time::parse_timestamp;
+
+/// PostgreSQL's number of the type `timestamptz`.
+const TIMESTAMPTZ: u32 = 1184;
+
+/// What [`Spellings::all`] lists, for each time in `given`. It continues a WITH, and needs one more query. The LIMIT keeps SQLite
+/// from computing a column once for each of its uses.
+pub(super) const OF_GIVEN: &str = "\
+    ,times(t,zone,n) AS (SELECT replace(substr(v,1,length(v)-6),' ',column1),substr(v,-6),length(v)-6 \
+        FROM (VALUES(' '),('T')) CROSS JOIN given WHERE kind='t')\
+    ,padded(t,zone) AS (SELECT t||substr('.000000000',n-18,ifnull(column1-n,0)),zone \
+        FROM times CROSS JOIN (VALUES(NULL),(21),(23),(26),(29)) WHERE ifnull(column1>n,1) LIMIT -1) \
+    SELECT t||ifnull(column1,zone) FROM padded CROSS JOIN (VALUES(''),(NULL),('Z')) WHERE column1 IS NULL OR zone='+00:00' \
+    UNION ALL SELECT substr(t,1,16) FROM times WHERE substr(t,17)=':00' AND zone='+00:00' \
+    UNION ALL SELECT substr(t,1,10) FROM times WHERE substr(t,12)='00:00:00' AND zone='+00:00' \
+    UNION ALL SELECT ifnull(strftime('%s',v)+0,v||'') FROM given WHERE kind='t' AND length(v)=25 \
+    UNION ALL";
+
+/// A parameter that is a time.
+pub(crate) struct Time<'a> {
+    pub(crate) time: DateTime<FixedOffset>,
+    /// The text that is sent, if the program has chosen one without an offset.
+    pub(crate) chosen: Option<&'a str>,
+}
+
+impl<'a> Time<'a> {
+    pub(crate) fn of(value: &ValueRef<'a>) -> Option<Self> {
+        match *value {
+            ValueRef::Timestamp(time) => Some(Time { time, chosen: None }),
+            ValueRef::Typed(TIMESTAMPTZ, text) => {
+                let found = Time {
+                    time: parse_timestamp(text)?,
+                    chosen: Some(text),
+                };
+                let mut padded = found.local();
+                padded += if padded.len() == SECOND {
+                    ".000000"
+                } else {
+                    "00000"
+                };
+                let is_derived = text.len() == found.local().len()
+                    || [DAY, MINUTE, SECOND + 4, SECOND + 7].contains(&text.len());
+                (is_derived && padded.starts_with(text)).then_some(found)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the driver's own text. It is empty for a year that cannot be sent.
+    pub(crate) fn own(&self) -> String {
+        timestamp_text(&self.time).unwrap_or_default()
+    }
+
+    /// Returns that text without its offset.
+    pub(crate) fn local(&self) -> String {
+        let mut own = self.own();
+        own.truncate(own.len().saturating_sub("+00:00".len()));
+        own
+    }
+
+    /// Returns what has to stand before and after the placeholder for it to be the driver's own text.
+    pub(crate) fn to_own_form(&self) -> (&'static str, String) {
+        let Some(chosen) = self.chosen else {
+            return Default::default();
+        };
+        let (own, len) = (self.own(), chosen.len().min(self.local().len()));
+        (
+            "(substr(",
+            format!(",1,{len})||'{}')", own.get(len..).unwrap_or_default()),
+        )
+    }
+}
+
+// The lengths of the beginnings of `2024-03-01 10:00:00`.
+const DAY: usize = 10;
+const MINUTE: usize = 16;
+const SECOND: usize = 19;
+
+/// The most digits of a fraction of a second.
+const NANOS: usize = 9;
+
+/// Expressions for the texts of one time. They depend only on how precise it is, so few statements are prepared.
+pub(super) struct Spellings {
+    /// The placeholder, whose value is `2024-03-01 10:00:00.5+00:00`, with no zero at the end of the fraction.
+    parameter: String,
+    /// The number of digits in that fraction.
+    digits: usize,
+    /// The length of the shortest text of the local time.
+    shortest: usize,
+    /// Whether a text without an offset means this time.
+    is_utc: bool,
+}
+
+impl Spellings {
+    pub(super) fn of(time: &Time<'_>, placeholder: &str) -> Spellings {
+        let (open, close) = time.to_own_form();
+        let parameter = [open, placeholder, &close].concat();
+        let time = crate::value::time::with_whole_minutes(time.time);
+        // chrono counts a leap second in the nanoseconds.
+        let fraction = time.nanosecond() % 1_000_000_000;
+        let zeros =
+            (1..=NANOS as u32).take_while(|power| fraction.is_multiple_of(10_u32.pow(*power)));
+        let digits = NANOS - zeros.count();
+        Spellings {
+            parameter,
+            digits,
+            shortest: match digits {
+                0 if time.time() == NaiveTime::MIN => DAY,
+                0 if time.second() == 0 => MINUTE,
+                0 => SECOND,
+                _ => SECOND + 1 + digits,
+            },
+            is_utc: time.offset().local_minus_utc() == 0,
+        }
+    }
+
+    /// Returns the expression for the first `len` characters, with `separator` between the day and the time of day.
+    fn start(&self, len: usize, separator: char) -> String {
+        let parameter = &self.parameter;
+        match separator {
+            ' ' => format!("substr({parameter},1,{len})"),
+            _ => format!(
+                "substr({parameter},1,{DAY})||'{separator}'||substr({parameter},{},{})",
+                DAY + 2,
+                len - DAY - 1
+            ),
+        }
+    }
+
+    /// Returns the expression for the local time, with `digits` digits of a fraction.
+    fn local(&self, digits: usize, separator: char) -> String {
+        let start = self.start(self.shortest.max(SECOND), separator);
+        let point = if self.digits == 0 { "." } else { "" };
+        match digits - self.digits {
+            0 => start,
+            zeros => format!("{start}||'{point}{}'", "0".repeat(zeros)),
+        }
+    }
+
+    fn offset(&self) -> String {
+        format!("substr({},-6)", self.parameter)
+    }
+
+    /// Returns the expression for the first text with a blank that means the time, in the order of texts.
+    pub(super) fn least(&self) -> String {
+        match self.is_utc {
+            true => self.start(self.shortest, ' '),
+            false => self.parameter.clone(),
+        }
+    }
+
+    /// Like [`least`](Spellings::least), for the last one.
+    pub(super) fn greatest(&self) -> String {
+        format!("{}||{}", self.local(NANOS, ' '), self.offset())
+    }
+
+    /// Returns the list of what other programs store for the time: with a blank or a T, with or without zeros up to
+    /// 1, 3, 6 or 9 digits, with its offset, Z or neither, and as seconds since 1970.
+    pub(super) fn all(&self) -> String {
+        let mut all = self.parameter.clone();
+        // Writing to a string never fails.
+        let mut push = |text: &str, end: &str| _ = write!(all, ",{text}{end}");
+        let offset = format!("||{}", self.offset());
+        let padded = [1, 3, 6, NANOS]
+            .into_iter()
+            .filter(|digits| *digits > self.digits);
+        for separator in [' ', 'T'] {
+            for digits in padded.clone().chain([self.digits]) {
+                let local = self.local(digits, separator);
+                if (separator, digits) != (' ', self.digits) {
+                    push(&local, &offset);
+                }
+                if self.is_utc {
+                    push(&local, "");
+                    push(&local, "||'Z'");
+                }
+            }
+            if self.is_utc && self.shortest <= MINUTE {
+                push(&self.start(MINUTE, separator), "");
+            }
+        }
+        if self.is_utc && self.shortest == DAY {
+            push(&self.start(DAY, ' '), "");
+        }
+        if self.digits == 0 {
+            // NULL in the list would make NOT IN find no row.
+            let seconds = format!("strftime('%s',{})+0", self.parameter);
+            push(&format!("ifnull({seconds},{})", self.parameter), "");
+        }
+        all
+    }
+}

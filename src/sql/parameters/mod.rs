@@ -1,0 +1,10 @@
+//! Where the value of each parameter ends up. All that depends on the place of a parameter asks [`flow::flows`].
+
+pub(super) mod doubles;
+pub(super) mod flow;
+mod follow;
+pub(super) mod path;
+pub(super) mod terms;
+#[cfg(test)]
+mod tests;
+mod uses;
