@@ -43,6 +43,8 @@ ORDERS = ["v < :a", "v <= :a", ":a <= t.v", "NOT :a < v", "v BETWEEN :a AND :b",
 ORDERS += ["coalesce(v, w) >= :a", "v > coalesce(:a, 0)", "v = :a", "v IS DISTINCT FROM :a", "v IN (:a, :b)", "v <> (:a)"]
 ORDERS += ["(id, v) = (id + :n, :a)", "id > :n AND (v > :a OR w < :b)", f"v NOT IN ({':a, ' * 10}:b)"]
 ORDERS += ["id IN (SELECT id FROM {t} GROUP BY id HAVING max(v) > :a)", "EXISTS (SELECT 1 FROM (SELECT :a AS x) p WHERE v > p.x)"]
+ORDERS += ["v <= coalesce(:b, :a)", "CASE WHEN id > 9 THEN :a ELSE :b END > v", "coalesce(v, :a) < :b", ":a < :b"]
+ORDERS += ["v <= :a IS TRUE"]
 OF_LONG = ["(v, id) > (:a, :n)", "(0, v) <= (:n, :a)", "v IN (SELECT :a)", "CASE v WHEN :a THEN true END"]
 
 

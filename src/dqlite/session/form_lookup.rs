@@ -15,6 +15,8 @@ pub(super) struct Lookup {
     pub(super) parameters: Vec<usize>,
     /// Other columns that narrow the search, each with one parameter for all of `parameters`, or one for each.
     pub(super) narrowed_by: Vec<(String, Vec<usize>)>,
+    /// Whether one of those is unique.
+    pub(super) is_narrowed_by_key: bool,
     /// Whether no index serves it. It then reads the table once for all values.
     pub(super) scans: bool,
 }
@@ -52,37 +54,75 @@ impl Lookup {
         let rows = rows.collect::<Vec<_>>().join(",");
         let (sent, other) = ("quorate_given.column2", "quorate_given.column3");
         let with_t = format!("replace({other},' ','T')");
-        let (mut condition, sieve) = match self.is_uuid {
-            true => (
-                format!("{c} IN (upper({sent}),{other},hex({other}),lower(hex({other})))"),
+        // With NOCASE, capitals are no other form.
+        let mut condition = format!("{c}<>{sent}");
+        let (searches, sieve) = if self.is_uuid {
+            let sieve = format!(
+                "(length({c})<>36 OR {c}<>lower({c})) AND CASE typeof({c}) WHEN 'blob' THEN hex({c}) \
+                 ELSE upper(replace({c},'-','')) END IN (SELECT hex({other}) FROM quorate_given)"
+            );
+            (
+                vec![format!(
+                    "{c} IN (upper({sent}),{other},hex({other}),lower(hex({other})))"
+                )],
+                sieve,
+            )
+        } else if !self.refuses {
+            // Only the driver's own form has an effect.
+            (vec![format!("{c}={other}||'+00:00'")], String::new())
+        } else {
+            condition +=
+                &format!(" AND (typeof({c})='integer' OR julianday({c})=julianday({sent}))");
+            let seconds = format!("strftime('%s',{sent})+0");
+            let searches = vec![
+                format!("{c} BETWEEN {other} AND {other}||'Z'"),
+                format!("{c} BETWEEN {with_t} AND {with_t}||'Z'"),
                 format!(
-                    "(length({c})<>36 OR {c}<>lower({c})) AND CASE typeof({c}) WHEN 'blob' THEN hex({c}) \
-                     ELSE upper(replace({c},'-','')) END IN (SELECT hex({other}) FROM quorate_given)"
+                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds})"
                 ),
-            ),
-            false => (
-                format!(
-                    "({c} BETWEEN {other} AND {other}||'Z' OR {c} BETWEEN {with_t} AND {with_t}||'Z' \
-                     OR {c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),strftime('%s',{sent})+0)) \
-                     AND (typeof({c})='integer' OR julianday({c})=julianday({sent}))"
-                ),
-                format!(
-                    "CASE typeof({c}) WHEN 'text' THEN strftime('%s',{c})+0 ELSE {c} END \
-                     IN (SELECT strftime('%s',{sent})+0 FROM quorate_given)"
-                ),
-            ),
+            ];
+            let sieve = format!(
+                "CASE typeof({c}) WHEN 'text' THEN strftime('%s',{c})+0 ELSE {c} END IN (SELECT {seconds} FROM quorate_given)"
+            );
+            (searches, sieve)
         };
         for (at, (name, _)) in (4..).zip(&self.narrowed_by) {
             condition += &format!(" AND {}=quorate_given.column{at}", column(name));
         }
-        let source = match self.scans {
-            true => format!("{table} CROSS JOIN quorate_given WHERE {sieve} AND"),
-            false => format!("quorate_given CROSS JOIN {table} WHERE"),
+        // For an OR, SQLite would use only the first columns of an index.
+        let (source, searches) = match self.scans {
+            true => (
+                format!("{table} CROSS JOIN quorate_given"),
+                vec![format!("{sieve} AND ({})", searches.join(" OR "))],
+            ),
+            false => (format!("quorate_given CROSS JOIN {table}"), searches),
         };
-        // With NOCASE, capitals are no other form.
+        let select = |search| {
+            format!(
+                "SELECT DISTINCT quorate_given.column1,+{c} FROM {source} WHERE {search} AND {condition}"
+            )
+        };
+        let selects: Vec<_> = searches.iter().map(select).collect();
         format!(
-            "WITH quorate_given AS (VALUES {rows}) SELECT DISTINCT quorate_given.column1,+{c} FROM {source} {condition} AND {c}<>{sent}"
+            "WITH quorate_given AS (VALUES {rows}) {}",
+            selects.join(" UNION ALL ")
         )
+    }
+
+    /// Reports whether a step of its plan may read many rows with other values.
+    pub(super) fn is_broad(&self, step: &str) -> bool {
+        let Some((_, terms)) = step
+            .strip_prefix("SEARCH ")
+            .and_then(|rest| rest.rsplit_once(" ("))
+        else {
+            return false;
+        };
+        let mut columns = terms
+            .split(" AND ")
+            .filter_map(|term| term.split(['=', '<', '>']).next());
+        !self.narrowed_by.is_empty()
+            && !self.is_narrowed_by_key
+            && !columns.any(|name| name == "rowid" || name == self.column)
     }
 
     pub(super) fn refusal(&self) -> Error {
@@ -108,4 +148,21 @@ fn quoted(name: &str) -> String {
 /// Reports whether a value has forms.
 pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
     matches!(value, ValueRef::Uuid(_)) || Time::of(value).is_some()
+}
+
+/// Returns the table that a step of a plan reads whole, in lower case.
+pub(super) fn scanned_table(step: &str) -> Option<String> {
+    let indexed = step
+        .strip_prefix("SEARCH ")
+        .filter(|rest| rest.contains(" USING AUTOMATIC "));
+    let name = step
+        .strip_prefix("SCAN ")
+        .or(indexed)?
+        .split(" USING ")
+        .next()?;
+    let name = name
+        .trim_end_matches(" LEFT-JOIN")
+        .trim_end_matches(" EXISTS")
+        .trim_start_matches("main.");
+    (!["quorate_given", "CONSTANT ROW"].contains(&name)).then(|| name.to_ascii_lowercase())
 }

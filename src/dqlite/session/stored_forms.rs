@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, has_forms};
+use crate::dqlite::session::form_lookup::{Lookup, has_forms, scanned_table};
 use crate::dqlite::session::guard::Key;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::edits::{Edits, Layer};
@@ -308,6 +308,10 @@ impl DqliteSession {
                     refuses,
                     parameters: parameters.clone(),
                     narrowed_by: Vec::new(),
+                    is_narrowed_by_key: others
+                        .clone()
+                        .take(MOST_NARROWING)
+                        .any(|(_, its)| its.key == Key::Whole),
                     scans: false,
                 };
                 let others = others.map(|(other, its)| (its.name.clone(), other.bare.clone()));
@@ -332,20 +336,22 @@ impl DqliteSession {
     ) -> Result<Option<Lookup>> {
         let mut scanned = Vec::new();
         for lookup in alone.iter().chain([&narrowed]) {
-            scanned = self.scanned_by(&lookup.table, &lookup.sql(1), lookup.width(), call)?;
-            if scanned.is_empty() {
+            let steps = self.plan_of(&lookup.table, &lookup.sql(1), lookup.width(), call)?;
+            if steps
+                .iter()
+                .all(|step| scanned_table(step).is_none() && !lookup.is_broad(step))
+            {
                 return Ok(Some(lookup.clone()));
             }
+            scanned.extend(steps.iter().filter_map(|step| scanned_table(step)));
         }
-        let own = self.scanned_by(&narrowed.table, statement.sql, statement.values.len(), call)?;
-        let scans = own
-            .iter()
-            .any(|name| scanned.contains(name) || names.contains(&name));
+        let steps = self.plan_of(&narrowed.table, statement.sql, statement.values.len(), call)?;
+        let mut own = steps.iter().filter_map(|step| scanned_table(step));
+        let scans = own.any(|name| scanned.contains(&name) || names.contains(&&name));
         Ok(alone.filter(|_| scans).map(|one| Lookup { scans, ..one }))
     }
 
-    /// Returns the tables that the plan of a statement reads whole.
-    fn scanned_by(
+    fn plan_of(
         &mut self,
         table: &str,
         sql: &str,
@@ -360,27 +366,15 @@ impl DqliteSession {
             &vec![ValueRef::Null; parameters],
             call,
         )?;
-        let scanned = |(.., step): (_, _, _, String)| {
-            let indexed = step
-                .strip_prefix("SEARCH ")
-                .filter(|rest| rest.contains(" USING AUTOMATIC "));
-            let name = step
-                .strip_prefix("SCAN ")
-                .or(indexed)?
-                .split(" USING ")
-                .next()?;
-            let name = name
-                .trim_end_matches(" LEFT-JOIN")
-                .trim_end_matches(" EXISTS")
-                .trim_start_matches("main.");
-            (!["quorate_given", "CONSTANT ROW"].contains(&name)).then(|| name.to_ascii_lowercase())
-        };
-        Ok(steps.into_iter().filter_map(scanned).collect())
+        Ok(steps.into_iter().map(|(.., step)| step).collect())
     }
 }
 
 /// Returns the columns that parameters are compared with or, if the statement `inserts`, written to.
 fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
+    // The statement may derive the stored form from these.
+    let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
+    let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
     let mut all = HashMap::new();
     for (flow, path) in flows
         .iter()
@@ -413,6 +407,7 @@ fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<
                 one.bare.push(flow.index);
             }
             match value {
+                Value::Uuid(_) if !is_inserted && converted.contains(&flow.index) => {}
                 Value::Uuid(_) => one.uuids.push(flow.index),
                 time if is_equal && has_forms(&time.as_ref()) => one.times.push(flow.index),
                 _ => {}

@@ -225,7 +225,7 @@ impl<'b> Pickle<'b> {
                 match row.cell(column) {
                     Some(Cell::UnixTime(seconds)) => {
                         self.class(Class::StoredTime);
-                        self.timestamp(time, has_zone);
+                        self.timestamp(time, has_zone, false);
                         self.out.integer(seconds);
                         self.out.put([TUPLE2, REDUCE]);
                     }
@@ -233,11 +233,14 @@ impl<'b> Pickle<'b> {
                         if !is_usual_time(row.span(span)) && time.year() > 0 =>
                     {
                         self.class(Class::StoredTime);
-                        self.timestamp(time, has_zone);
+                        self.timestamp(time, has_zone, false);
                         self.out.sized(TEXT, row.span(span));
                         self.out.put([TUPLE2, REDUCE]);
                     }
-                    _ => self.timestamp(time, has_zone),
+                    Some(Cell::TimeText(span)) => {
+                        self.timestamp(time, has_zone, is_short_time(row.span(span)));
+                    }
+                    _ => self.timestamp(time, has_zone, false),
                 }
             }
             ValueRef::Date(date) => self.date(date),
@@ -295,7 +298,7 @@ impl<'b> Pickle<'b> {
         }
     }
 
-    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool) {
+    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool, fold: bool) {
         let local = time.naive_local();
         let Some([high, low]) = python_year(local.date()) else {
             // If Python rejects the day, it also rejects a time on that day.
@@ -305,7 +308,7 @@ impl<'b> Pickle<'b> {
         // chrono counts a leap second as nanoseconds beyond a second.
         let micros = (local.nanosecond() / 1000).min(999_999);
         let [_, a, b, c] = micros.to_be_bytes();
-        let (month, day) = (local.month() as u8, local.day() as u8);
+        let (month, day) = (local.month() as u8 | u8::from(fold) << 7, local.day() as u8);
         let (hour, minute, second) = (
             local.hour() as u8,
             local.minute() as u8,
@@ -333,8 +336,8 @@ impl<'b> Pickle<'b> {
     }
 }
 
-/// Reports whether the text of a time has an offset, Python's `datetime` holds all of it, and every comparison with that finds the
-/// text (`dqlite/session/operands`).
+/// Reports whether Python's `datetime` holds all of the text of a time, and every comparison with it finds that text
+/// (`dqlite/session/operands`).
 fn is_usual_time(text: &[u8]) -> bool {
     let end = text.get("2024-03-01 10:00:00".len()..).unwrap_or_default();
     let fraction = end.strip_prefix(b".").unwrap_or(end);
@@ -344,7 +347,16 @@ fn is_usual_time(text: &[u8]) -> bool {
         0 | 3 | 6 => true,
         len => len < 6 && !fraction.ends_with(b"0"),
     };
-    is_usual_fraction && offset.len() == 6 && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
+    is_usual_fraction
+        // Python has to tell that from a date.
+        && !text.ends_with(b" 00:00:00")
+        && matches!(offset.len(), 0 | 6)
+        && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
+}
+
+/// Reports whether a usual time is written as Python writes a date or a naive `datetime` (`_stored_time.py`).
+fn is_short_time(text: &[u8]) -> bool {
+    matches!(text.len(), 10 | 19 | 26) && !text.ends_with(b".000000")
 }
 
 /// Returns the year in two bytes, if Python supports it.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::sql::dialect::Dialect;
 use crate::sql::parameter::Numbering;
 use crate::sql::parameters::path::{Fate, Path, Wrapping};
-use crate::sql::parameters::terms::{FEW, MOST, Terms};
+use crate::sql::parameters::terms::{Clause, FEW, MOST, Term, Terms};
 use crate::sql::parameters::uses::Uses;
 use crate::sql::token::TokenKind;
 use crate::sql::words::each_statement;
@@ -107,7 +107,17 @@ fn terms_of(sql: &str, dialect: Dialect) -> Terms<'_> {
 pub(crate) fn relations(sql: &str) -> Vec<(String, Option<String>)> {
     let terms = terms_of(sql, Dialect::Sqlite);
     let all = terms.terms.iter().filter_map(|term| terms.relation(term));
-    all.map(|(name, at)| (name, terms.alias(at)))
+    // A name of a WITH hides a table.
+    let defines = |term: &&Term| {
+        terms.is_word(term.last + 1, &["as"])
+            && term.clause == Clause::Tables
+            && (terms.text(term.last + 2) == "("
+                || terms.is_word(term.last + 2, &["not", "materialized"]))
+    };
+    let defined = terms.terms.iter().filter(defines).take(MOST);
+    let defined: Vec<_> = defined.filter_map(|term| terms.name(term.first)).collect();
+    all.filter(|(name, _)| !defined.contains(name))
+        .map(|(name, at)| (name, terms.alias(at)))
         .take(MOST)
         .collect()
 }

@@ -31,9 +31,10 @@ impl Terms<'_> {
             .take(3)
             .all(|at| self.text(at) == ".");
         let table = (term.last >= term.first + 2).then(|| self.name(term.last - 2));
+        let name = self.name(term.last).filter(|_| is_name)?;
         Some((
-            table.flatten(),
-            Target::Named(self.name(term.last).filter(|_| is_name)?),
+            table.unwrap_or_else(|| self.only_table(term)),
+            Target::Named(name),
         ))
     }
 
@@ -75,6 +76,7 @@ impl Terms<'_> {
     ) -> Option<usize> {
         let (mut is_operand, mut is_minuend) = (true, false);
         path.is_in_division = self.division_of(first, last).is_some();
+        path.dividend = self.dividend_of(first);
         let wrap = |path: &mut Path, wrapping| path.wrapping = path.wrapping.max(wrapping);
         for _ in 0..MOST {
             let term = self.term_at(first)?;
@@ -82,7 +84,8 @@ impl Terms<'_> {
                 wrap(path, Wrapping::Expression);
             }
             // A plus before a text leaves it one.
-            let is_signed = term.last == last
+            let is_signed = (term.last == last
+                || term.last == last + 1 && term.clause == Clause::Select)
                 && (term.first..first)
                     .take(MOST)
                     .all(|at| self.text(at) == "+");
@@ -215,7 +218,10 @@ impl Terms<'_> {
                         let is_pair =
                             name != "nullif" && group.terms.len() == 2 && group.width == 2;
                         let is_text = |one: &&Term| {
-                            self.end_of_operand(one).is_some() && self.may_be_text(one)
+                            self.end_of_operand(one).is_some()
+                                && self.may_be_text(one)
+                                && (one.first..=one.last)
+                                    .all(|at| self.kind(at) != Some(TokenKind::Parameter))
                         };
                         if is_pair
                             && term.first == term.last
@@ -318,6 +324,8 @@ impl Terms<'_> {
         let partners = subject.partners.iter().map(|one| self.terms.get(*one));
         let side = |term: Option<&Term>| {
             let mut term = term.filter(|term| !self.is_chained(term))?;
+            // In `a < b = c`, it is not `b` that is compared with `c`.
+            (subject.joint > subject.first).then_some(())?;
             let is_opposite = path.is_subject != (term.first == subject.first);
             if let Some((column, _)) = path.row {
                 let row = self.groups.get(term.inner?)?;
@@ -342,16 +350,18 @@ impl Terms<'_> {
     /// Reports whether a term stands between two operators, whose precedence decides what is compared.
     pub(super) fn is_chained(&self, term: &Term) -> bool {
         let before = term.first.wrapping_sub(1);
+        let binds_first = matches!(self.text(before), "<" | "<=" | ">" | ">=")
+            && (self.text(term.last + 1) == "=" || self.is_word(term.last + 1, &["is"]));
         match term.joint < term.first {
             true => {
-                !term.partners.is_empty()
+                !term.partners.is_empty() && !binds_first
                     || term.joint != before && !self.is_word(term.joint, &["is"])
             }
             false => self.is_word(before, &["like", "glob", "regexp", "escape"]),
         }
     }
 
-    /// Returns the last token of a term, before its alias. Returns `None` if it has another word, such as COLLATE or OVER.
+    /// Returns the last token of a term, before its alias. Returns `None` if it has another word, such as OVER.
     pub(super) fn end_of_operand(&self, term: &Term) -> Option<usize> {
         use TokenKind::{Close, Dot, Open, Operator};
         if term.last - term.first > MOST {
@@ -361,6 +371,9 @@ impl Terms<'_> {
         let is_apart = |at: &usize| {
             !matches!(self.kind(*at), Some(Close | Dot | Open | Operator))
                 && !matches!(self.kind(at - 1), Some(Dot | Operator))
+                && ![*at, at - 1]
+                    .iter()
+                    .any(|at| self.is_word(*at, &["collate"]))
         };
         match (term.first + 1..=term.last).filter(is_own).find(is_apart) {
             None => Some(term.last),
@@ -368,14 +381,24 @@ impl Terms<'_> {
         }
     }
 
-    /// Reports whether a term may be a stored text, and has no parameter and no function that could have an effect.
+    /// Reports whether a term may be a stored text, and has no function that could have an effect.
     fn may_be_text(&self, term: &Term) -> bool {
-        let is_repeatable = |at: usize| match self.name(at) {
-            Some(_) if self.text(at + 1) == "(" => {
-                self.is_word(at, PASSING)
-                    || self.is_word(at, &["json_extract", "trim", "substr", "replace"])
-            }
-            _ => self.kind(at) != Some(TokenKind::Parameter),
+        const PURE: &[&str] = &[
+            "cast",
+            "json_extract",
+            "lower",
+            "upper",
+            "trim",
+            "ltrim",
+            "rtrim",
+            "substr",
+            "replace",
+        ];
+        let is_repeatable = |at: usize| {
+            self.text(at + 1) != "("
+                || self.name(at).is_none()
+                || self.is_word(at, PASSING)
+                || self.is_word(at, PURE)
         };
         !self.is_number(term)
             && self.kind(term.first) != Some(TokenKind::Number)
@@ -388,6 +411,35 @@ impl Terms<'_> {
         let computes = !term.arithmetic.is_empty() && self.text(term.first) != "+";
         let rounds = term.inner.is_some() && self.is_word(term.first, &["abs", "round"]);
         !term.has_other_operator && (computes || rounds)
+    }
+
+    /// Returns the bytes of `x`, if the token at `at` ends a term `x / ?` and `x` is a column or a number.
+    fn dividend_of(&self, at: usize) -> Option<Range<usize>> {
+        let (term, last) = (self.term_at(at)?, at.checked_sub(2)?);
+        let is_simple = self.text(at - 1) == "/"
+            && self.end_of_operand(term) == Some(at)
+            && (term.first + 1..=last)
+                .step_by(2)
+                .all(|at| self.text(at) == ".")
+            && self.kind(last) != Some(TokenKind::Parameter);
+        self.bytes(term.first, last).filter(|_| is_simple)
+    }
+
+    /// Returns the table of the innermost query around a term, if that has just one.
+    fn only_table<'t>(&'t self, mut term: &'t Term) -> Option<String> {
+        for _ in 0..MOST {
+            let group = self.groups.get(term.group)?;
+            let names = || {
+                self.members(group)
+                    .filter_map(|one| Some(self.relation(one)?.0))
+            };
+            match &**group.tables.get_or_init(|| names().take(2).collect()) {
+                [] if term.group > 0 => term = self.term_at(group.open)?,
+                [only] => return Some(only.clone()),
+                _ => break,
+            }
+        }
+        None
     }
 
     /// Returns `Some` if the type of an expression decides whether SQLite divides integers.

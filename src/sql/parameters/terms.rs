@@ -1,6 +1,8 @@
 //! Cuts a statement into terms: the expressions between its commas, keywords and comparisons. `follow` takes a
 //! value through them.
 
+use std::cell::OnceCell;
+
 use crate::sql::token::{Token, TokenKind};
 
 /// The most wrappers, neighbours and uses of a name that are looked at, which keeps the time linear.
@@ -108,6 +110,8 @@ pub(super) struct Group {
     /// The number of its elements or, for a SELECT, of its columns.
     pub(super) width: usize,
     pub(super) terms: Vec<usize>,
+    /// The first tables that it names, once they are asked for.
+    pub(super) tables: OnceCell<Vec<String>>,
 }
 
 pub(super) struct Terms<'a> {

@@ -1,9 +1,12 @@
-"""Times of dqlite that remember how they are stored."""
+"""Times of dqlite that remember how they are stored.
+
+The common forms stay plain datetimes in `timezone.utc`: orjson and PyYAML refuse a subclass, and pandas a second kind of UTC.
+The library marks a date, and a time without an offset, with `fold=1`, which has no other meaning in UTC.
+"""
 
 from __future__ import annotations
 
 import datetime
-import re
 from typing import Any, SupportsIndex
 
 
@@ -20,38 +23,23 @@ class StoredTime(datetime.datetime):
         return repr(datetime.datetime.combine(self.date(), self.timetz()))
 
 
-class _Utc(str):
-    """The name of the zone of a time that is stored without an offset, as the first `length` characters of its text.
-
-    Such times are common, and serializers such as orjson and PyYAML refuse a subclass of datetime. So the zone has the form."""
-
-    length: int
-
-
-def _zone(length: int) -> datetime.timezone:
-    name = _Utc("UTC")
-    name.length = length
-    return datetime.timezone(datetime.timedelta(), name)
-
-
-_ZONES = {length: _zone(length) for length in (10, 16, 19, *range(21, 27))}
-_is_short = re.compile(r"\d{4}-\d\d-\d\d( \d\d:\d\d(:[0-5]\d(\.(\d{3}|\d{6}|\d{0,4}[1-9]))?)?)?").fullmatch
+_MIDNIGHTS: dict[datetime.datetime, datetime.datetime] = {}
+"""The one object for each day that is stored with `00:00:00`, which `fold` cannot tell from a date."""
 
 
 def short_form(time: datetime.datetime) -> str | None:
-    """Return the text of a time in the form that its zone has, if that loses nothing."""
-    name = time.tzname() if type(time.tzinfo) is datetime.timezone else None
-    if not isinstance(name, _Utc):
+    """Return the text of a time that was read without an offset."""
+    is_plain = type(time) is datetime.datetime and time.tzinfo is datetime.timezone.utc
+    if not is_plain or not (time.fold or _MIDNIGHTS.get(time) is time):
         return None
-    text = datetime.datetime.isoformat(time, " ", "microseconds")
-    short, rest = text[: name.length], text[name.length :]
-    return short if _is_short(short) and not rest.strip(" :.+0") else None
+    text = time.isoformat(" ").removesuffix("+00:00")
+    return text.removesuffix(" 00:00:00") if time.fold else text
 
 
 def stored_time(time: datetime.datetime, stored: str | int | None) -> datetime.datetime:
     """Return a time with its stored form. The library's pickles call this function."""
-    if isinstance(stored, str) and _is_short(stored):
-        return datetime.datetime.combine(time, time.time(), _ZONES[len(stored)])
+    if isinstance(stored, str) and stored.endswith(" 00:00:00"):
+        return _MIDNIGHTS.setdefault(time, time)
     made = StoredTime.combine(time.date(), time.timetz())
     made.stored = stored
     return made

@@ -59,7 +59,16 @@ pub(super) fn as_number(
     for divided in flow.paths().filter(|one| one.is_in_division && is_integer) {
         // A column of a subquery that is also stored stays as it is.
         let place = if is_stored { divided } else { path };
-        edits.wrap(&place.operand, Layer::Value, "CAST(", "AS REAL)");
+        match path.dividend.as_ref().map(|bytes| edits.part(bytes)) {
+            // A float would round a dividend beyond 2^53.
+            Some(x) => edits.replace(
+                flow,
+                format!(
+                    "CASE WHEN abs({x}+0.0)>9e15 AND {x}%{name}=0 THEN {name} ELSE {name}+0.0 END"
+                ),
+            ),
+            None => edits.wrap(&place.operand, Layer::Value, "CAST(", "AS REAL)"),
+        }
         kind = if is_stored { kind } else { "REAL" };
     }
     if is_needed_later && is_stored && !is_number(text) {

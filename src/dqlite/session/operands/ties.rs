@@ -10,7 +10,7 @@ use crate::dqlite::session::operands::edits::{Edits, Layer};
 use crate::sql::{Comparison, Fate, Flow, Path};
 use crate::value::decimal::Decimal;
 
-/// The most placeholders between an operand and the one that it is compared with.
+/// The most placeholders in a comparison, or between it and its parameter.
 const MOST_BETWEEN: usize = 64;
 
 /// Reports whether a decimal number is written with more digits than SQLite keeps.
@@ -23,7 +23,7 @@ pub(super) fn is_long(text: &str) -> bool {
 /// Returns an expression that is -1, 0 or 1 as the text `operand` is below, at or above the parameter `name`, whose value is `text`.
 /// It is 0 unless both are the same float.
 pub(super) fn order(operand: &str, text: &str, name: &str) -> String {
-    case(operand, &branches(operand, text, name, &[-1, 1]))
+    case(operand, &branches(operand, text, name, "", &[-1, 1]))
 }
 
 fn case(operand: &str, branches: &str) -> String {
@@ -32,7 +32,7 @@ fn case(operand: &str, branches: &str) -> String {
     )
 }
 
-fn branches(operand: &str, text: &str, name: &str, results: &[i8]) -> String {
+fn branches(operand: &str, text: &str, name: &str, guard: &str, results: &[i8]) -> String {
     // The length of the whole part, and the digits without the zeros at the ends.
     let key = |one| format!("(instr(ltrim({one},'+-0')||'.','.'),rtrim(ltrim({one},'+-0'),'.0'))");
     let branch = |result: &i8| {
@@ -42,7 +42,7 @@ fn branches(operand: &str, text: &str, name: &str, results: &[i8]) -> String {
             "<"
         };
         format!(
-            " WHEN ({operand})+0={name}+0 AND {}{operator}{} THEN {result}",
+            " WHEN ({operand})+0={name}+0{guard} AND {}{operator}{} THEN {result}",
             key(operand),
             key(name)
         )
@@ -76,6 +76,25 @@ impl<'a> Ties<'a> {
         }
     }
 
+    fn within(&self, bytes: Range<usize>) -> &'a [Flow] {
+        let before = |byte| self.flows.partition_point(|one| one.place.start < byte);
+        (self.flows.get(before(bytes.start)..before(bytes.end))).unwrap_or_default()
+    }
+
+    /// Returns a part of the text, with placeholders that can be repeated.
+    fn copy(&self, bytes: &Range<usize>, edits: &Edits<'_>) -> String {
+        let (mut text, mut start) = (String::new(), bytes.start);
+        for flow in self.within(bytes.clone()) {
+            text.extend([
+                edits.part(&(start..flow.place.start)),
+                &edits.name(flow),
+                " ",
+            ]);
+            start = flow.place.end;
+        }
+        text + edits.part(&(start..bytes.end))
+    }
+
     /// Adds the comparison at the end of a path of the decimal parameter `text`. Returns false if it stays one of floats.
     pub(super) fn add(
         &mut self,
@@ -98,17 +117,24 @@ impl<'a> Ties<'a> {
         ) else {
             return false;
         };
-        let before = |byte| self.flows.partition_point(|one| one.place.start < byte);
-        let early = (self
-            .flows
-            .get(before(opposite.bytes.end)..before(flow.place.end)))
-        .unwrap_or_default();
-        if early.len() > MOST_BETWEEN {
+        let early = self.within(opposite.bytes.end..path.operand.end.max(flow.place.end));
+        let all = self.within(first.bytes.start..last.bytes.end);
+        // That one becomes a list.
+        let is_listed = |one: &Flow| one.equality.is_some() && one.place == last.bytes;
+        // No other number has the float of zero, and a search would visit each row that has it.
+        let is_zero = !text.contains(|c| matches!(c, '1'..='9'));
+        if early.len().max(all.len()) > MOST_BETWEEN || all.iter().any(is_listed) || is_zero {
             return false;
         }
+        let name = edits.name(flow);
+        // A CASE or a COALESCE may have chosen another value.
+        let guard = match path.operand != flow.place && path.operand.contains(&flow.place.start) {
+            true => format!(" AND ({})={name}", self.copy(&path.operand, edits)),
+            false => String::new(),
+        };
         self.named_early.extend(early);
         for side in &path.sides {
-            let bytes = side.bytes.clone();
+            let (bytes, copy) = (side.bytes.clone(), self.copy(&side.bytes, edits));
             let widened = self.operands.entry((bytes.start, bytes.end));
             let all = &mut widened
                 .or_insert(Widened {
@@ -119,14 +145,9 @@ impl<'a> Ties<'a> {
                 .branches;
             if side.is_opposite_text {
                 // SQLite numbers names as it first meets them.
-                let others = early.iter().filter(|one| one.place != flow.place);
+                let others = early.iter().filter(|_| early.len() > 1);
                 all.extend(others.map(|one| format!(" WHEN 0 THEN {}", edits.name(one))));
-                all.push_str(&branches(
-                    edits.part(&side.bytes),
-                    text,
-                    &edits.name(flow),
-                    results,
-                ));
+                all.push_str(&branches(&copy, text, &name, &guard, results));
             }
         }
         if results.len() == 1 && path.faces_column {
@@ -144,13 +165,13 @@ impl<'a> Ties<'a> {
 
     /// Comes after all other changes.
     pub(super) fn write(self, edits: &mut Edits<'_>) {
-        for flow in self.named_early {
+        for flow in &self.named_early {
             edits.replace(flow, edits.name(flow));
         }
-        for one in self.operands.into_values() {
+        for one in self.operands.values() {
             let element = match one.branches.is_empty() {
                 true => "0".to_owned(),
-                false => case(edits.part(&one.bytes), &one.branches),
+                false => case(&self.copy(&one.bytes, edits), &one.branches),
             };
             let (open, close) = if one.is_in_row { ("", "") } else { ("(", ")") };
             edits.wrap(&one.bytes, Layer::Row, open, format!(",{element}{close}"));
