@@ -120,14 +120,14 @@ func TestValuesOfPostgreSQL(t *testing.T) {
 // Programs decode columns whose type is JSON.
 func TestAnArrayIsNotJSON(t *testing.T) {
 	db := openPostgres(t, testcluster.Picodata(t))
-	for _, query := range []string{"SELECT array[1, NULL], '[1]'::jsonb, 'a'::text", "SELECT NULL::int[], NULL::json, NULL::text"} {
+	for _, query := range []string{"SELECT array[1, NULL], '[1]'::jsonb, 'a'::text", "SELECT NULL::int[], NULL::jsonb, NULL::text"} {
 		rows, err := db.Query(query)
 		must(t, err)
 		columns, err := rows.ColumnTypes()
 		must(t, err)
 		must(t, rows.Close())
 		names := []string{columns[0].DatabaseTypeName(), columns[1].DatabaseTypeName(), columns[2].DatabaseTypeName()}
-		if fmt.Sprint(names) != "[TEXT JSON TEXT]" {
+		if fmt.Sprint(names) != "[_INT4 JSONB TEXT]" {
 			t.Error(names)
 		}
 	}

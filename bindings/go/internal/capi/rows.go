@@ -92,8 +92,18 @@ type heading struct {
 	// numbers for them.
 	declared []value.Kind
 	types    []uint32
+	// declarations are empty with dqlite.
+	declarations []Declaration
 	// raw describes the columns of a raw pool.
 	raw []RawColumn
+}
+
+// Declaration is the type of a column as PostgreSQL or Picodata reports it.
+type Declaration struct {
+	// Name is one such as int4 or text[].
+	Name string
+	// Modifier encodes a length or a precision. It is -1 if there is none.
+	Modifier int32
 }
 
 // freeBuffers holds the memory that is not in use. The last that was given back is taken first, because it is most likely
@@ -180,7 +190,7 @@ func (m *rowsMemory) readHeading() *heading {
 	}
 	m.head = append(m.head[:0], head...)
 	count := int(m.native.columns)
-	h := &heading{make([]string, 0, count), make([]value.Kind, 0, count), make([]uint32, 0, count), nil}
+	h := &heading{make([]string, 0, count), make([]value.Kind, 0, count), make([]uint32, 0, count), make([]Declaration, 0, count), nil}
 	const size = unsafe.Sizeof(C.qg_column{})
 	for len(head) >= int(size) {
 		column := *(*C.qg_column)(unsafe.Pointer(&head[0]))
@@ -191,6 +201,8 @@ func (m *rowsMemory) readHeading() *heading {
 			h.raw = append(h.raw, newRawColumn(h.columns[len(h.raw)], column.raw))
 		}
 		head = head[size+uintptr(column.name_length):]
+		h.declarations = append(h.declarations, Declaration{string(head[:column.type_name_length]), int32(column.raw.type_modifier)})
+		head = head[column.type_name_length:]
 	}
 	m.heading = h
 	return h
@@ -323,6 +335,9 @@ func (r *Rows) Value(column int) *value.Value {
 
 // Type returns the server's number for the type of a column, or 0 if the server reports none.
 func (r *Rows) Type(column int) uint32 { return r.types[column] }
+
+// Declaration returns the type of a column for which Type is not 0.
+func (r *Rows) Declaration(column int) Declaration { return r.declarations[column] }
 
 // Declared returns the types of the columns, if the server reports them before there are rows, and otherwise Null.
 func (r *Rows) Declared() []value.Kind { return r.declared }

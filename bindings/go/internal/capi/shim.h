@@ -293,9 +293,10 @@ static inline bool qg_make_room(qg_rows_buffer *memory, size_t columns, size_t b
 }
 
 // The header of a column, stored before its name: the type of its values and the server's number for that type, if
-// the server reports them.
+// the server reports them. The name of the type follows that of the column.
 typedef struct {
     uint32_t name_length;
+    uint32_t type_name_length;
     int32_t kind;
     uint32_t type_number;
     quorate_raw_column raw;
@@ -317,6 +318,9 @@ static inline void qg_describe(const quorate_rows *rows, size_t column, bool raw
     int64_t number = 0;
     if (type != QUORATE_TYPE_NULL) {
         quorate_rows_column_detail(rows, column, QUORATE_COLUMN_DETAIL_TYPE_NUMBER, &number, NULL);
+        quorate_raw_column sent;
+        bool is_known = quorate_rows_raw_column(rows, column, &sent, NULL) == QUORATE_STATUS_OK;
+        head->raw.type_modifier = is_known ? sent.type_modifier : -1;
     }
     head->type_number = (uint32_t)number;
 }
@@ -335,7 +339,10 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
         qg_column head;
         qg_describe(rows, column, memory->raw, &head);
         head.name_length = (uint32_t)len;
-        size_t needed = memory->names_len + sizeof head + len;
+        size_t type_len = 0;
+        const char *type_name = head.type_number == 0 ? NULL : quorate_rows_column_type_name(rows, column, &type_len);
+        head.type_name_length = (uint32_t)type_len;
+        size_t needed = memory->names_len + sizeof head + len + type_len;
         if (needed > memory->names_capacity) {
             char *names = (char *)realloc(memory->names, 2 * needed);
             if (names == NULL) return false;
@@ -344,6 +351,7 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
         }
         memcpy(memory->names + memory->names_len, &head, sizeof head);
         if (len > 0) memcpy(memory->names + memory->names_len + sizeof head, name, len);
+        if (type_len > 0) memcpy(memory->names + needed - type_len, type_name, type_len);
         memory->names_len = needed;
     }
     return qg_make_room(memory, memory->columns, 0);

@@ -3,8 +3,6 @@ package sqldriver
 import (
 	"database/sql/driver"
 	"io"
-	"reflect"
-	"time"
 
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/value"
@@ -39,12 +37,7 @@ type Rows struct {
 	columns []string
 }
 
-var (
-	_ driver.Rows                           = (*Rows)(nil)
-	_ driver.RowsColumnTypeDatabaseTypeName = (*Rows)(nil)
-	_ driver.RowsColumnTypeScanType         = (*Rows)(nil)
-	_ driver.RowsColumnTypeNullable         = (*Rows)(nil)
-)
+var _ driver.Rows = (*Rows)(nil)
 
 // Columns returns the names of the columns.
 func (r *Rows) Columns() []string {
@@ -105,57 +98,3 @@ func (r *Rows) afterRun(err error) error {
 
 // Close ends the reading, whether or not all rows were read.
 func (r *Rows) Close() error { return r.fail(r.rows.Close()) }
-
-// kind returns the type of a column: that of its value in the next row, or in the row that was read last, or
-// otherwise the type that the server declares. It returns false if none is known.
-func (r *Rows) kind(index int) (value.Kind, bool) {
-	kinds, declared := r.rows.Kinds(), r.rows.Declared()
-	if index < 0 || index >= len(declared) {
-		return value.Null, false
-	}
-	if index < len(kinds) && kinds[index] != value.Null {
-		return kinds[index], true
-	}
-	return declared[index], index < len(kinds) || declared[index] != value.Null
-}
-
-// ColumnTypeDatabaseTypeName returns the type of the column's value in the next row, or in the row that was read
-// last, because SQLite gives each value a type of its own. If that value is NULL, or no row has arrived, it returns
-// the type that PostgreSQL declares. It returns an empty string if no type is known. An array is a TEXT: that is the form
-// in which it is returned.
-func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
-	kind, known := r.kind(index)
-	if !known {
-		return ""
-	}
-	if column := (value.Value{Kind: kind, Type: r.rows.Type(index)}); column.IsArray() {
-		kind = value.Text
-	}
-	if r.typeName != nil {
-		return r.typeName(kind)
-	}
-	return kind.String()
-}
-
-// ColumnTypeScanType returns the Go type that suits the column's values best; see ColumnTypeDatabaseTypeName.
-func (r *Rows) ColumnTypeScanType(index int) reflect.Type {
-	kind, _ := r.kind(index)
-	switch kind {
-	case value.Bool:
-		return reflect.TypeOf(false)
-	case value.Int:
-		return reflect.TypeOf(int64(0))
-	case value.Float:
-		return reflect.TypeOf(float64(0))
-	case value.Text, value.Decimal, value.UUID:
-		return reflect.TypeOf("")
-	case value.Blob, value.JSON:
-		return reflect.TypeOf([]byte(nil))
-	case value.Timestamp, value.Date:
-		return reflect.TypeOf(time.Time{})
-	}
-	return reflect.TypeOf((*interface{})(nil)).Elem()
-}
-
-// ColumnTypeNullable returns false for ok: it is not known whether the column can be NULL.
-func (r *Rows) ColumnTypeNullable(int) (nullable, ok bool) { return false, false }

@@ -27,6 +27,8 @@ const (
 	TypeTimestamp   = 1114
 	TypeTimestamptz = 1184
 	TypeInterval    = 1186
+	TypeTimetz      = 1266
+	TypeVarbit      = 1562
 	TypeNumeric     = 1700
 	TypeUUID        = 2950
 	TypeJSONB       = 3802

@@ -94,14 +94,14 @@ func encode(value any, column string) string {
 		return fmt.Sprintf("double:%g", value)
 	case string:
 		switch column {
-		case "DECIMAL":
+		case "NUMERIC":
 			return fmt.Sprintf("decimal:%x", value)
 		case "UUID":
 			return "uuid:" + value
 		}
 		return fmt.Sprintf("text:%x", value)
 	case []byte:
-		if column == "JSON" {
+		if column == "JSON" || column == "JSONB" {
 			return fmt.Sprintf("json:%x", value)
 		}
 		return fmt.Sprintf("blob:%x", value)
