@@ -37,8 +37,8 @@
 // decimals), []byte, time.Time (in the local time zone for a timestamptz), [16]byte, []any for an array, and decoded JSON.
 //
 // Parameters can have the same types, and can be a driver.Valuer, a json.RawMessage or a pointer; a nil pointer is NULL.
-// Slices are sent as an array if the parameter is one, and otherwise as JSON, like maps and structs. A number with a String
-// method, such as a time.Month, is sent as that string if the parameter has a text type.
+// Slices are sent as an array if the parameter is one, and otherwise as JSON, like maps and structs. A value with a String
+// method, such as a time.Month or a url.URL, is sent as that string if the parameter has a text type, unless it has JSON tags.
 //
 // # Differences from pgx
 //

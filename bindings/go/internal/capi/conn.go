@@ -23,6 +23,8 @@ type Conn struct {
 	rows *C.quorate_rows
 	// begun is the context of the open transaction, for the report of a rollback by Close.
 	begun context.Context
+	// bases holds the results of baseType.
+	bases sync.Map
 }
 
 func (c *Conn) leaked() {

@@ -2,6 +2,9 @@ package capi
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
@@ -18,13 +21,35 @@ func isOpen(args []value.Value) bool {
 	return false
 }
 
+func haveDefaults(args []value.Value) bool {
+	for i := range args {
+		if args[i].ForType != nil && !args[i].HasDefault {
+			return false
+		}
+	}
+	return true
+}
+
+// isAboutStatement reports whether the server could not make sense of a statement: it knows no such table or schema, or
+// cannot infer a type. Picodata calls all of these internal errors.
+func isAboutStatement(err error) bool {
+	var failure interface{ SQLState() string }
+	if !errors.As(err, &failure) {
+		return false
+	}
+	state := failure.SQLState()
+	return strings.HasPrefix(state, "42") || state == "3F000" || state == "XX000"
+}
+
 // resolveParams converts the parameters of a statement to the form that their types need.
 func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value) ([]value.Value, error) {
 	if !isOpen(args) {
 		return args, nil
 	}
 	_, types, err := c.prepare(ctx, sql)
-	if err != nil {
+	// An earlier statement of a batch may create the table. Otherwise, running the statement reports the error again, but
+	// not in a transaction, which the error has aborted.
+	if err != nil && (!haveDefaults(args) || !isAboutStatement(err) || c.InTransaction()) {
 		return nil, err
 	}
 	resolved := append([]value.Value(nil), args...)
@@ -34,7 +59,9 @@ func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value
 		}
 		var number uint32
 		if i < len(types) && resolved[i].Name == "" {
-			number = types[i]
+			if number, err = c.baseType(ctx, types[i]); err != nil {
+				return nil, err
+			}
 		}
 		if resolved[i], err = args[i].ForType(number); err != nil {
 			return nil, err
@@ -42,6 +69,35 @@ func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value
 		resolved[i].Name = args[i].Name
 	}
 	return resolved, nil
+}
+
+// baseType returns a type without its domains. The server reports a domain for a column that is written, but the type
+// beneath it for one that is compared, and a value must have the same form for both.
+func (c *Conn) baseType(ctx context.Context, number uint32) (uint32, error) {
+	if number < value.FirstOwnType {
+		return number, nil
+	}
+	if base, ok := c.bases.Load(number); ok {
+		return base.(uint32), nil
+	}
+	rows, err := c.Query(ctx, fmt.Sprintf("SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = '%d'", number), nil)
+	if err != nil {
+		return 0, err
+	}
+	base := number
+	if rows.Next() && rows.Cell(0).Int() != 0 {
+		base = uint32(rows.Cell(0).Int())
+	}
+	if err = rows.Close(); err == nil {
+		err = rows.Err()
+	}
+	if err == nil && base != number {
+		base, err = c.baseType(ctx, base)
+	}
+	if err == nil {
+		c.bases.Store(number, base)
+	}
+	return base, err
 }
 
 // KeepParams returns the parameters of a statement that is sent later. They share no memory with the program's.

@@ -33,17 +33,9 @@ func FromDuration(d time.Duration) value.Value {
 		case 0, value.TypeInterval:
 			return value.FromText(intervalText(d)), nil
 		}
-		// The type may be a domain of intervals. In -1h30m, the server would take the sign for the hours alone.
-		if number >= firstOwnType && d < 0 {
-			return value.FromText(intervalText(d)), nil
-		}
 		return value.FromText(d.String()), nil
 	}}
 }
-
-// firstOwnType is the least number of a type that is defined in a database (FirstNormalObjectId in PostgreSQL's
-// access/transam.h).
-const firstOwnType = 16384
 
 // intervalText returns an interval in a form that every IntervalStyle reads. An interval has microseconds.
 func intervalText(d time.Duration) string {
@@ -58,19 +50,12 @@ func intervalText(d time.Duration) string {
 // fromEnumeration returns a number or a boolean as the text that its method String returns, such as July for a
 // time.Month, if the parameter is a text. plain is its value.
 func fromEnumeration(arg any, plain value.Value) value.Value {
+	plain = withOwnJSON(arg, plain)
 	named, ok := arg.(fmt.Stringer)
 	if !ok {
 		return plain
 	}
-	open := plain
-	open.ForType = func(number uint32) (value.Value, error) {
-		switch number {
-		case value.TypeText, value.TypeVarchar, value.TypeBpchar, value.TypeName:
-			return value.FromText(named.String()), nil
-		}
-		return plain, nil
-	}
-	return open
+	return except(plain, isTextual, func(uint32) (value.Value, error) { return value.FromText(named.String()), nil })
 }
 
 // fromList returns a slice or an array as JSON, which the library sends as an array if the parameter is one.
@@ -83,25 +68,32 @@ func fromList(v reflect.Value) (value.Value, error) {
 	// would silently be another.
 	isReplaced := bytes.Contains(whole.Bytes, []byte(`\ufffd`)) || bytes.ContainsRune(whole.Bytes, utf8.RuneError)
 	if err == nil && !isReplaced && !dependsOnType(v) {
-		return withTexts(whole, v)
+		whole, err = withTexts(whole, v)
+		return withElements(v, whole), err
 	}
 	whole.Kind = value.JSON
-	whole.ForType = func(number uint32) (value.Value, error) {
-		element := elementFor(number)
-		if element == 0 {
-			return toJSON(v.Interface())
-		}
-		items, err := itemsOf(v, element, 1)
-		if err != nil {
-			return value.Value{}, err
-		}
-		list, err := toJSON(items)
-		if err != nil || !isJSON(element) {
-			return list, err
-		}
-		return withTexts(list, reflect.ValueOf(items))
-	}
+	whole.ForType = func(number uint32) (value.Value, error) { return listFor(v, number) }
 	return whole, nil
+}
+
+// listFor returns a list in the form that a type needs.
+func listFor(v reflect.Value, number uint32) (value.Value, error) {
+	if isTextual(number) && anyElement(v, isLostInJSON) {
+		return value.Value{}, errOpaque(v.Type())
+	}
+	element := elementFor(number)
+	if element == 0 {
+		return toJSON(v.Interface())
+	}
+	items, err := itemsOf(v, element, 1)
+	if err != nil {
+		return value.Value{}, err
+	}
+	list, err := toJSON(items)
+	if err != nil || !isJSON(element) {
+		return list, err
+	}
+	return withTexts(list, reflect.ValueOf(items))
 }
 
 // withTexts tells the library which elements of a list are texts, which an array of JSON takes for documents. whole is
@@ -115,15 +107,15 @@ func withTexts(whole value.Value, list reflect.Value) (value.Value, error) {
 		return whole, nil
 	}
 	var others []int
-	hasText := false
+	anyText := false
 	for i := 0; i < list.Len(); i++ {
 		if item := itemAt(list, i); item.IsValid() && isText(item.Type()) {
-			hasText = true
+			anyText = true
 		} else {
 			others = append(others, i)
 		}
 	}
-	if !hasText {
+	if !anyText {
 		return whole, nil
 	}
 	var items []json.RawMessage
@@ -191,6 +183,7 @@ var (
 	valuerType        = reflect.TypeOf((*driver.Valuer)(nil)).Elem()
 	marshalerType     = reflect.TypeOf((*json.Marshaler)(nil)).Elem()
 	textMarshalerType = reflect.TypeOf((*encoding.TextMarshaler)(nil)).Elem()
+	timeType          = reflect.TypeOf(time.Time{})
 	stringerType      = reflect.TypeOf((*fmt.Stringer)(nil)).Elem()
 )
 
@@ -219,7 +212,7 @@ func hasOwnForm(element reflect.Type) bool {
 	case reflect.TypeOf(time.Duration(0)), reflect.TypeOf(netip.Addr{}), reflect.TypeOf(netip.Prefix{}), reflect.TypeOf(net.IPNet{}):
 		return true
 	// The server would round a time.Time that has fractions of a microsecond.
-	case reflect.TypeOf(time.Time{}):
+	case timeType:
 		return true
 	}
 	if element.Kind() == reflect.String {
@@ -255,14 +248,15 @@ func isBytes(element reflect.Type) bool {
 		!element.Implements(marshalerType)
 }
 
-// itemAt returns an element of a list, without the pointer or the interface around an inner list. It is invalid for a
+// itemAt returns an element of a list, without the pointer or the interface around bytes or an inner list. It is invalid for a
 // nil interface.
 func itemAt(list reflect.Value, index int) reflect.Value {
 	item := list.Index(index)
 	if item.Kind() == reflect.Interface {
 		item = item.Elem()
 	}
-	if item.Kind() == reflect.Ptr && !item.IsNil() && isInner(item.Type().Elem()) && !item.Type().Implements(valuerType) {
+	if item.Kind() == reflect.Ptr && !item.IsNil() && (isInner(item.Type().Elem()) || isBytes(item.Type().Elem()) && !item.Type().Implements(marshalerType)) &&
+		!item.Type().Implements(valuerType) {
 		item = item.Elem()
 	}
 	return item

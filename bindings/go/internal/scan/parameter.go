@@ -20,7 +20,7 @@ import (
 //
 // nil and nil pointers become NULL, and other pointers the value they point to. The method of a driver.Valuer is
 // called. A *big.Int becomes a decimal number, and a [16]byte, whatever its type is called, a uuid. Structs, maps and
-// slices become JSON, except for structs that define their own text (encoding.TextMarshaler).
+// slices become JSON, except for structs that define their own text (encoding.TextMarshaler); see also withText.
 func FromGo(arg any) (value.Value, error) {
 	switch arg := arg.(type) {
 	case nil:
@@ -58,23 +58,6 @@ func FromGo(arg any) (value.Value, error) {
 	return fromReflect(arg)
 }
 
-func fromValuer(arg driver.Valuer) (value.Value, error) {
-	// A nil pointer whose method has a value receiver would panic.
-	if p := reflect.ValueOf(arg); p.Kind() == reflect.Ptr && p.IsNil() {
-		if method, ok := p.Type().Elem().MethodByName("Value"); ok && method.Type.NumIn() == 1 {
-			return value.Value{}, nil
-		}
-	}
-	given, err := arg.Value()
-	if err != nil {
-		return value.Value{}, fmt.Errorf("%T.Value: %w", arg, err)
-	}
-	if _, again := given.(driver.Valuer); again {
-		return value.Value{}, fmt.Errorf("%T.Value returned a %T, which is itself a driver.Valuer", arg, given)
-	}
-	return FromGo(given)
-}
-
 func fromReflect(arg any) (value.Value, error) {
 	v := reflect.ValueOf(arg)
 	switch v.Kind() {
@@ -85,16 +68,16 @@ func fromReflect(arg any) (value.Value, error) {
 		if number, ok := arg.(*big.Int); ok {
 			return value.Value{Kind: value.Decimal, Bytes: number.Append(nil, 10)}, nil
 		}
-		if v.Elem().Kind() == reflect.Struct {
-			if encoded, ok, err := encoded(arg); ok {
-				return encoded, err
-			}
+		if v.Elem().Kind() == reflect.Struct && !v.Type().Elem().Implements(valuerType) {
+			return fromStruct(arg)
 		}
 		return FromGo(v.Elem().Interface())
 	case reflect.Bool:
 		return fromEnumeration(arg, value.FromBool(v.Bool())), nil
-	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32:
 		return fromEnumeration(arg, value.FromInt(v.Int())), nil
+	case reflect.Int64:
+		return withoutUnit(arg, fromEnumeration(arg, value.FromInt(v.Int()))), nil
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Uintptr:
 		if v.Uint() > math.MaxInt64 {
 			return value.Value{Kind: value.Decimal, Bytes: strconv.AppendUint(nil, v.Uint(), 10)}, nil
@@ -103,7 +86,7 @@ func fromReflect(arg any) (value.Value, error) {
 	case reflect.Float32, reflect.Float64:
 		return fromEnumeration(arg, value.FromFloat(v.Float())), nil
 	case reflect.String:
-		return value.FromText(v.String()), nil
+		return withOwnJSON(arg, value.FromText(v.String())), nil
 	case reflect.Slice:
 		if v.IsNil() {
 			return value.Value{}, nil
@@ -114,29 +97,50 @@ func fromReflect(arg any) (value.Value, error) {
 			}
 			return value.FromBytes(v.Bytes()), nil
 		}
-		return fromList(v)
+		whole, err := fromList(v)
+		return withText(v, whole, err)
 	case reflect.Array:
 		if v.Len() == 16 && v.Type().Elem().Kind() == reflect.Uint8 {
 			id := value.Value{Kind: value.UUID}
 			reflect.Copy(reflect.ValueOf(id.UUID[:]), v)
 			return id, nil
 		}
-		return fromList(v)
+		whole, err := fromList(v)
+		return withText(v, whole, err)
 	case reflect.Map:
 		if v.IsNil() {
 			return value.Value{}, nil
 		}
-		return toJSON(arg)
+		whole, err := toJSON(arg)
+		return withText(v, whole, err)
 	case reflect.Struct:
-		if encoded, ok, err := encoded(arg); ok {
-			return encoded, err
+		// Only the methods can tell what such a struct holds, and they may be those of its pointer, as with a big.Int.
+		if kind := v.Type(); isEncoded(reflect.PointerTo(kind)) && isOpaque(kind) && !kind.ConvertibleTo(timeType) {
+			return fromReflect(pointerTo(v))
 		}
-		if timeType := reflect.TypeOf(time.Time{}); v.Type().ConvertibleTo(timeType) {
-			return value.FromTime(v.Convert(timeType).Interface().(time.Time)), nil
-		}
-		return toJSON(arg)
+		return fromStruct(arg)
 	}
 	return value.Value{}, fmt.Errorf("a %T cannot be a parameter", arg)
+}
+
+// fromStruct returns a struct, or a pointer to one that is not nil.
+func fromStruct(arg any) (value.Value, error) {
+	if encoded, ok, err := encoded(arg); ok {
+		return encoded, err
+	}
+	v := reflect.Indirect(reflect.ValueOf(arg))
+	if v.Type().ConvertibleTo(timeType) {
+		return value.FromTime(v.Convert(timeType).Interface().(time.Time)), nil
+	}
+	switch pgxName(v.Type()) {
+	case "Range":
+		return fromPgx(v, writeRange), nil
+	case "Array":
+		return fromPgx(v, writeArray), nil
+	}
+	whole, err := toJSON(v.Interface())
+	whole, err = withText(v, whole, err)
+	return withXML(v, whole), err
 }
 
 // encoded returns the value of an argument that defines its own form.
@@ -146,6 +150,9 @@ func encoded(arg any) (v value.Value, ok bool, err error) {
 		return value.FromTime(*arg), true, nil
 	case json.Marshaler:
 		v, err = toJSON(arg)
+		if err == nil {
+			v, err = withText(reflect.Indirect(reflect.ValueOf(arg)), v, nil)
+		}
 		return v, true, err
 	case *net.IPNet:
 		v, err = fromNetwork(*arg)
@@ -163,6 +170,8 @@ func encoded(arg any) (v value.Value, ok bool, err error) {
 		switch arg.(type) {
 		case net.IP, netip.Addr, *netip.Addr, netip.AddrPort, *netip.AddrPort, netip.Prefix, *netip.Prefix:
 			v = fromAddress(arg, v)
+		default:
+			v = withOwnJSON(arg, v)
 		}
 		return v, true, nil
 	}

@@ -20,7 +20,10 @@ func Raw(v value.Value) []byte {
 		}
 		return []byte("f")
 	case value.Float:
-		return rawFloat(v.Float)
+		if v.Type == value.TypeFloat4 {
+			return rawFloat(v.Float, 32, 1e6)
+		}
+		return rawFloat(v.Float, 64, 1e15)
 	case value.Blob:
 		return []byte(`\x` + hex.EncodeToString(v.Bytes))
 	case value.Timestamp:
@@ -38,8 +41,8 @@ func Raw(v value.Value) []byte {
 	return []byte(text)
 }
 
-// rawFloat writes an exponent where PostgreSQL does, which is at larger numbers than in Go.
-func rawFloat(number float64) []byte {
+// rawFloat writes an exponent where PostgreSQL does: for small numbers, and from large on.
+func rawFloat(number float64, bits int, large float64) []byte {
 	switch {
 	case math.IsInf(number, 1):
 		return []byte("Infinity")
@@ -47,10 +50,10 @@ func rawFloat(number float64) []byte {
 		return []byte("-Infinity")
 	}
 	format := byte('f')
-	if size := math.Abs(number); size != 0 && (size < 1e-4 || size >= 1e15) {
+	if size := math.Abs(number); size != 0 && (size < 1e-4 || size >= large) {
 		format = 'e'
 	}
-	return strconv.AppendFloat(nil, number, format, -1, 64)
+	return strconv.AppendFloat(nil, number, format, -1, bits)
 }
 
 // rawTime formats a time. A timestamptz is in UTC, because the time zone of the session is not known here.

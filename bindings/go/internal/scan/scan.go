@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"encoding"
 	"encoding/json"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"net"
@@ -85,14 +86,23 @@ func Scan(dst any, v value.Value) error {
 // pgx itself gives them any number that fits.
 func scanScanner(dst sql.Scanner, v value.Value) error {
 	err := dst.Scan(forScanner(v))
+	if err != nil {
+		// An sql.Null knows only the conversions of database/sql.
+		if inner, valid := NullParts(dst); inner != nil {
+			if _, scans := inner.(sql.Scanner); !scans && Scan(inner, v) == nil {
+				*valid = true
+				return nil
+			}
+		}
+	}
 	if err == nil || v.Kind != value.Int && v.Kind != value.Float {
 		return err
 	}
 	kind := reflect.TypeOf(dst)
-	if kind.Kind() != reflect.Ptr || kind.Elem().PkgPath() != "github.com/jackc/pgx/v5/pgtype" {
+	if kind.Kind() != reflect.Ptr {
 		return err
 	}
-	switch kind.Elem().Name() {
+	switch pgxName(kind.Elem()) {
 	case "Float4", "Float8", "Numeric", "Int2", "Int4", "Int8", "Text":
 		if text, ok := Text(v); ok && dst.Scan(text) == nil {
 			return nil
@@ -116,6 +126,10 @@ func scanReflect(dst any, v value.Value) error {
 		return scanPointer(target, v)
 	case reflect.Interface:
 		return scanInterface(target, v)
+	case reflect.Struct:
+		if scanned, err := scanPgx(target, v); scanned {
+			return err
+		}
 	}
 	if v.Kind == value.Null {
 		switch target.Kind() {
@@ -146,6 +160,11 @@ func scanReflect(dst any, v value.Value) error {
 		}
 	}
 	switch target.Kind() {
+	case reflect.Struct:
+		if v.Type == value.TypeXML {
+			target.Set(reflect.Zero(target.Type()))
+			return xml.Unmarshal(v.Bytes, dst)
+		}
 	case reflect.Bool:
 		if v.Kind == value.Bool {
 			target.SetBool(v.Int != 0)
@@ -200,7 +219,7 @@ func scanReflect(dst any, v value.Value) error {
 			return err
 		}
 	}
-	if timeType := reflect.TypeOf(time.Time{}); target.Type().ConvertibleTo(timeType) {
+	if target.Type().ConvertibleTo(timeType) {
 		var moment time.Time
 		if err := scanTime(&moment, v); err != nil {
 			return refuse(dst, v)

@@ -172,16 +172,11 @@ func (c *Conn) CheckNamedValue(arg *driver.NamedValue) error {
 		arg.Value = converted
 		return err
 	}
-	converted, err := driver.DefaultParameterConverter.ConvertValue(arg.Value)
-	if err != nil {
-		id, ok := uuid(arg.Value)
-		if !ok {
-			return err
-		}
-		converted = id
+	converted, err := forDqlite(arg.Value)
+	if err == nil {
+		arg.Value = converted
 	}
-	arg.Value = converted
-	return nil
+	return err
 }
 
 // Ping checks that the server replies, unless the package that opened the connection does not contact the server for

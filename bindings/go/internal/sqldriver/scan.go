@@ -34,7 +34,12 @@ func (r *Rows) ScanColumn(ctx driver.ScanContext, index int, dest any) error {
 	if err != nil {
 		return r.fail(err)
 	}
-	return r.afterRun(sql.ConvertAssign(ctx, dest, found))
+	if err = sql.ConvertAssign(ctx, dest, found); err != nil {
+		if inner, _ := scan.NullParts(dest); isOwn(inner, r.rows.Type(index)) {
+			err = scan.Scan(dest, *r.rows.Value(index))
+		}
+	}
+	return r.afterRun(err)
 }
 
 // copyTo stores a value in a variable of its type. It returns false if dest points to none.

@@ -53,9 +53,24 @@ func (c *Conn) toValues(args []driver.NamedValue) ([]value.Value, error) {
 	return out, nil
 }
 
+// forDqlite converts an argument as database/sql does. It also accepts a uuid, and any wrapper around what it accepts.
+func forDqlite(arg interface{}) (driver.Value, error) {
+	arg, err := scan.Unwrap(arg)
+	if err != nil {
+		return nil, err
+	}
+	converted, err := driver.DefaultParameterConverter.ConvertValue(arg)
+	if err != nil {
+		if id, ok := uuid(arg); ok {
+			return id, nil
+		}
+	}
+	return converted, err
+}
+
 // uuid returns a value of 16 bytes, whatever its type is called.
 func uuid(arg interface{}) (id [16]byte, ok bool) {
-	v := reflect.ValueOf(arg)
+	v := reflect.Indirect(reflect.ValueOf(arg))
 	if v.Kind() != reflect.Array || v.Len() != len(id) || v.Type().Elem() != reflect.TypeOf(byte(0)) {
 		return id, false
 	}

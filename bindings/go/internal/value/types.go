@@ -67,6 +67,16 @@ var elements = map[uint32]uint32{
 // ElementOf returns the type of the elements of an array's type, or 0 if this package does not know it.
 func ElementOf(array uint32) uint32 { return elements[array] }
 
+// bounds maps the types of ranges to those of their bounds.
+var bounds = map[uint32]uint32{3904: TypeInt4, 3906: TypeNumeric, 3908: TypeTimestamp, 3910: TypeTimestamptz, 3912: TypeDate, 3926: TypeInt8}
+
+// BoundOf returns the type of the bounds of a built-in range, or 0 for any other type.
+func BoundOf(number uint32) uint32 { return bounds[number] }
+
+// FirstOwnType is the least number of a type that is defined in a database (FirstNormalObjectId in PostgreSQL's
+// access/transam.h).
+const FirstOwnType = 16384
+
 // IsArray reports whether the value is a PostgreSQL array, which the library returns as JSON.
 func (v *Value) IsArray() bool {
 	return v.Kind == JSON && v.Type != 0 && v.Type != TypeJSON && v.Type != TypeJSONB

@@ -42,6 +42,8 @@ type Value struct {
 	// ForType returns the value of a parameter that differs between types of the server. It receives the server's
 	// number for the type, or 0 if there is none. It is nil for a parameter that is the same for all types.
 	ForType func(number uint32) (Value, error)
+	// HasDefault reports whether ForType(0) may be sent if the statement cannot be prepared beforehand.
+	HasDefault bool
 }
 
 // String returns the name of the type, as it is used for the column types of database/sql.
