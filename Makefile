@@ -93,6 +93,7 @@ include scripts/make/engine.mk
 include scripts/make/test.mk
 include scripts/make/ffi.mk
 include scripts/make/bindings.mk
+include scripts/make/go-suites.mk
 include bindings/python/suites/django/django.mk
 include tests/faults/faults.mk
 include benches/peers/peers.mk

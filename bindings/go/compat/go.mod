@@ -4,6 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
+	github.com/mattn/go-sqlite3 v1.14.32
 	github.com/quorate/quorate/bindings/go v0.0.0
 	gopkg.in/yaml.v3 v3.0.1
 )
