@@ -1,4 +1,4 @@
-"""Each key of DATABASES is used or refused, and a site works in the ways in which it is started."""
+"""Each key of DATABASES is used or warned of, and a site works in the ways in which it is started."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from pathlib import Path
 
 import programs
 import pytest
-from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 
@@ -45,22 +44,28 @@ def test_the_parts_of_a_connection_string_are_joined(settings, url):
     assert url in database.client.settings_to_cmd_args_env(database.settings_dict, [])[0]
 
 
-@pytest.mark.parametrize(
-    ("settings", "words"),
-    [
-        ({"USER": "ann"}, "has USER"),
-        ({"PASSWORD": "secret"}, "has PASSWORD"),
-        ({"PORT": 9001}, "no node in HOST"),
-        ({"HOST": "a:1", "PORT": 2}, "remove PORT"),
-        ({"HOST": "a", "NAME": "/srv/db"}, "both in HOST and in NAME"),
-        ({"HOST": "a", "NAME": "dqlite://b/main"}, "both in HOST and in NAME"),
-        ({"OPTIONS": {"database": "other"}}, "put it into NAME"),
-        ({"OPTIONS": {"detect_types": 0}}, "remove 'detect_types'"),
-    ],
-)
-def test_a_setting_without_an_effect_is_refused(settings, words):
-    with pytest.raises(ImproperlyConfigured, match=words):
-        backend(**{"NAME": "main", **settings}).get_connection_params()
+UNUSED = [{"USER": "secret"}, {"PASSWORD": "secret"}, {"PORT": 5432}, {"HOST": "secret"}, {"HOST": "/run/secret", "PORT": 5432}]
+UNUSED += [{"OPTIONS": {"database": "secret"}}, {"OPTIONS": {"detect_types": 0}}]
+UNUSED += [{"TEST": {"NAME": "trial", key: "secret"}} for key in ("CHARSET", "COLLATION", "TEMPLATE")]
+
+
+@pytest.mark.parametrize("unused", UNUSED, ids=str)
+@pytest.mark.parametrize("name", ["/srv/db", Path("/srv/db"), "./db", "existing", ":memory:", "dqlite://b/main"], ids=repr)
+def test_a_setting_without_an_effect_only_warns(name, unused):
+    def places(**more):
+        database = backend(**{"NAME": name, "TEST": {"NAME": "trial"}, **more})
+        return str(database.get_connection_params()).replace(database.alias, ""), database.creation._get_test_db_name()
+
+    Path("existing").mkdir()
+    Path("existing/quorate-node.yaml").touch()
+    with pytest.warns(RuntimeWarning, match=f"ignores .*{next(iter(unused))}") as caught:
+        assert places(**unused) == places()
+    assert not any("secret" in str(one.message) for one in caught)
+
+
+def test_a_port_in_host_comes_before_port():
+    with pytest.warns(RuntimeWarning, match="ignores PORT"):
+        assert backend(NAME="main", HOST="a:1,b", PORT=2).get_connection_params()["database"] == "dqlite://a:1,b:2/main"
 
 
 @pytest.mark.parametrize("test_name", [None, "trial"])
@@ -77,8 +82,8 @@ def test_a_site_writes_to_its_host_and_its_tests_do_not(test_name):
         database.close()
         database.creation._destroy_test_db(name, 0)
         assert (list(node.query("SELECT name FROM sqlite_master")), os.listdir()) == ([("of_site",)], ["node"])
-    with pytest.raises(ImproperlyConfigured, match="has a database too"):
-        backend(HOST=host, PORT=port, NAME="node").get_connection_params()
+    with pytest.warns(RuntimeWarning, match="ignores HOST and PORT"):
+        assert backend(HOST=host, PORT=port, NAME="node").introspection.table_names() == ["of_site"]
 
 
 @pytest.mark.parametrize(

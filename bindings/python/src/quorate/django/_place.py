@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import warnings
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
@@ -25,14 +26,14 @@ class NameOfTest(str):
 
 
 def url_of_settings(settings: Mapping[str, Any], alias: str) -> str:
-    """Return the connection string for all settings of a database. ImproperlyConfigured: one would have no effect."""
+    """Return the connection string for all settings of a database. Warn of those that have no effect."""
     for key in ("USER", "PASSWORD"):
         if settings.get(key):
-            raise _refused(alias, f"has {key}, and dqlite has no users: remove it, and protect the nodes with certificates")
+            warn_ignored(alias, key, "dqlite has no users, so protect the nodes with certificates")
     name = settings["NAME"]
     if isinstance(name, NameOfTest):
         return url_of(name, alias)
-    url = _at_host(settings, alias) if settings.get("HOST") or settings.get("PORT") else url_of(name, alias)
+    url = _located(settings, alias)
     for option, value in settings.get("OPTIONS", {}).items():
         if not option.startswith(OF_THE_PLACE):
             continue
@@ -44,26 +45,23 @@ def url_of_settings(settings: Mapping[str, Any], alias: str) -> str:
 
 
 def names_nodes(settings: Mapping[str, Any]) -> bool:
-    """Return whether HOST has the addresses of nodes. That of `dqlite://./directory/database` is a dot."""
-    return (settings.get("HOST") or ".") not in (".", "..")
+    """Return whether the database is on the nodes in HOST. That of `dqlite://./directory/database` is a dot."""
+    name = os.fspath(settings["NAME"])
+    # Settings that serve several backends have a HOST in any case, and the first release of 0.3.0 went by NAME alone.
+    is_complete = ":" in name or "/" in name or os.path.exists(os.path.join(name, "quorate-node.yaml"))
+    return (settings.get("HOST") or ".") not in (".", "..") and not is_complete
 
 
-def _at_host(settings: Mapping[str, Any], alias: str) -> str:
+def _located(settings: Mapping[str, Any], alias: str) -> str:
     name, hosts, port = os.fspath(settings["NAME"]), settings.get("HOST"), settings.get("PORT")
-    if port and not names_nodes(settings):
-        raise _refused(alias, "has PORT, but no node in HOST: set HOST, or remove PORT for an embedded database")
-    if ":" in name or ("/" in name and names_nodes(settings)):
-        raise _refused(alias, "is both in HOST and in NAME: remove HOST and PORT, or put only the database in NAME")
-    if not names_nodes(settings):
+    if names_nodes(settings):
+        return f"dqlite://{','.join(_address(host.strip(), port, alias) for host in str(hosts).split(','))}/{quote(name)}"
+    if hosts in (".", "..") and not port and ":" not in name:
         return f"dqlite://{hosts}/{quote(name)}"
-    url = f"dqlite://{','.join(_address(host.strip(), port, alias) for host in str(hosts).split(','))}/{quote(name)}"
-    if os.path.exists(os.path.join(name, "quorate-node.yaml")):
-        raise _refused(
-            alias,
-            f"has HOST, and the directory {os.path.abspath(name)} has a database too: remove HOST and PORT to use the "
-            f"directory, and also set NAME to {url!r} to use the nodes",
-        )
-    return url
+    if unused := " and ".join(key for key in ("HOST", "PORT") if settings.get(key)):
+        reason = "NAME is a directory or a connection string. To use other nodes, set it to dqlite://HOST:PORT/DATABASE"
+        warn_ignored(alias, unused, reason)
+    return url_of(name, alias)
 
 
 def _address(host: str, port: object, alias: str) -> str:
@@ -73,12 +71,13 @@ def _address(host: str, port: object, alias: str) -> str:
         address = f"[{host}]" if host.count(":") > 1 and "[" not in host else host
         has_port = re.search(r":\d+$", address) is not None
     if port and has_port:
-        raise _refused(alias, f"has PORT, and {host!r} in HOST is already a complete address: remove PORT")
-    return f"{address}:{port}" if port else address
+        warn_ignored(alias, "PORT", "HOST has a complete address")
+    return f"{address}:{port}" if port and not has_port else address
 
 
-def _refused(alias: str, text: str) -> ImproperlyConfigured:
-    return ImproperlyConfigured(f"the database {alias!r} {text}")
+def warn_ignored(alias: str, setting: str, reason: str) -> None:
+    """Warn of a setting without an effect. Its value may be a secret, and is never shown."""
+    warnings.warn(f"the database {alias!r} ignores {setting}: {reason}", RuntimeWarning, stacklevel=2)
 
 
 def url_of(name: str | os.PathLike[str], alias: str) -> str:

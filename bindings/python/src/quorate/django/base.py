@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.backends.sqlite3 import base
 from django.utils.asyncio import async_unsafe
@@ -13,7 +12,7 @@ from django.utils.asyncio import async_unsafe
 from quorate import sqlite3
 from quorate.django import _database
 from quorate.django._connection import Connection, Cursor
-from quorate.django._place import url_of_settings
+from quorate.django._place import url_of_settings, warn_ignored
 from quorate.django.client import DatabaseClient
 from quorate.django.creation import DatabaseCreation
 from quorate.django.features import DatabaseFeatures
@@ -54,9 +53,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
         """Return the connection string as `database`, and the options of its pool."""
         params = super().get_connection_params()
         if params["database"] != self.settings_dict["NAME"]:
-            raise ImproperlyConfigured(f"the database {self.alias!r} has 'database' in OPTIONS: put it into NAME")
+            warn_ignored(self.alias, "'database' in OPTIONS", "NAME locates it")
         if params["detect_types"] != sqlite3.PARSE_DECLTYPES | sqlite3.PARSE_COLNAMES:
-            raise ImproperlyConfigured(f"the database {self.alias!r} always detects types: remove 'detect_types' from OPTIONS")
+            warn_ignored(self.alias, "'detect_types' in OPTIONS", "types are always detected")
         given = {name: value for name, value in params.items() if name not in _OF_SQLITE3}
         if "cached_statements" in given:
             given["statement_cache"] = given.pop("cached_statements")

@@ -13,13 +13,12 @@ from pathlib import Path
 from typing import IO, Any
 from urllib.parse import quote
 
-from django.core.exceptions import ImproperlyConfigured
 from django.db.backends.base.creation import BaseDatabaseCreation
 
 import quorate
 from quorate._statements import quoted
 from quorate.django._database import release
-from quorate.django._place import THROWAWAY, NameOfTest, names_nodes, url_of, url_of_settings
+from quorate.django._place import THROWAWAY, NameOfTest, names_nodes, url_of, url_of_settings, warn_ignored
 
 # The key in TEST for the file from which the workers of a parallel run fill their databases. Spawned ones get the settings.
 _COPY = "QUORATE_COPY"
@@ -39,12 +38,14 @@ class DatabaseCreation(BaseDatabaseCreation):
         settings, alias = self.connection.settings_dict, self.connection.alias
         for key in ("CHARSET", "COLLATION", "TEMPLATE"):
             if settings["TEST"].get(key):
-                raise ImproperlyConfigured(f"TEST of the database {alias!r} has {key}, which dqlite lacks: remove it")
+                warn_ignored(alias, f"{key} in TEST", "dqlite has no such setting")
         name, suffix = _without_worker(os.fspath(settings["TEST"]["NAME"] or ""))
         # Where TEST has no NAME, pytest-django makes one up for each worker.
         if name in ("", ":memory:", THROWAWAY) or (suffix and name == f"test_{settings['NAME']}"):
             return NameOfTest(f"{THROWAWAY}/test_{quote(alias, safe='')}")
-        if names_nodes(settings) and "/" not in name:
+        if isinstance(settings["NAME"], NameOfTest):
+            return settings["NAME"]
+        if names_nodes(settings) and names_nodes({**settings, "NAME": name + suffix}):
             return NameOfTest(url_of_settings({**settings, "NAME": name + suffix}, alias))
         place, mark, options = name.partition("?")
         return NameOfTest(place + suffix + mark + options)
