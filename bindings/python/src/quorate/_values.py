@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import decimal
 import enum
+import ipaddress
 import json
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -28,7 +29,7 @@ _EPOCH = datetime.datetime(1970, 1, 1)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
 # PostgreSQL's numbers of types.
-_TIME, _TIMESTAMP, _TIMESTAMPTZ, _INTERVAL, _TIMETZ, _NUMERIC = 1083, 1114, 1184, 1186, 1266, 1700
+_TIME, _TIMESTAMP, _TIMESTAMPTZ, _INTERVAL, _TIMETZ, _NUMERIC, _INET = 1083, 1114, 1184, 1186, 1266, 1700, 869
 
 
 class Json:
@@ -209,6 +210,7 @@ def _bytes_text(value: Any) -> str:
     return f"\\x{value.hex()}"
 
 
+_ADDRESSES = (ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IPv4Network, ipaddress.IPv6Network)
 # The texts of array elements that JSON has no type for, in a form that PostgreSQL reads.
 _ELEMENT_TEXTS: dict[type, Callable[[Any], str]] = {
     datetime.datetime: moment_text,
@@ -216,7 +218,7 @@ _ELEMENT_TEXTS: dict[type, Callable[[Any], str]] = {
     datetime.time: datetime.time.isoformat,
     datetime.timedelta: interval_text,
     decimal.Decimal: _decimal_text,
-    uuid.UUID: str,
+    **dict.fromkeys((uuid.UUID, *_ADDRESSES), str),
     bytes: _bytes_text,
     bytearray: _bytes_text,
     memoryview: _bytes_text,
@@ -321,6 +323,7 @@ _PUT_ELSEWHERE: dict[type, _Put] = {
     datetime.timedelta: _put_interval,
     list: _put_array,
     Json: _put_marked_json,
+    **dict.fromkeys(_ADDRESSES, lambda slot, value: _put_typed(slot, (_INET, str(value)))),
 }
 
 
