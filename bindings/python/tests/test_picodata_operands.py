@@ -164,3 +164,10 @@ def test_arrays_are_created_written_and_reflected(connection: sa.Connection, tab
     assert all(isinstance(column.type, sa.ARRAY) for column in reflected.c if column.name != "id")
     assert [*connection.execute(select(reflected).where(reflected.c.id == 1)).one()][:-1] == full[:-1]
     arrays.drop(connection)
+
+
+@pytest.mark.parametrize("kind", [sa.Numeric(10, 2), sa.Float().with_variant(sa.Numeric(10, 2), "quorate")])
+def test_a_cast_keeps_the_digits_of_a_decimal(kind: sa.types.TypeEngine) -> None:
+    price = sa.func.coalesce(sa.column("price", kind), sa.bindparam("given", type_=kind))
+    dialect = sa.make_url("quorate+picodata://").get_dialect()()
+    assert str(price.compile(dialect=dialect)) == "CAST(coalesce(price, CAST(? AS DECIMAL)) AS DECIMAL)"

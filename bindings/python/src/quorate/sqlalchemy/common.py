@@ -8,8 +8,9 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from sqlalchemy import event, exc
-from sqlalchemy.engine import URL, Engine
+from sqlalchemy.engine import URL, Dialect, Engine
 from sqlalchemy.pool import Pool, QueuePool
+from sqlalchemy.types import TypeDecorator
 
 from quorate._statements import RECEIPTS_TABLE
 from quorate.connection import Connection
@@ -51,6 +52,14 @@ class OverQuorate:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
         overrides = "placeholders" in url.query and self.driver != "dqlite"
         return [connection_string(url, self.driver)], {"placeholders": "question"} if overrides else {}
+
+
+def underlying(kind: Any, dialect: Dialect) -> Any:
+    """Return the dialect's own type behind variants and any number of decorators."""
+    kind = kind.dialect_impl(dialect)
+    while isinstance(kind, TypeDecorator):
+        kind = kind.impl_instance
+    return kind
 
 
 def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:

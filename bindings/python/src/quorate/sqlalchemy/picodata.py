@@ -84,8 +84,8 @@ class PicodataCompiler(compiler.SQLCompiler):
     def visit_binary(self, binary: Any, *args: Any, **kw: Any) -> Any:
         if isinstance(binary.left, BindParameter) and isinstance(binary.right, BindParameter):
             kw["cast_binds"] = True
-        fractions = fractions_beside_integers(binary)
-        kw["casts"] = {one.key: number_of(one) for one in fractions}
+        fractions = fractions_beside_integers(binary, self.dialect)
+        kw["casts"] = {one.key: number_of(one, self.dialect) for one in fractions}
         if any(one.expanding for one in fractions):
             # The members of IN have no casts.
             binary = binary._clone()
@@ -107,7 +107,7 @@ class PicodataCompiler(compiler.SQLCompiler):
 
     def _one_of(self, results: Any, write: Callable[..., str], kw: dict[str, Any]) -> str:
         """Compile an expression whose value is one of `results`."""
-        casts, number = of_branches(results)
+        casts, number = of_branches(results, self.dialect)
         text = write(**{**kw, "cast_binds": True, "casts": casts})
         return f"CAST({text} AS {number.name})" if number else text
 

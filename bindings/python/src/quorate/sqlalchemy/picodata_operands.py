@@ -12,6 +12,8 @@ from sqlalchemy.sql import operators, visitors
 from sqlalchemy.sql.elements import BindParameter, ClauseList, ExpressionClauseList, Grouping, Label, Null, _label_reference
 from sqlalchemy.sql.functions import Function
 
+from quorate.sqlalchemy.common import underlying
+
 
 class Number(enum.IntEnum):
     """The server's types of numbers. It converts each to a later one."""
@@ -21,16 +23,14 @@ class Number(enum.IntEnum):
     DECIMAL = 3
 
 
-def number_of(element: Any) -> Number | None:
+def number_of(element: Any, dialect: Any) -> Number | None:
     """Return the type of an expression, or None if it is not known to be a number."""
     element = _bare(element)
     if isinstance(element, Function) and element.name.lower() in ("abs", "sum", "avg"):
         # SQLAlchemy has no type for these, or that of their argument.
-        number = next(map(number_of, element.clauses), None)
+        number = next((number_of(one, dialect) for one in element.clauses), None)
         return Number.DECIMAL if number is Number.INTEGER and element.name.lower() != "abs" else number
-    kind = element.type
-    while isinstance(kind, sqltypes.TypeDecorator):
-        kind = kind.impl_instance
+    kind = underlying(element.type, dialect)
     if isinstance(kind, sqltypes.Float):
         return Number.DOUBLE
     if isinstance(kind, sqltypes.Numeric):
@@ -44,30 +44,30 @@ def _bare(element: Any) -> Any:
     return element
 
 
-def fractions_beside_integers(binary: Any) -> list[Any]:
+def fractions_beside_integers(binary: Any, dialect: Any) -> list[Any]:
     """Return the parameters of an operator that may have a fraction, while the server would take them for integers
     like the other operand."""
     found = []
     for side, other in ((binary.left, binary.right), (binary.right, binary.left)):
         # The bounds of BETWEEN.
         operands = side.clauses if isinstance(side, ExpressionClauseList) else [side]
-        number = number_of(other)
+        number = number_of(other, dialect)
         is_unknown = not number and isinstance(other.type, sqltypes.NullType)
         if number is Number.INTEGER or (is_unknown and operators.is_comparison(binary.operator)):
             parameters = (one for one in map(_bare, operands) if isinstance(one, BindParameter))
-            found += [one for one in parameters if number_of(one) in (Number.DOUBLE, Number.DECIMAL)]
+            found += [one for one in parameters if number_of(one, dialect) in (Number.DOUBLE, Number.DECIMAL)]
     return found
 
 
-def of_branches(branches: Iterable[Any]) -> tuple[dict[str, Number | None], Number | None]:
+def of_branches(branches: Iterable[Any], dialect: Any) -> tuple[dict[str, Number | None], Number | None]:
     """For the results of a COALESCE or a CASE, return the cast of each parameter that is a number, and that of the whole.
 
     The server takes the type of one branch for that of the result. A value of another branch then fails, or loses its
     fraction without an error.
     """
     results = [one for one in map(_bare, branches) if not isinstance(one, Null)]
-    parameters = {one.key: number for one in results if isinstance(one, BindParameter) and (number := number_of(one))}
-    types = {number_of(one) for one in results if not isinstance(one, BindParameter)}
+    parameters = {one.key: number for one in results if isinstance(one, BindParameter) and (number := number_of(one, dialect))}
+    types = {number_of(one, dialect) for one in results if not isinstance(one, BindParameter)}
     widest = max(filter(None, types), default=Number.INTEGER)
     if widest is Number.INTEGER:
         widest = max(parameters.values(), default=widest)
