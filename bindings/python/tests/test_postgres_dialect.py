@@ -215,3 +215,41 @@ def test_only_always_resets_a_session_in_the_pool_of_sqlalchemy(picodata: str, o
     with engine.connect() as connection:
         assert connection.exec_driver_sql("SHOW work_mem").scalar() == expected
     engine.dispose()
+
+
+@pytest.mark.parametrize("option", ["readonly", "deferrable"])
+def test_a_characteristic_lasts_for_one_checkout(postgres: sa.Engine, option: str) -> None:
+    for options, expected in (({f"postgresql_{option}": True}, "on"), ({}, "off")):
+        with postgres.connect().execution_options(**options) as connection:
+            assert connection.scalar(sa.text(f"SHOW transaction_{option.replace('only', '_only')}")) == expected
+
+
+@pytest.mark.parametrize("level", ["AUTOCOMMIT", "READ COMMITTED"])
+def test_a_migration_outdates_the_statements_of_other_connections(postgres: sa.Engine, table: str, level: str) -> None:
+    with postgres.connect() as reader, postgres.connect().execution_options(isolation_level=level) as writer:
+        for change, expected in (("CREATE TABLE {} AS SELECT 1 AS v", 1), ("ALTER TABLE {} ALTER v TYPE text", "1")):
+            with writer.begin():
+                writer.exec_driver_sql(change.format(table))
+            with reader.begin():
+                assert [reader.scalar(sa.text(f"SELECT {name} FROM {table}")) for name in "2vv"] == [2, expected, expected]
+
+
+def test_an_array_takes_the_type_of_its_column_in_the_database(postgres: sa.Engine, table: str) -> None:
+    marks, value = sa.column("marks", ARRAY(sa.String)), [str(uuid.UUID(int=5))]
+    item, given = sa.table(table, marks), sa.literal(value, marks.type)
+    with postgres.begin() as connection:
+        connection.exec_driver_sql(f"CREATE TABLE {table} (marks uuid[] UNIQUE)")
+        connection.execute(insert(item).from_select(["marks"], sa.select(given)))
+        connection.execute(insert(item).values(marks=value).on_conflict_do_update(None, ["marks"], set_={"marks": value}))
+        query = sa.select(sa.func.coalesce(marks, given)).where(marks[1] == sa.any_(given))
+        assert connection.scalar(query) == value
+
+
+@pytest.mark.parametrize("key", [sa.Identity, lambda: sa.Sequence("ordered_ids")])
+def test_many_rows_are_inserted_in_order(postgres: sa.Engine, table: str, key: Any) -> None:
+    columns = [sa.Column("id", sa.Integer, key(), primary_key=True), sa.Column("a %", ARRAY(sa.Enum("a", name=f"{table}_a")))]
+    item = sa.Table(table, sa.MetaData(schema="other"), *columns, sa.Column("n", sa.Integer, default=sa.func.abs(-1)))
+    with postgres.execution_options(schema_translate_map={"other": "public"}).connect() as connection:
+        item.metadata.create_all(connection)
+        found = connection.execute(item.insert().returning(item, sort_by_parameter_order=True), [{"a %": ["a"]}, {"a %": []}])
+        assert found.all() == [(1, ["a"], 1), (2, [], 1)]

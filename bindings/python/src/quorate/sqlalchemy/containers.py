@@ -9,15 +9,16 @@ import math
 import re
 import uuid
 from collections.abc import Callable, Iterator
-from json import loads
 from typing import Any
 
 from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.postgresql import ARRAY, base, ranges
 from sqlalchemy.engine import Dialect
 
+from quorate._own_types import text_of
 from quorate._server_types import read_interval, read_time
-from quorate._values import Json, moment_text
+from quorate._values import moment_text
+from quorate.sqlalchemy.common import underlying
 
 Change = Callable[[Any], Any]
 
@@ -42,6 +43,10 @@ def _if_possible(read: Change) -> Change:
     return changed
 
 
+def _finite(value: Any) -> Any:
+    return str(value) if isinstance(value, float) and not math.isfinite(value) else value
+
+
 _READ: dict[type, Change] = {
     sqltypes.Date: _if_possible(datetime.date.fromisoformat),
     sqltypes.DateTime: _if_possible(_read_moment),
@@ -51,10 +56,9 @@ _READ: dict[type, Change] = {
     sqltypes.LargeBinary: _read_bytes,
 }
 _WRITE: dict[type, Change] = {
-    # SQLAlchemy has made a text of the document.
-    sqltypes.JSON: lambda text: Json(document) if isinstance(document := loads(text), str) else document,
     # JSON, in which the driver receives the array, has no such number.
-    sqltypes.Float: lambda value: value if math.isfinite(value) else str(value),
+    sqltypes.Float: _finite,
+    sqltypes.Numeric: _finite,
 }
 
 
@@ -69,22 +73,39 @@ def _each(change: Change | None, value: Any) -> Any:
     return [_each(change, one) for one in value] if isinstance(value, (list, tuple)) else change(value)
 
 
-class Array(ARRAY[Any]):
-    """An array whose elements have the Python types of its SQLAlchemy type.
+_PART = re.compile(r'"(?:[^"\\]|\\.)*"|[{}]|[^{},]+', re.DOTALL)
 
-    Its parameters have no cast: a table may declare `text[]` where the model says ARRAY(String), and PostgreSQL does not
-    compare arrays of different types.
-    """
+
+def _read_array(text: str) -> Any:
+    """Parse an array as PostgreSQL writes it. The driver returns that text if the elements are not of a built-in type."""
+    lists: list[list[Any]] = [[]]
+    for part in _PART.findall(text, text.index("{")):
+        if part == "{":
+            lists.append([])
+        elif part == "}":
+            lists[-2].append(lists.pop())
+        else:
+            lists[-1].append(re.sub(r"\\(.)", r"\1", part[1:-1]) if part[0] == '"' else None if part == "NULL" else part)
+    return lists[0][0]
+
+
+class Array(ARRAY[Any]):
+    """An array whose elements have the Python types of its SQLAlchemy type."""
 
     def bind_processor(self, dialect: Dialect) -> Any:
-        process = super().bind_processor(dialect)
-        write = _of_type(self.item_type._unwrapped_dialect_impl(dialect), _WRITE)
-        return lambda value: _each(write, process(value) if process else value)
+        process: Any = super().bind_processor(dialect)
+        item = underlying(self.item_type, dialect)
+        if isinstance(item, sqltypes.JSON):
+            # In a list, the driver could not tell a dimension from a document that is a list.
+            return lambda value: text_of(process(value))
+        write = _of_type(item, _WRITE)
+        return lambda value: _each(write, process(value))
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Any:
         process = super().result_processor(dialect, coltype)
-        read = _of_type(self.item_type._unwrapped_dialect_impl(dialect), _READ)
-        return lambda value: process(_each(read, value))
+        item = underlying(self.item_type, dialect)
+        read = _of_type(item, _READ) if getattr(item, "native_uuid", True) else None
+        return lambda value: process(_each(read, _read_array(value) if isinstance(value, str) else value))
 
 
 # As PostgreSQL writes a range of numbers or times: [1,5) or ["2024-01-01 00:00:00",)

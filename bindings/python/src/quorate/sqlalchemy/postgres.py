@@ -18,6 +18,8 @@ from sqlalchemy.engine import URL, Dialect
 
 from quorate.sqlalchemy.common import OverQuorate, connection_string
 from quorate.sqlalchemy.containers import RANGES, Array
+from quorate.sqlalchemy.postgres_casts import CastCompiler
+from quorate.sqlalchemy.postgres_plans import SchemaChanges
 
 Processor = Optional[Callable[[Any], Any]]
 
@@ -53,6 +55,10 @@ class _Float(_Number, sqltypes.Float[Any]):
     pass
 
 
+class _Uuid(sqltypes.Uuid[Any]):
+    render_bind_cast = render_literal_cast = True
+
+
 class _Date(sqltypes.Date):
     render_bind_cast = True
 
@@ -65,9 +71,15 @@ class _Interval(base.INTERVAL):
     render_bind_cast = True
 
     @classmethod
-    def adapt_emulated_to_native(cls, interval: Any, **kw: Any) -> _Interval:  # type: ignore[override]
+    def adapt_emulated_to_native(cls, interval: Any, **kw: Any) -> Any:  # type: ignore[override]
         # The parent returns its own class, which has no cast. The names of the parameter differ within SQLAlchemy.
-        return cls(precision=interval.second_precision)
+        return _GenericInterval(precision=interval.second_precision)
+
+
+class _GenericInterval(_Interval):
+    """SQLAlchemy's Interval, whose precision is only for its column."""
+
+    cast_as = base.INTERVAL()
 
 
 def _document(dialect: Any) -> Processor:
@@ -112,6 +124,7 @@ class PostgresDialect(OverQuorate, base.PGDialect):
     supports_statement_cache = True
     supports_sane_multi_rowcount = True
     render_bind_cast = True
+    statement_compiler = CastCompiler
     colspecs = {
         **base.PGDialect.colspecs,
         **{
@@ -125,14 +138,16 @@ class PostgresDialect(OverQuorate, base.PGDialect):
                 sqltypes.DateTime,
                 sqltypes.Time,
                 sqltypes.LargeBinary,
-                sqltypes.Uuid,
             )
         },
         **RANGES,
+        # As a VARCHAR, it would be compared with its case. SQLAlchemy has it from 2.0.7 on.
+        **{kind: kind for kind in [base.ischema_names.get("citext")] if kind},
         sqltypes.ARRAY: Array,
         sqltypes.Numeric: _Numeric,
         sqltypes.Float: _Float,
         sqltypes.Date: _Date,
+        sqltypes.Uuid: _Uuid,
         sqltypes.Interval: _Interval,
         base.INTERVAL: _Interval,
         sqltypes.JSON: _Json,
@@ -145,6 +160,21 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         # The module has another parameter style; this one leaves `?` to the operators of JSON.
         parent: Any = super()
         parent.__init__(**{"paramstyle": self.default_paramstyle, **kwargs})
+        self._changes = SchemaChanges()
+
+    def do_begin(self, dbapi_connection: Any) -> None:
+        self._changes.before_transaction(self.own(dbapi_connection))
+
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        cursor.execute(statement, parameters)
+        self._changes.after_statement(cursor.connection, statement)
+
+    def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
+        self.do_execute(cursor, statement, ())
+
+    def do_commit(self, dbapi_connection: Any) -> None:
+        dbapi_connection.commit()
+        self._changes.after_commit(self.own(dbapi_connection))
 
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters in the server's style.
@@ -158,6 +188,19 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         if level != "AUTOCOMMIT":
             dbapi_connection.execute(f"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}")
             dbapi_connection.commit()
+
+    def set_readonly(self, connection: Any, value: bool) -> None:
+        # SQLAlchemy resets it to False, which must not override a read-only default of the server.
+        self.own(connection).read_only = value or None
+
+    def get_readonly(self, connection: Any) -> bool:
+        return bool(connection.read_only)
+
+    def set_deferrable(self, connection: Any, value: bool) -> None:
+        self.own(connection).deferrable = value or None
+
+    def get_deferrable(self, connection: Any) -> bool:
+        return bool(connection.deferrable)
 
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         autocommit: bool = dbapi_conn.autocommit
