@@ -19,6 +19,7 @@ from sqlalchemy.engine import Dialect, default
 from quorate import Error, NotSupportedError, Outcome
 from quorate.sqlalchemy import rebuild
 from quorate.sqlalchemy.common import OverQuorate
+from quorate.sqlalchemy.dqlite_times import TimeCompiler
 from quorate.sqlalchemy.literals import inline_parameters
 
 # The number of parameters that every server accepts.
@@ -92,13 +93,15 @@ class _DateTime(base.DATETIME):
 
 
 class _Date(base.DATE):
-    """The driver returns a datetime at midnight for a column declared DATE."""
+    """The driver returns a datetime at midnight for a column declared DATE, and a date with `detect_types`."""
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
         from_text: Any = super().result_processor(dialect, coltype)
 
         def process(value: Any) -> Any:
-            return value.date() if isinstance(value, datetime.datetime) else from_text(value)
+            if isinstance(value, datetime.datetime):
+                return value.date()
+            return value if isinstance(value, datetime.date) else from_text(value)
 
         return process
 
@@ -138,6 +141,7 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
     update_returning = False
     delete_returning = False
     use_insertmanyvalues = False
+    statement_compiler = TimeCompiler
     type_compiler_cls = DqliteTypeCompiler
     colspecs = {
         **base.SQLiteDialect.colspecs,
