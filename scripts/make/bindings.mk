@@ -147,7 +147,9 @@ libraries-quick-python:
 # Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
 .PHONY: suites suites-sqlite3 suite-psycopg
 
-suites: suites-sqlite3 suite-psycopg
+include bindings/python/suites/dialects/dialects.mk
+
+suites: suites-sqlite3 suite-psycopg suite-sqlalchemy suite-orm-values
 	$(MAKE) --no-print-directory suite-django
 
 # PROGRAMS chooses among them.
