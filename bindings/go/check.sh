@@ -16,3 +16,4 @@ for module in . replace/* otelquorate; do
 done
 cd compat
 go vet -tags xorm ./...
+go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 -tags xorm ./matrix ./xorm

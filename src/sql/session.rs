@@ -95,7 +95,7 @@ impl Statement<'_> {
     pub(super) fn marks_postgres(&self) -> bool {
         let first = |words: &[&str]| self.is_word(0, words);
         let creates = first(&["create", "explain"]);
-        first(&SESSION_COMMANDS)
+        first(&SESSION_COMMANDS) && !(first(&["discard"]) && self.is_word(1, &["plans"]))
             || self.sets_for_session()
             || first(&["prepare"]) && !self.is_word(1, &["transaction"])
             || first(&["declare"]) && self.has(&["with", "hold"])
@@ -248,6 +248,7 @@ mod tests {
     fn only_known_statements_leave_the_session_alone() {
         use SessionEffect::{Hidden, Lasting, Possible, Visible};
         for (sql, effect) in [
+            ("DISCARD PLANS", Possible),
             (
                 "SELECT lower(a), pg_catalog.count(*) FROM t WHERE a IN ($1) FOR UPDATE",
                 Hidden,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -175,5 +176,30 @@ func TestATextWithoutAStatementDoesNothing(t *testing.T) {
 				t.Errorf("%q: %v", text, err)
 			}
 		}
+	}
+}
+
+func TestANamedValueHasTheFormOfItsType(t *testing.T) {
+	db := openPostgres(t, testcluster.Picodata(t), "placeholders=named")
+	var text, path string
+	link := &url.URL{Path: "/fruit"}
+	query := "SELECT CAST(:b AS text) || ':c' || :b, CAST(:a AS jsonb)->>'Path'"
+	must(t, db.QueryRow(query, sql.Named("a", link), sql.Named("b", link)).Scan(&text, &path))
+	if text != "/fruit:c/fruit" || path != "/fruit" {
+		t.Error(text, path)
+	}
+}
+
+type documents []struct {
+	A int `json:"a"`
+}
+
+func (d documents) String() string { return fmt.Sprint(len(d), " documents") }
+
+func TestAListOfDocumentsIsJSONDespiteItsString(t *testing.T) {
+	var text string
+	must(t, openPostgres(t, testcluster.Picodata(t)).QueryRow("SELECT $1::text", documents{{1}}).Scan(&text))
+	if text != `[{"a":1}]` {
+		t.Error(text)
 	}
 }

@@ -253,3 +253,12 @@ def test_many_rows_are_inserted_in_order(postgres: sa.Engine, table: str, key: A
         item.metadata.create_all(connection)
         found = connection.execute(item.insert().returning(item, sort_by_parameter_order=True), [{"a %": ["a"]}, {"a %": []}])
         assert found.all() == [(1, ["a"], 1), (2, [], 1)]
+
+
+def test_a_parameter_in_a_function_keeps_the_type_of_its_column(postgres, table):
+    real, tags = sa.column("r", sa.Float(24)), sa.column("tags", ARRAY(sa.String))
+    tenth, empty = sa.literal(0.1, real.type), sa.literal([], tags.type)
+    query = sa.select(sa.func.nullif(real, tenth), sa.func.nullif(sa.func.array_remove(tags, None), empty))
+    with postgres.begin() as connection:
+        connection.exec_driver_sql(f"CREATE TABLE {table} AS SELECT 0.1::real AS r, ARRAY[NULL] AS tags")
+        assert connection.execute(query.select_from(sa.table(table))).all() == [(None, None)]

@@ -43,6 +43,8 @@ def test_only_the_value_itself_is_a_reason_to_refuse(db, key, value, forms, othe
         assert db.execute("SELECT count(*) FROM t WHERE v IS ? OR v IS ?", [value, form]).fetchone() == (1,)
         with pytest.raises(quorate.DataError, match=r"parameter 2: t\.v has this"):
             db.execute(count, [1, value])
+    with pytest.raises(quorate.DataError, match="different format"):
+        db.execute("SELECT max(n + 1) FROM t WHERE n = ? AND v IS ?", [1, value])
     if key == ", UNIQUE (v)":
         with pytest.raises(quorate.DataError, match="different format"):
             db.executemany(f"{insert} ON CONFLICT DO NOTHING", zip([*others[:300], value]))

@@ -152,9 +152,10 @@ pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
 
 /// Returns the table that a step of a plan reads whole, in lower case.
 pub(super) fn scanned_table(step: &str) -> Option<String> {
+    // `min` and `max` search also without an index.
     let indexed = step
         .strip_prefix("SEARCH ")
-        .filter(|rest| rest.contains(" USING AUTOMATIC "));
+        .filter(|rest| rest.contains(" USING AUTOMATIC ") || !rest.contains(" USING "));
     let name = step
         .strip_prefix("SCAN ")
         .or(indexed)?

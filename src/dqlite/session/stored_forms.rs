@@ -147,7 +147,8 @@ impl DqliteSession {
             }
         }
         let rewrite = |(one, indexes): (&Unchecked<'_>, BTreeSet<usize>)| {
-            let (scanned, mut edits) = (self.texts.get(one.sql), Edits::new(one.sql));
+            let scanned = self.texts.get(one.sql);
+            let mut edits = Edits::new(one.sql, scanned.flows());
             for flow in scanned
                 .flows()
                 .iter()

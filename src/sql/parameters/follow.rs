@@ -75,8 +75,7 @@ impl Terms<'_> {
         path: &mut Path,
     ) -> Option<usize> {
         let (mut is_operand, mut is_minuend) = (true, false);
-        path.is_in_division = self.division_of(first, last).is_some();
-        path.dividend = self.dividend_of(first);
+        self.find_division(first, last, path);
         let wrap = |path: &mut Path, wrapping| path.wrapping = path.wrapping.max(wrapping);
         for _ in 0..MOST {
             let term = self.term_at(first)?;
@@ -413,16 +412,19 @@ impl Terms<'_> {
         !term.has_other_operator && (computes || rounds)
     }
 
-    /// Returns the bytes of `x`, if the token at `at` ends a term `x / ?` and `x` is a column or a number.
-    fn dividend_of(&self, at: usize) -> Option<Range<usize>> {
-        let (term, last) = (self.term_at(at)?, at.checked_sub(2)?);
-        let is_simple = self.text(at - 1) == "/"
-            && self.end_of_operand(term) == Some(at)
-            && (term.first + 1..=last)
-                .step_by(2)
-                .all(|at| self.text(at) == ".")
-            && self.kind(last) != Some(TokenKind::Parameter);
-        self.bytes(term.first, last).filter(|_| is_simple)
+    /// Returns the bytes of a term that has only columns, values, arithmetic and sums.
+    fn plain_arithmetic(&self, term: &Term) -> Option<Range<usize>> {
+        let last = self
+            .end_of_operand(term)
+            .filter(|_| !term.has_other_operator)?;
+        let is_plain = |at: usize| match self.name(at) {
+            Some(_) if self.text(at + 1) == "(" => {
+                self.is_word(at, &["sum", "count", "abs", "coalesce", "ifnull"])
+            }
+            _ => self.term_at(at).is_some() || self.text(at) == ",",
+        };
+        self.bytes(term.first, last)
+            .filter(|_| (term.first..=last).all(is_plain))
     }
 
     /// Returns the table of the innermost query around a term, if that has just one.
@@ -442,8 +444,8 @@ impl Terms<'_> {
         None
     }
 
-    /// Returns `Some` if the type of an expression decides whether SQLite divides integers.
-    fn division_of(&self, mut first: usize, mut last: usize) -> Option<()> {
+    /// Notes if the type of an expression decides whether SQLite divides integers.
+    fn find_division(&self, mut first: usize, mut last: usize, path: &mut Path) -> Option<()> {
         let is_sign = |at: usize| matches!(self.text(at), "+" | "-");
         let is_unary =
             |at: &usize| is_sign(*at) && self.kind(at.wrapping_sub(1)) == Some(TokenKind::Operator);
@@ -460,7 +462,7 @@ impl Terms<'_> {
                     .chain(factors)
                     .any(|at| self.text(at) == "/")
                 {
-                    return Some(());
+                    (path.is_in_division, path.quotient) = (true, self.plain_arithmetic(term));
                 }
             }
             let group = self.groups.get(term.group)?;

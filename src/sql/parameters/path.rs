@@ -101,8 +101,8 @@ pub(crate) struct Path {
     pub(crate) wrapping: Wrapping,
     /// Whether it, or what is computed from it, is a dividend or a divisor.
     pub(crate) is_in_division: bool,
-    /// The bytes of the column or the number that it alone divides.
-    pub(crate) dividend: Option<Range<usize>>,
+    /// The bytes of the outermost term with such a division, if that can be computed again.
+    pub(crate) quotient: Option<Range<usize>>,
     /// If it follows an IN: the bytes in the parentheses, and the number of their elements.
     pub(crate) list: Option<(Range<usize>, usize)>,
     /// Whether it comes before what it is compared with.

@@ -52,14 +52,22 @@ func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value
 	if err != nil && (!haveDefaults(args) || !isAboutStatement(err) || c.InTransaction()) {
 		return nil, err
 	}
+	var named map[string]int
+	if args[0].Name != "" {
+		named = parameterIndexes(sql)
+	}
 	resolved := append([]value.Value(nil), args...)
 	for i := range resolved {
 		if resolved[i].ForType == nil {
 			continue
 		}
 		var number uint32
-		if i < len(types) && resolved[i].Name == "" {
-			if number, err = c.baseType(ctx, types[i]); err != nil {
+		index, isKnown := i, true
+		if args[i].Name != "" {
+			index, isKnown = named[args[i].Name]
+		}
+		if isKnown && index < len(types) {
+			if number, err = c.baseType(ctx, types[index]); err != nil {
 				return nil, err
 			}
 		}

@@ -5,6 +5,7 @@ import "C"
 
 import (
 	"runtime"
+	"strings"
 	"sync"
 )
 
@@ -59,4 +60,24 @@ func readSQL(text string, dialect C.int32_t) SQL {
 	C.quorate_sql_read(stringData(text), C.size_t(len(text)), dialect, &native, nil)
 	runtime.KeepAlive(text)
 	return SQL{Command: C.GoString(&native.command[0]), IsOne: native.statements == 1}
+}
+
+// parameterIndexes returns the index of each `:name` in a text for PostgreSQL, or nil if its parameters have another style.
+func parameterIndexes(text string) map[string]int {
+	spans := make([]C.quorate_span, strings.Count(text, ":")+1)
+	var count C.size_t
+	status := C.quorate_sql_parameters(stringData(text), C.size_t(len(text)), C.QUORATE_DIALECT_POSTGRES, &spans[0],
+		C.size_t(len(spans)), &count, nil)
+	runtime.KeepAlive(text)
+	if status != C.QUORATE_STATUS_OK || int(count) > len(spans) {
+		return nil
+	}
+	indexes := map[string]int{}
+	for _, span := range spans[:count] {
+		name := text[span.start+1 : span.start+span.length]
+		if _, isKnown := indexes[name]; !isKnown {
+			indexes[name] = len(indexes)
+		}
+	}
+	return indexes
 }

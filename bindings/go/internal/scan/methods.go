@@ -109,7 +109,7 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 		}
 		return usual, failure
 	}
-	isDocument := hasField(kind, func(field reflect.StructField) bool { return field.Tag.Get("json") != "" })
+	isDocument := hasJSONTags(kind)
 	if isEncoded(reflect.PointerTo(kind)) {
 		isDocument = !bytes.HasPrefix(usual.Bytes, []byte(`"`))
 	}
@@ -123,9 +123,9 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 			return false
 		case number == 0:
 			return needsText
-		case isTextual(number):
+		case isTextual(number) || number == value.TypeBytea:
 			return needsText || !isDocument
-		case isList(kind) && number != value.TypeBytea:
+		case isList(kind):
 			// The type may be an array that this package does not know.
 			return false
 		}
@@ -143,6 +143,15 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 		}
 		return value.FromText(pointer.(error).Error()), nil
 	}), nil
+}
+
+// hasJSONTags reports whether a struct, or the elements of a list or a map, have JSON tags.
+func hasJSONTags(kind reflect.Type) bool {
+	// A type may be its own element.
+	for i := 0; i < mostWrappers && (isList(kind) || kind.Kind() == reflect.Map || kind.Kind() == reflect.Ptr); i++ {
+		kind = kind.Elem()
+	}
+	return hasField(kind, func(field reflect.StructField) bool { return field.Tag.Get("json") != "" })
 }
 
 // onlyAsJSON refuses a value whose JSON has nothing of its content, unless the statement asks for JSON.

@@ -5,6 +5,7 @@ use crate::dqlite::session::operands::edits::{Edits, Layer};
 use crate::dqlite::session::operands::ties::{self, Ties, is_long};
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{Comparison, Fate, Flow, Function, Path};
+use crate::value::ValueRef;
 use crate::value::decimal::{Decimal, exact_float};
 
 /// Reports whether SQLite has an integer or a float that is equal to a decimal number.
@@ -17,7 +18,7 @@ pub(super) fn as_number(
     text: &str,
     flow: &Flow,
     edits: &mut Edits<'_>,
-    ties: &mut Ties<'_>,
+    ties: &mut Ties,
 ) -> Result<()> {
     // Arithmetic converts a text by itself.
     let is_ordered = |path: &Path| {
@@ -59,16 +60,7 @@ pub(super) fn as_number(
     for divided in flow.paths().filter(|one| one.is_in_division && is_integer) {
         // A column of a subquery that is also stored stays as it is.
         let place = if is_stored { divided } else { path };
-        match path.dividend.as_ref().map(|bytes| edits.part(bytes)) {
-            // A float would round a dividend beyond 2^53.
-            Some(x) => edits.replace(
-                flow,
-                format!(
-                    "CASE WHEN abs({x}+0.0)>9e15 AND {x}%{name}=0 THEN {name} ELSE {name}+0.0 END"
-                ),
-            ),
-            None => edits.wrap(&place.operand, Layer::Value, "CAST(", "AS REAL)"),
-        }
+        edits.wrap(&place.operand, Layer::Value, "CAST(", "AS REAL)");
         kind = if is_stored { kind } else { "REAL" };
     }
     if is_needed_later && is_stored && !is_number(text) {
@@ -112,6 +104,27 @@ pub(super) fn as_number(
         }
     }
     Ok(())
+}
+
+/// Keeps the result of dividing integers where the floats agree with it. That has all digits beyond 2^53.
+pub(super) fn keep_exact_quotient(flow: &Flow, values: &[ValueRef<'_>], edits: &mut Edits<'_>) {
+    let is_cast = |one: &Flow| {
+        one.path.is_in_division
+            && matches!(values.get(one.index), Some(ValueRef::Decimal(text)) if text.parse::<i64>().is_ok())
+    };
+    if let Some(term) = &flow.path.quotient
+        && is_cast(flow)
+        && !flow.later.iter().any(|one| one.is_in_division)
+    {
+        let whole = edits.copy(term);
+        let real = edits.copy_with(term, |one| match is_cast(one) {
+            true => format!("({}+0.0)", edits.name(one)),
+            false => edits.name(one),
+        });
+        // Two roundings of a float.
+        let close = format!("-({whole}))<=abs(({whole})*3e-16) THEN {whole} ELSE {real} END");
+        edits.wrap(term, Layer::Completion, "CASE WHEN abs(", close);
+    }
 }
 
 fn in_functions(text: &str, flow: &Flow, edits: &mut Edits<'_>) {

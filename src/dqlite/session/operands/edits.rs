@@ -18,6 +18,7 @@ pub(crate) enum Layer {
 
 pub(crate) struct Edits<'a> {
     sql: &'a str,
+    flows: &'a [Flow],
     /// Bytes and what replaces them, by the start of their placeholder.
     replaced: BTreeMap<usize, (Range<usize>, String)>,
     /// The length of the bytes, the layer, their start, and what comes before and after them.
@@ -25,9 +26,10 @@ pub(crate) struct Edits<'a> {
 }
 
 impl<'a> Edits<'a> {
-    pub(crate) fn new(sql: &'a str) -> Self {
+    pub(crate) fn new(sql: &'a str, flows: &'a [Flow]) -> Self {
         Edits {
             sql,
+            flows,
             replaced: BTreeMap::new(),
             wrappers: BTreeSet::new(),
         }
@@ -43,6 +45,25 @@ impl<'a> Edits<'a> {
             "?" => format!("?{}", flow.index + 1),
             name => name.to_owned(),
         }
+    }
+
+    pub(super) fn within(&self, bytes: Range<usize>) -> &'a [Flow] {
+        let before = |byte| self.flows.partition_point(|one| one.place.start < byte);
+        (self.flows.get(before(bytes.start)..before(bytes.end))).unwrap_or_default()
+    }
+
+    /// Returns a part of the unchanged text, which can be repeated after it.
+    pub(super) fn copy(&self, bytes: &Range<usize>) -> String {
+        self.copy_with(bytes, |flow| self.name(flow))
+    }
+
+    pub(super) fn copy_with(&self, bytes: &Range<usize>, name: impl Fn(&Flow) -> String) -> String {
+        let (mut text, mut start) = (String::new(), bytes.start);
+        for flow in self.within(bytes.clone()) {
+            text.extend([self.part(&(start..flow.place.start)), &name(flow), " "]);
+            start = flow.place.end;
+        }
+        text + self.part(&(start..bytes.end))
     }
 
     /// Replaces a placeholder, unless that is done already.

@@ -8,7 +8,7 @@ pub(super) mod times;
 use std::borrow::Cow;
 use std::ops::Range;
 
-use crate::dqlite::session::operands::decimals::{as_number, is_number};
+use crate::dqlite::session::operands::decimals::{as_number, is_number, keep_exact_quotient};
 use crate::dqlite::session::operands::edits::{Edits, Layer};
 use crate::dqlite::session::operands::ties::Ties;
 use crate::dqlite::session::operands::times::{Spellings, Time};
@@ -88,7 +88,7 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
         let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
         return Err(list_as_member(flow.index, cure));
     }
-    let (mut edits, mut ties) = (Edits::new(sql), Ties::new(flows));
+    let (mut edits, mut ties) = (Edits::new(sql, flows), Ties::default());
     for members in flows.chunk_by(|one, next| one.path.list == next.path.list) {
         if let Some(list) = long_list(members) {
             adapt_list(list, members, values, &mut edits);
@@ -99,6 +99,7 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
                 Some(ValueRef::Decimal(text)) => {
                     as_number(text, flow, &mut edits, &mut ties)
                         .map_err(|error| at(flow.index, error))?;
+                    keep_exact_quotient(flow, values, &mut edits);
                 }
                 Some(value) => adapt_time(value, flow, &mut edits),
                 None => {}

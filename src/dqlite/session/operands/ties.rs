@@ -59,42 +59,15 @@ struct Widened {
 }
 
 /// The comparisons of a statement that need this.
-pub(super) struct Ties<'a> {
-    flows: &'a [Flow],
+#[derive(Default)]
+pub(super) struct Ties {
     /// By their starts and ends.
     operands: BTreeMap<(usize, usize), Widened>,
-    /// The placeholders that are named before their own places.
-    named_early: Vec<&'a Flow>,
+    /// The bytes whose placeholders are named before their own places.
+    named_early: Vec<Range<usize>>,
 }
 
-impl<'a> Ties<'a> {
-    pub(super) fn new(flows: &'a [Flow]) -> Self {
-        Ties {
-            flows,
-            operands: BTreeMap::new(),
-            named_early: Vec::new(),
-        }
-    }
-
-    fn within(&self, bytes: Range<usize>) -> &'a [Flow] {
-        let before = |byte| self.flows.partition_point(|one| one.place.start < byte);
-        (self.flows.get(before(bytes.start)..before(bytes.end))).unwrap_or_default()
-    }
-
-    /// Returns a part of the text, with placeholders that can be repeated.
-    fn copy(&self, bytes: &Range<usize>, edits: &Edits<'_>) -> String {
-        let (mut text, mut start) = (String::new(), bytes.start);
-        for flow in self.within(bytes.clone()) {
-            text.extend([
-                edits.part(&(start..flow.place.start)),
-                &edits.name(flow),
-                " ",
-            ]);
-            start = flow.place.end;
-        }
-        text + edits.part(&(start..bytes.end))
-    }
-
+impl Ties {
     /// Adds the comparison at the end of a path of the decimal parameter `text`. Returns false if it stays one of floats.
     pub(super) fn add(
         &mut self,
@@ -117,8 +90,9 @@ impl<'a> Ties<'a> {
         ) else {
             return false;
         };
-        let early = self.within(opposite.bytes.end..path.operand.end.max(flow.place.end));
-        let all = self.within(first.bytes.start..last.bytes.end);
+        let ahead = opposite.bytes.end..path.operand.end.max(flow.place.end);
+        let early = edits.within(ahead.clone());
+        let all = edits.within(first.bytes.start..last.bytes.end);
         // That one becomes a list.
         let is_listed = |one: &Flow| one.equality.is_some() && one.place == last.bytes;
         // No other number has the float of zero, and a search would visit each row that has it.
@@ -129,12 +103,12 @@ impl<'a> Ties<'a> {
         let name = edits.name(flow);
         // A CASE or a COALESCE may have chosen another value.
         let guard = match path.operand != flow.place && path.operand.contains(&flow.place.start) {
-            true => format!(" AND ({})={name}", self.copy(&path.operand, edits)),
+            true => format!(" AND ({})={name}", edits.copy(&path.operand)),
             false => String::new(),
         };
-        self.named_early.extend(early);
+        self.named_early.push(ahead);
         for side in &path.sides {
-            let (bytes, copy) = (side.bytes.clone(), self.copy(&side.bytes, edits));
+            let (bytes, copy) = (side.bytes.clone(), edits.copy(&side.bytes));
             let widened = self.operands.entry((bytes.start, bytes.end));
             let all = &mut widened
                 .or_insert(Widened {
@@ -165,13 +139,15 @@ impl<'a> Ties<'a> {
 
     /// Comes after all other changes.
     pub(super) fn write(self, edits: &mut Edits<'_>) {
-        for flow in &self.named_early {
-            edits.replace(flow, edits.name(flow));
+        for bytes in self.named_early {
+            for flow in edits.within(bytes) {
+                edits.replace(flow, edits.name(flow));
+            }
         }
         for one in self.operands.values() {
             let element = match one.branches.is_empty() {
                 true => "0".to_owned(),
-                false => case(&self.copy(&one.bytes, edits), &one.branches),
+                false => case(&edits.copy(&one.bytes), &one.branches),
             };
             let (open, close) = if one.is_in_row { ("", "") } else { ("(", ")") };
             edits.wrap(&one.bytes, Layer::Row, open, format!(",{element}{close}"));

@@ -142,7 +142,7 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         },
         **RANGES,
         # As a VARCHAR, it would be compared with its case. SQLAlchemy has it from 2.0.7 on.
-        **{kind: kind for kind in [base.ischema_names.get("citext")] if kind},
+        **{kind: _cast(kind) for kind in [base.ischema_names.get("citext")] if kind},
         sqltypes.ARRAY: Array,
         sqltypes.Numeric: _Numeric,
         sqltypes.Float: _Float,

@@ -21,6 +21,8 @@ _OF_ANY_TYPE = re.compile(
     r"|jsonb?_build_\w+",
     re.IGNORECASE,
 )
+# SQLAlchemy has no type for their results.
+_KEEPS_ARRAY = re.compile(r"array_(append|prepend|cat|remove|replace)|trim_array|coalesce|nullif", re.IGNORECASE)
 _BARE = re.compile(r"%\([^)]+\)s")
 _LIMIT = re.compile(r"^(NUMERIC|DECIMAL|VARCHAR|TIMESTAMP|TIME) ?\([-\d, ]+\)")
 # Without a length, CHAR has one character.
@@ -53,19 +55,25 @@ class CastCompiler(base.PGCompiler):
     def _note_alone(self, operands: Iterable[Any]) -> None:
         """Record the parameters among the operands of one expression, unless another operand is an array."""
         operands = list(map(_operand, operands))
-        others = (one for one in operands if not isinstance(one, BindParameter))
-        if not any(isinstance(underlying(one.type, self.dialect), sqltypes.ARRAY) for one in others if hasattr(one, "type")):
+        if not any(map(self._is_of_array_column, operands)):
             self._alone.update(one.key for one in operands if isinstance(one, BindParameter))
+
+    def _is_of_array_column(self, element: Any) -> bool:
+        if isinstance(element, BindParameter) or not hasattr(element, "type"):
+            return False
+        if element.type._isnull and _KEEPS_ARRAY.fullmatch(getattr(element, "name", "")):
+            return any(self._is_of_array_column(_operand(one)) for one in getattr(element, "clauses", ()))
+        return isinstance(underlying(element.type, self.dialect), sqltypes.ARRAY)
 
     def visit_binary(self, binary: Any, *args: Any, **kw: Any) -> Any:
         if all(isinstance(_operand(one), BindParameter) for one in (binary.left, binary.right)):
             self._note_alone([binary.left, binary.right])
         parent: Any = super()
-        return parent.visit_binary(binary, *args, **{**kw, "is_compared": operators.is_comparison(binary.operator)})
+        return parent.visit_binary(binary, *args, **{**kw, "is_computed": not operators.is_comparison(binary.operator)})
 
     def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> Any:
         # AND joins the bounds of BETWEEN.
-        kw["is_compared"] = kw.get("is_compared") and clauselist.operator is operators.and_
+        kw["is_computed"] = clauselist.operator not in (operators.and_, operators.or_)
         parent: Any = super()
         return parent.visit_expression_clauselist(clauselist, **kw)
 
@@ -74,12 +82,12 @@ class CastCompiler(base.PGCompiler):
         if _OF_ANY_TYPE.fullmatch(func.name):
             self._note_alone(func.clauses)
         parent: Any = super()
-        return parent.visit_function(func, *args, **kw)
+        return parent.visit_function(func, *args, **{**kw, "is_computed": False})
 
     def visit_case(self, clause: Any, **kw: Any) -> Any:
         self._note_alone([*(result for _, result in clause.whens), clause.else_])
         parent: Any = super()
-        return parent.visit_case(clause, **kw)
+        return parent.visit_case(clause, **{**kw, "is_computed": False})
 
     def _label_select_column(self, select: Any, column: Any, *args: Any, **kw: Any) -> Any:
         # INSERT gives its types to the columns of its SELECT.
@@ -100,8 +108,8 @@ class CastCompiler(base.PGCompiler):
     def bindparam_string(self, name: str, *args: Any, **kw: Any) -> Any:
         given = kw.get("bindparam_type")
         kind = None if given is None else underlying(given, self.dialect)
-        if isinstance(kind, sqltypes.Float) and not kw.get("is_compared"):
-            # In a comparison it stays a `real` beside such a column, so that 0.1 finds its row.
+        if isinstance(kind, sqltypes.Float) and kw.get("is_computed"):
+            # Outside of arithmetic it stays a `real` beside such a column, so that 0.1 finds its row.
             kw["bindparam_type"] = sqltypes.Float()
         elif given is not None and isinstance(given._unwrapped_dialect_impl(self.dialect), sqltypes.TypeDecorator):
             # SQLAlchemy looks through one decorator only.
