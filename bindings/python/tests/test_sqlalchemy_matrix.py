@@ -36,6 +36,7 @@ ON_POSTGRES = {
         r"different array of (.*numeric.*|variant|.*char|interval.*|time.*\(0\)): (?!.*as read)(find|select|store sum)"
         r"|refused array of (var)?char: store"
     ),
+    "on psycopg, a CITEXT in a subquery becomes a text": r"different (decorated )?citext: find subquery",
     "on psycopg, an array of an unknown type is read as its characters": (
         r"different array of (.*citext|domain|cube|money): (select|.*as read)"
     ),
