@@ -7,7 +7,6 @@ from decimal import Decimal
 from random import Random
 
 import pytest
-
 import quorate
 
 # `@` stands for an expression, and `#` for a condition.
@@ -42,9 +41,9 @@ SHORT = ["0", "1", "-1", "9.5"]
 ORDERS = ["v < :a", "v <= :a", ":a <= t.v", "NOT :a < v", "v BETWEEN :a AND :b", "v NOT BETWEEN :a AND :b", ":a BETWEEN v AND w"]
 ORDERS += ["coalesce(v, w) >= :a", "v > coalesce(:a, 0)", "v = :a", "v IS DISTINCT FROM :a", "v IN (:a, :b)", "v <> (:a)"]
 ORDERS += ["(id, v) = (id + :n, :a)", "id > :n AND (v > :a OR w < :b)", f"v NOT IN ({':a, ' * 10}:b)"]
-ORDERS += ["id IN (SELECT id FROM {t} GROUP BY id HAVING max(v) > :a)", "EXISTS (SELECT 1 FROM (SELECT :a AS x) p WHERE v > p.x)"]
+ORDERS += ["EXISTS (SELECT 1 FROM (SELECT :a AS x) p WHERE v > p.x)"]
 ORDERS += ["v <= coalesce(:b, :a)", "CASE WHEN id > 9 THEN :a ELSE :b END > v", "coalesce(v, :a) < :b", ":a < :b"]
-ORDERS += ["v <= :a IS TRUE"]
+ORDERS += ["v <= :a IS TRUE", "id IN (SELECT id FROM {t} GROUP BY id HAVING max(v) > :a)"]
 OF_LONG = ["(v, id) > (:a, :n)", "(0, v) <= (:n, :a)", "v IN (SELECT :a)", "CASE v WHEN :a THEN true END"]
 
 

@@ -7,11 +7,11 @@ from itertools import product
 from uuid import UUID
 
 import pytest
-
 import quorate
 
 ID = UUID("6f1c0a52-93d4-4b7e-8a11-5c2e9d7b3f60")
 DAY = datetime(2024, 3, 1, tzinfo=timezone.utc)
+LATER = [DAY + timedelta(microseconds=n) for n in range(1, 1100)]
 SHORT = ["2024-03-01" + clock for clock in ("", " 00:00:00", " 10:00:01", " 10:00:01.250000")]
 
 
@@ -26,7 +26,7 @@ def db(dqlite):
     ("value", "forms", "others"),
     [
         (ID, [ID.hex, ID.hex.upper(), ID.bytes, str(ID).upper()], [UUID(int=n) for n in range(1100)]),
-        (DAY, [*SHORT[:2], "2024-03-01 00:00", "2024-03-01T00:00:00.000Z", 1709251200], [DAY + timedelta(0, 0, n) for n in range(1, 1100)]),
+        (DAY, [*SHORT[:2], "2024-03-01 00:00", "2024-03-01T00:00:00.000Z", 1709251200], LATER),
     ],
     ids=["uuid", "time"],
 )
