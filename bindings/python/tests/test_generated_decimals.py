@@ -11,8 +11,8 @@ import quorate
 
 # `@` stands for an expression, and `#` for a condition.
 LEAVES = ["?", "?", "price", "t.price*n", "7"]
-EXPRESSIONS = ["@", "(@)", "@+@", "@/@", "- @", "+@", "coalesce(@,@)", "max(@,@)", "nullif(@,@)", "abs(@)", "round(@,1)", "iif(#,@,@)"]
-EXPRESSIONS += ["CASE WHEN # THEN @ ELSE @ END", "(SELECT @)", "(SELECT x FROM (SELECT @ AS x))"]
+EXPRESSIONS = ["@", "(@)", "@+@", "@/@", "- @", "+@", "coalesce(@,@)", "max(@,@)", "nullif(@,@)", "abs(@)", "round(@,1)"]
+EXPRESSIONS += ["iif(#,@,@)", "CASE WHEN # THEN @ ELSE @ END", "(SELECT @)", "(SELECT x FROM (SELECT @ AS x))"]
 CONDITIONS = ["@<@", "@>=@", "@=@", "NOT @<>@", "@ IS NOT @", "@ NOT BETWEEN @ AND @", "@ IN(@,@)", "(@,n)>(@,1)"]
 CONDITIONS += ["@ IN(SELECT @ UNION SELECT @)"]
 
@@ -38,10 +38,10 @@ LONG = [f"8944100030000000000{last}" for last in "012"] + ["9" * 20, "1" + "0" *
 LONG += ["0." + "9" * 18, "2." + "0" * 18, "2." + "0" * 17 + "1", "1." + "0" * 17 + "1"]
 LONG += [f"-{one}" for one in LONG]
 SHORT = ["0", "1", "-1", "9.5"]
-ORDERS = ["v < :a", "v <= :a", ":a <= t.v", "NOT :a < v", "v BETWEEN :a AND :b", "v NOT BETWEEN :a AND :b", ":a BETWEEN v AND w"]
+ORDERS = ["v < :a", "v <= :a", ":a <= t.v", "NOT :a < v", "v BETWEEN :a AND :b", "v NOT BETWEEN :a AND :b"]
 ORDERS += ["coalesce(v, w) >= :a", "v > coalesce(:a, 0)", "v = :a", "v IS DISTINCT FROM :a", "v IN (:a, :b)", "v <> (:a)"]
 ORDERS += ["(id, v) = (id + :n, :a)", "id > :n AND (v > :a OR w < :b)", f"v NOT IN ({':a, ' * 10}:b)"]
-ORDERS += ["EXISTS (SELECT 1 FROM (SELECT :a AS x) p WHERE v > p.x)"]
+ORDERS += [":a BETWEEN v AND w", "EXISTS (SELECT 1 FROM (SELECT :a AS x) p WHERE v > p.x)"]
 ORDERS += ["v <= coalesce(:b, :a)", "CASE WHEN id > 9 THEN :a ELSE :b END > v", "coalesce(v, :a) < :b", ":a < :b"]
 ORDERS += ["v <= :a IS TRUE", "id IN (SELECT id FROM {t} GROUP BY id HAVING max(v) > :a)"]
 OF_LONG = ["(v, id) > (:a, :n)", "(0, v) <= (:n, :a)", "v IN (SELECT :a)", "CASE v WHEN :a THEN true END"]
