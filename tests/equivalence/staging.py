@@ -235,8 +235,9 @@ class Stage:
         HANDLE.set(None)
         # Where a call waits when it ends is a matter of chance, also without any option.
         has_ended = found.kind in ("timeout", "pool_timeout", "busy", "cancelled")
-        # docs/exactly-once.md: a write has half of the time, and the other half is for its receipt.
-        has_ended |= RECEIPTS in self.features and (found.kind, found.outcome) == ("disconnected", "REJECTED")
+        # docs/exactly-once.md: a write has half of the time, and the other half is for its receipt. The first half may
+        # end before the write is sent.
+        has_ended |= RECEIPTS in self.features and found.kind == "disconnected" and found.outcome in ("REJECTED", "NOT_SENT")
         # The write lock alone keeps no query waiting.
         has_passed = caller.deed in READS and not found.kind
         return ENDED if caller.ends_by and (has_ended or has_passed) else found
