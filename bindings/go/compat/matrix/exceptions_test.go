@@ -10,7 +10,7 @@ const (
 // A reason that begins with "released" is a form in which programs have stored their data without loss.
 var ofParameters = []exception{
 	allow("different", times+`\S+ (text|label|bytea) |^embeddedTime slice\S* (text|label|bytea) `, "released: a time is ISO 8601 as a text"),
-	allow("different", `^stringTagged \S+ (text|label) `, "released: a struct with JSON tags is JSON as a text"),
+	allow("different", `^stringTagged \S+ (text|label|bytea) `, "released: a struct with JSON tags is JSON as a text"),
 	allow("different", uuids+`\S+ (text|label|bytea|jsonb) `, "released: 16 bytes are a UUID"),
 	allow("different", `^net.IP(:6)? \S+ (inet|bytea) `, "released: a net.IP is sent as its text, so IPv4 stays IPv4"),
 	allow("different", `^netip.Addr:zero \S+ (text|label|bytea) `, `released: no address is an empty text, not "invalid IP"`),
@@ -24,7 +24,7 @@ var ofParameters = []exception{
 	allow("refused", times+`\S+ date `, "pgx drops the time of day"),
 	allow("refused", octets+`\S+ uuid `, "pgx fills any bytes up to a UUID"),
 	allow("refused", `(`+octets+`|`+uuids+`|^textArray )\S+ (int8|float[48]|numeric|int8\[\]|text\[\]) `, "bytes are neither a number nor a list of numbers"),
-	allow("refused", `(`+times+`|^(\*big.Int|json.Number|jsontext.Value|stringID|stringInt|time.Month|slog.Level|fs.FileMode) )\S+ bytea `, "numbers, times and JSON are not bytes"),
+	allow("refused", `(`+times+`|^(\*big.Int|json.Number|jsontext.Value|stringID|stringInt|stringTagged|time.Month|slog.Level|fs.FileMode) )\S+ bytea `, "numbers, times and JSON are not bytes"),
 	allow("refused", `^(u?int\d*|bool|float\d+|named(Int|Float|Bool|Duration)|(json|text)Int|pointerValuer|pgtype.(Int8|Float4)|sql.NullInt32|\[\]uint8|net.\w+)(:\w+)? \S+ label |^netip.Addr:zero \S+ mood `, "pgx guesses a type from the value, if it does not know that of the column"),
 	allow("refused", ` slice\S* (label|mood) `, "an array of a user-defined type may hold JSON, so its elements stay JSON"),
 
