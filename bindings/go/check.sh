@@ -15,5 +15,5 @@ for module in . replace/* otelquorate; do
     (cd "$module" && go vet ./... && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...)
 done
 cd compat
-go vet -tags xorm ./...
-go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 -tags xorm ./matrix ./xorm
+go vet -tags xorm,libsqlite3 ./...
+go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 -tags xorm,libsqlite3 ./matrix ./xorm

@@ -1,21 +1,21 @@
+// Without the tag, go-sqlite3 would compile SQLite. `make matrix-go` sets it.
+//go:build libsqlite3
+
 package matrix
 
 import (
 	"database/sql"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
+	_ "github.com/mattn/go-sqlite3"
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 )
 
 var declared = strings.Fields("TEXT INTEGER REAL NUMERIC BLOB BOOLEAN DATETIME")
 
 func TestDqlite(t *testing.T) {
-	if !slices.Contains(sql.Drivers(), "sqlite3") {
-		t.Skip("make matrix-go runs this")
-	}
 	peer, own := open(t, "sqlite3", ":memory:"), open(t, "quorate", testcluster.Single(t, "dqlite").URL)
 	both := func(t *testing.T, query string) {
 		exec(t, peer, query)
