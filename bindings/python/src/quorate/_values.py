@@ -26,6 +26,7 @@ Parameters = Union[Sequence[Any], Mapping[str, Any], None]
 parameters."""
 
 _EPOCH = datetime.datetime(1970, 1, 1)
+_EPOCH_IN_UTC = _EPOCH.replace(tzinfo=datetime.timezone.utc)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
 # PostgreSQL's numbers of types.
@@ -118,6 +119,10 @@ def _put_any_datetime(slot: c.Value, value: datetime.datetime) -> None:
 def _put_datetime_as_read(slot: c.Value, value: datetime.datetime) -> None:
     if text := short_form(value):
         _put_typed(slot, (_TIMESTAMPTZ, text))
+    elif type(value) is datetime.datetime and value.tzinfo is datetime.timezone.utc:
+        since = value - _EPOCH_IN_UTC
+        slot.kind, slot.utc_offset = c.TYPE_TIMESTAMP, 0
+        slot.seconds, slot.nanoseconds = since.days * 86400 + since.seconds, since.microseconds * 1000
     else:
         _put_datetime(slot, value)
 

@@ -166,9 +166,10 @@ fn adapt_list(
         );
     }
     let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind='n'";
+    let times = has_times.then(|| times::of_given(values().filter_map(Time::of)));
     let close = [
         ")",
-        if has_times { times::OF_GIVEN } else { "" },
+        times.as_deref().unwrap_or_default(),
         // The function does nothing, but `stored_forms` does not follow a time through it.
         " SELECT likely(v) FROM given WHERE kind<>'t'",
         if has_numbers { numbers } else { "" },

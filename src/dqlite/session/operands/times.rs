@@ -3,6 +3,7 @@
 //! statement derives the other texts from the one that is sent, with constant expressions, which leave the
 //! column free to be looked up in an index.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
@@ -14,18 +15,40 @@ use crate::value::time::parse_timestamp;
 /// PostgreSQL's number of the type `timestamptz`.
 const TIMESTAMPTZ: u32 = 1184;
 
-/// What [`Spellings::all`] lists, for each time in `given`. It continues a WITH, and needs one more query. The LIMIT keeps SQLite
-/// from computing a column once for each of its uses.
-pub(super) const OF_GIVEN: &str = "\
-    ,times(t,zone,n) AS (SELECT replace(substr(v,1,length(v)-6),' ',column1),substr(v,-6),length(v)-6 \
-        FROM (VALUES(' '),('T')) CROSS JOIN given WHERE kind='t')\
-    ,padded(t,zone) AS (SELECT t||substr('.000000000',n-18,ifnull(column1-n,0)),zone \
-        FROM times CROSS JOIN (VALUES(NULL),(21),(23),(26),(29)) WHERE ifnull(column1>n,1) LIMIT -1) \
-    SELECT t||ifnull(column1,zone) FROM padded CROSS JOIN (VALUES(''),(NULL),('Z')) WHERE column1 IS NULL OR zone='+00:00' \
-    UNION ALL SELECT substr(t,1,16) FROM times WHERE substr(t,17)=':00' AND zone='+00:00' \
-    UNION ALL SELECT substr(t,1,10) FROM times WHERE substr(t,12)='00:00:00' AND zone='+00:00' \
-    UNION ALL SELECT ifnull(strftime('%s',v)+0,v||'') FROM given WHERE kind='t' AND length(v)=25 \
-    UNION ALL";
+/// Returns the queries for what [`Spellings::all`] lists, for these times in the table `given`. The text continues a WITH, and needs
+/// one more query.
+pub(super) fn of_given<'a>(times: impl Iterator<Item = Time<'a>>) -> String {
+    let kinds = times.map(|time| Spellings::of(&time, ""));
+    let kinds: BTreeSet<_> = kinds.map(|one| (one.digits, one.is_utc)).collect();
+    let mut text = String::new();
+    for (digits, is_utc) in kinds {
+        let (point, len) = if digits == 0 {
+            (".", SECOND)
+        } else {
+            ("", SECOND + 1 + digits)
+        };
+        let padded = PADDED.iter().filter(|all| **all > digits);
+        let zeros = padded.map(|all| point.to_owned() + &"0".repeat(all - digits));
+        let (zones, zone, not) = match is_utc {
+            true => (&["", "+00:00", "Z"][..], "", ""),
+            false => (&[""][..], "||zone", "NOT"),
+        };
+        // SQLite fills its set faster in order.
+        let rows = |zeros| zones.iter().map(move |zone| format!("('{zeros}{zone}')"));
+        let ends: BTreeSet<_> = zeros.chain([String::new()]).flat_map(rows).collect();
+        // The LIMIT keeps it from computing `t` for each end.
+        text += &format!(
+            " SELECT t||column1{zone} FROM (SELECT replace(substr(v,1,{len}),' ',column1) t,substr(v,-6) zone \
+             FROM (VALUES(' '),('T')) CROSS JOIN given WHERE kind='t' AND length(v)={len}+6 AND {not} substr(v,-6)='+00:00' LIMIT -1) \
+             CROSS JOIN (VALUES{}) UNION ALL",
+            Vec::from_iter(ends).join(",")
+        );
+    }
+    text + " SELECT replace(substr(v,1,16),' ',column1) FROM given CROSS JOIN (VALUES(' '),('T')) \
+            WHERE kind='t' AND substr(v,17)=':00+00:00' \
+            UNION ALL SELECT substr(v,1,10) FROM given WHERE kind='t' AND substr(v,12)='00:00:00+00:00' \
+            UNION ALL SELECT ifnull(strftime('%s',v)+0,v||'') FROM given WHERE kind='t' AND length(v)=25 UNION ALL"
+}
 
 /// A parameter that is a time.
 pub(crate) struct Time<'a> {
@@ -89,6 +112,8 @@ const SECOND: usize = 19;
 
 /// The most digits of a fraction of a second.
 const NANOS: usize = 9;
+/// The numbers of digits up to which other programs fill it with zeros.
+const PADDED: [usize; 4] = [1, 3, 6, NANOS];
 
 /// Expressions for the texts of one time. They depend only on how precise it is, so few statements are prepared.
 pub(super) struct Spellings {
@@ -172,9 +197,7 @@ impl Spellings {
         // Writing to a string never fails.
         let mut push = |text: &str, end: &str| _ = write!(all, ",{text}{end}");
         let offset = format!("||{}", self.offset());
-        let padded = [1, 3, 6, NANOS]
-            .into_iter()
-            .filter(|digits| *digits > self.digits);
+        let padded = PADDED.into_iter().filter(|digits| *digits > self.digits);
         for separator in [' ', 'T'] {
             for digits in padded.clone().chain([self.digits]) {
                 let local = self.local(digits, separator);
