@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import os
 import re
+import socket
 import subprocess
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -34,16 +36,22 @@ class Tier(NamedTuple):
     replicasets: int
     factor: int
     is_synchronous: bool
+    # None stands for the cluster's number.
+    buckets: int | None = None
 
 
 def parse_layout(layout: str) -> list[Tier]:
-    """Parse `[TIER=]REPLICASETS[xFACTOR][s]`, or several with commas between. `s` asks for synchronous replication."""
+    """Parse `[TIER=]REPLICASETS[xFACTOR][s][/BUCKETS]`, or several with commas between.
+
+    `s` asks for synchronous replication. A tier with 0 buckets is one of arbiters.
+    """
     tiers = []
     for part in layout.split(","):
-        found = re.fullmatch(r"(?:(\w+)=)?([1-9]\d*)(?:x([1-9]))?(s?)", part)
+        found = re.fullmatch(r"(?:(\w+)=)?([1-9]\d*)(?:x([1-9]))?(s?)(?:/(\d+))?", part)
         if not found:
-            raise ValueError(f"{part!r} is no layout such as 3, 2x2, 1x3s or 2,cold=1")
-        tiers.append(Tier(found[1] or "default", int(found[2]), int(found[3] or 1), bool(found[4])))
+            raise ValueError(f"{part!r} is no layout such as 3, 2x2, 1x3s, 2,cold=1 or 1x2,arbiter=1/0")
+        buckets = int(found[5]) if found[5] else None
+        tiers.append(Tier(found[1] or "default", int(found[2]), int(found[3] or 1), bool(found[4]), buckets))
     return tiers
 
 
@@ -69,6 +77,7 @@ class RealPicodata(Processes):
             for replicaset in range(tier.replicasets)
             for member in range(tier.factor)
         ]
+        self.expelled: set[int] = set()
         super().__init__(directory, host, len(self.places))
 
     def name(self, index: int) -> str:
@@ -92,13 +101,59 @@ class RealPicodata(Processes):
             raise RuntimeError(f"instance {index} runs already")
         self.launch(index)
 
+    def join(self) -> list[int]:
+        """Add a replicaset to the first tier, and return its instances once they are online. Buckets move after that."""
+        tier = self.tiers[0]
+        self.tiers[0] = tier._replace(replicasets=tier.replicasets + 1)
+        replicaset = 1 + max(number for name, number, _ in self.places if name == tier.name)
+        added = list(range(self.count, self.count + tier.factor))
+        for member, index in enumerate(added):
+            self.places.append((tier.name, replicaset, member + 1))
+            self.processes.append(None)
+            self.count += 1
+            self.launch(index)
+            self.wait_until_serving(index)
+        return added
+
+    def expel(self, replicaset: list[int]) -> None:
+        """Expel all instances of a replicaset of the first tier. Return once that is accepted; buckets move after that."""
+        self.tiers[0] = self.tiers[0]._replace(replicasets=self.tiers[0].replicasets - 1)
+        self.expelled.update(replicaset)
+        password = self.directory / "password"
+        password.write_text(PASSWORD)
+        peer = self.peer_address(self.alive()[0])
+        login = ["--peer", f"admin@{peer}", "--password-file", password.name, "--auth-type", "md5"]
+        # The master comes last, so that no replica takes over.
+        for index in sorted(replicaset, key=self.masters().__contains__):
+            ((uuid,),) = self.rows(f"SELECT uuid FROM _pico_instance WHERE name = '{self.name(index)}'")
+            # The command itself would wait until the buckets have moved.
+            words = [program(), "expel", "--force", *login, uuid]
+            with subprocess.Popen(words, stdout=subprocess.DEVNULL, cwd=self.directory) as command:
+                try:
+                    self.wait_for_state(index, "Expelled", "target_state")
+                finally:
+                    command.kill()
+
+    def wake_rebalancer(self) -> None:
+        """vshard's rebalancer misses a change of weights that comes during one of its rounds, and then sleeps for an hour."""
+        for index, process in enumerate(self.processes):
+            if process is not None:
+                with suppress(OSError), socket.socket(socket.AF_UNIX) as console:
+                    console.settimeout(1)
+                    console.connect(os.path.relpath(self.directory / str(index) / "admin.sock"))
+                    console.sendall(b"\\set language lua\nvshard.storage.rebalancer_wakeup()\n")
+                    console.shutdown(socket.SHUT_WR)
+                    while console.recv(1024):
+                        pass
+
     def peer_address(self, index: int) -> str:
         return f"{self.host_of(index)}:{self.port(index) - 1000}"
 
     def configuration(self, index: int) -> dict[str, object]:
         tiers: dict[str, dict[str, object]] = {}
         for one in self.tiers:
-            tiers[one.name] = {"replication_factor": one.factor, "bucket_count": self.buckets}
+            buckets = self.buckets if one.buckets is None else one.buckets
+            tiers[one.name] = {"replication_factor": one.factor, "bucket_count": buckets}
             if one.is_synchronous:
                 tiers[one.name]["replication_mode"] = "sync"
         tier, replicaset, _ = self.places[index]
@@ -130,8 +185,11 @@ class RealPicodata(Processes):
     def ask(self, index: int, sql: str, timeout: float = 10) -> list[list[str]]:
         return query(self.address(index), "admin", PASSWORD, sql, timeout)
 
+    def members(self) -> list[int]:
+        return [index for index in range(self.count) if index not in self.expelled]
+
     def alive(self) -> list[int]:
-        return [index for index, process in enumerate(self.processes) if process is not None]
+        return [index for index in self.members() if self.processes[index] is not None]
 
     def wait_for(self, what: str, condition: Callable[[], T | None]) -> T:
         """Call `condition` until it returns a value that is not None, and no error of a server."""
@@ -172,16 +230,28 @@ class RealPicodata(Processes):
         sql = f"SELECT current_state, target_state FROM _pico_instance WHERE name = '{self.name(index)}'"
         self.wait_for(f"instance {index}", lambda: str(self.ask(index, sql)).count("Online") == 2 or None)
 
+    def wait_for_state(self, index: int, state: str, column: str = "current_state") -> None:
+        """Wait until the first of the other instances lists an instance in a state."""
+        sql = f"SELECT {column} FROM _pico_instance WHERE name = '{self.name(index)}'"
+        witness = next(other for other in self.alive() if other != index)
+        self.wait_for(f"instance {index} to be {state}", lambda: state in str(self.ask(witness, sql)) or None)
+
     def wait_until_balanced(self) -> None:
         """Wait until all instances are online, and each knows that every replicaset has its share of the buckets."""
-        for index in range(self.count):
+        for index in self.members():
             self.wait_until_serving(index)
+        for index in self.expelled:
+            self.wait_for_state(index, "Expelled")
         for tier in self.tiers:
-            self.wait_for(f"the buckets of {tier.name}", partial(self.even_shares, tier))
+            if tier.buckets != 0:
+                self.wait_for(f"the buckets of {tier.name}", partial(self.even_shares, tier))
 
     def even_shares(self, tier: Tier) -> dict[str, int] | None:
         """Return the number of buckets of each replicaset, if they are even and all instances agree."""
-        maps = (json.loads(self.ask(index, f"SELECT _pico_bucket('{tier.name}')")[0][0]) for index in range(self.count))
+        # An arbiter has no map.
+        arbiters = {one.name for one in self.tiers if one.buckets == 0}
+        routers = [index for index in self.members() if self.places[index][0] not in arbiters]
+        maps = (json.loads(self.ask(index, f"SELECT _pico_bucket('{tier.name}')")[0][0]) for index in routers)
         first = next(maps)
         shares: dict[str, int] = {}
         for part in first:
