@@ -111,22 +111,10 @@ impl Key {
             &distribution["ShardedByField"],
         );
         let tier = hashed[2].as_str().or(by_field[1].as_str());
-        // A primary key is unique only within a replicaset, unless it decides the bucket.
-        let is_part = |column: &str| names.iter().any(|(name, _)| *name == column);
-        let mut columns = hashed[0]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Json::as_str);
-        if !is_part(BUCKET_ID) && !columns.all(is_part) {
-            names.push((BUCKET_ID, false));
-        }
-        let part = |(name, is_descending): (&str, bool)| {
-            let column = format
-                .as_array()?
-                .iter()
-                .find(|column| column["name"] == name)?;
-            let kind = match column["field_type"].as_str()? {
+        let kind = |name: &str| {
+            let mut columns = format.as_array()?.iter();
+            let column = columns.find(|column| column["name"] == name)?;
+            Some(match column["field_type"].as_str()? {
                 "integer" | "unsigned" => "int",
                 "string" | "varchar" => "text",
                 "decimal" | "number" => "decimal",
@@ -135,7 +123,24 @@ impl Key {
                 "datetime" => "datetime",
                 "uuid" => "uuid",
                 _ => return None,
-            };
+            })
+        };
+        // A primary key is unique only within a replicaset, unless it decides the bucket. Equal values of these types may differ in
+        // their bytes, and so in their hash: 1.0 and 1.00, 7.0 as an integer, a time with another offset.
+        let is_part = |column: &str| names.iter().any(|(name, _)| *name == column);
+        let decides = |column: &str| {
+            is_part(column) && !matches!(kind(column), Some("decimal" | "double" | "datetime"))
+        };
+        let mut columns = hashed[0]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Json::as_str);
+        if !is_part(BUCKET_ID) && !columns.all(decides) {
+            names.push((BUCKET_ID, false));
+        }
+        let part = |(name, is_descending): (&str, bool)| {
+            let kind = kind(name)?;
             let name = format!("\"{}\"", name.replace('"', "\"\""));
             Some(Part {
                 name,
