@@ -1,9 +1,9 @@
 //! The stand-in for a Picodata cluster (tests/common/picodata) as a program, for the tests of the bindings.
 //!
-//!     standin COUNT [FACTOR [26 | 26.2]]
+//!     standin COUNT [FACTOR [26 | 26.2 [TIER=BUCKETS…]]]
 //!
-//! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25, 26.1 or 26.2. Prints `ready` and the
-//! connection string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
+//! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25, 26.1 or 26.2, and one instance of each
+//! further tier. Prints `ready` and the connection string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
 
 use std::io::BufRead;
 
@@ -11,7 +11,18 @@ use quorate_testing::picodata::{PASSWORD, PicodataCluster, Release, USER};
 
 fn main() {
     let number = |at| std::env::args().nth(at).and_then(|word| word.parse().ok());
-    let cluster = PicodataCluster::builder()
+    let tiers = std::env::args().skip(4).map(|tier| {
+        let (name, buckets) = tier.split_once('=').expect("TIER=BUCKETS");
+        (
+            name.to_owned(),
+            buckets.parse().expect("a number of buckets"),
+        )
+    });
+    let tiers: Vec<(String, u64)> = tiers.collect();
+    let cluster = (tiers.iter())
+        .fold(PicodataCluster::builder(), |builder, (name, buckets)| {
+            builder.tier(name, 1, *buckets)
+        })
         .instances(number(1).expect("the number of instances"))
         .replication_factor(number(2).unwrap_or(1))
         .release(match std::env::args().nth(3).as_deref() {
@@ -20,6 +31,9 @@ fn main() {
             _ => Release::V25,
         })
         .start();
+    tiers
+        .iter()
+        .for_each(|(name, _)| _ = cluster.join_tier(name));
     let hosts = cluster.addresses().join(",");
     println!("ready picodata://{USER}:{PASSWORD}@{hosts}/any");
     for line in std::io::stdin().lock().lines() {

@@ -116,9 +116,15 @@ pub fn run(
         Step::Let(plan) | Step::If(plan) | Step::Run(plan) => Some(plan),
         Step::EndIf => None,
     });
-    let buckets = plans.filter(|plan| !plan.tables.is_empty());
-    let buckets: Vec<_> = buckets
-        .map(|plan| bucket(plan.bucket_key.as_ref()?, params, 3000))
+    let plans = plans.filter(|plan| !plan.tables.is_empty());
+    let is_misplaced = |plan: &&Plan| {
+        let among = |count| bucket(plan.bucket_key.as_ref()?, params, count);
+        let right = plan.tier.as_ref().map(|tier| engine.facts().counts[tier]);
+        right.is_some_and(|right| among(right as u32) != among(engine.count_for(plan)))
+    };
+    let misplaced = plans.clone().filter(is_misplaced).count();
+    let buckets: Vec<_> = plans
+        .map(|plan| bucket(plan.bucket_key.as_ref()?, params, engine.count_for(plan)))
         .collect();
     if buckets.iter().flatten().any(|one| Some(*one) != buckets[0]) && buckets[0].is_some() {
         return Err(PgError::sql("statement 1 and statement 2: different buckets").into());
@@ -126,6 +132,7 @@ pub fn run(
     if buckets.contains(&None) {
         return Err(PgError::sql("transaction can only be executed on a single bucket").into());
     }
+    engine.facts().misplaced += misplaced;
     engine.write("BEGIN", &[]);
     let rows = rows_of(engine, steps, params.to_vec());
     engine.write(if rows.is_ok() { "COMMIT" } else { "ROLLBACK" }, &[]);

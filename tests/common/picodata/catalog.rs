@@ -29,9 +29,13 @@ pub struct Instance {
     /// The index of its replicaset.
     pub replicaset: usize,
     pub state: State,
+    /// The state that it is to get, if that is another one.
+    pub target: Option<State>,
     pub incarnation: u64,
     /// The `host:port` of the PostgreSQL protocol.
     pub address: String,
+    /// What the cluster lists in its place.
+    pub advertised: Option<String>,
     pub tier: String,
     pub failure_domain: Vec<(String, String)>,
     /// Whether another instance has taken its name, so that only its address rows remain.
@@ -46,6 +50,7 @@ pub struct Replicaset {
     pub tier: String,
     /// The index of its master.
     pub master: usize,
+    pub weight: u32,
 }
 
 /// One row of `_pico_tier`.
@@ -59,6 +64,8 @@ pub struct Tier {
 
 #[derive(Default)]
 pub struct Catalog {
+    /// The first digits of all its uuids, which differ from those of other clusters.
+    pub number: u32,
     pub instances: Vec<Instance>,
     pub replicasets: Vec<Replicaset>,
     pub tiers: Vec<Tier>,
@@ -100,12 +107,13 @@ impl Catalog {
             self.replicasets.push(Replicaset {
                 name: format!("{tier}_{}", same + 1),
                 uuid: Uuid::from_u64_pair(
-                    0x5e70_0000_0000_4000,
+                    u64::from(self.number) << 32 | 0x5e70_4000,
                     0x8000_0000_0000_0000 + index as u64,
                 )
                 .to_string(),
                 tier: tier.to_owned(),
                 master: index,
+                weight: 1,
             });
             self.replicasets.len() - 1
         });
@@ -122,8 +130,10 @@ impl Catalog {
             raft_id: 0,
             replicaset,
             state: State::Online,
+            target: None,
             incarnation: 1,
             address: address.to_owned(),
+            advertised: None,
             tier: tier.to_owned(),
             failure_domain: Vec::new(),
             forgotten: false,
@@ -134,9 +144,11 @@ impl Catalog {
     pub fn push(&mut self, mut instance: Instance) -> usize {
         let index = self.instances.len();
         instance.raft_id = index as u64 + 1;
-        instance.uuid =
-            Uuid::from_u64_pair(0x1257_0000_0000_4000, 0x8000_0000_0000_0000 + index as u64)
-                .to_string();
+        instance.uuid = Uuid::from_u64_pair(
+            u64::from(self.number) << 32 | 0x1257_4000,
+            0x8000_0000_0000_0000 + index as u64,
+        )
+        .to_string();
         self.instances.push(instance);
         index
     }
@@ -153,6 +165,9 @@ impl Catalog {
         let one = &self.instances[index];
         let set = &self.replicasets[one.replicaset];
         let state = format!("[\"{:?}\",{}]", one.state, one.incarnation);
+        let target = (one.target).map_or(state.clone(), |to| {
+            format!("[\"{to:?}\",{}]", one.incarnation.max(1))
+        });
         let domain: Vec<_> = one
             .failure_domain
             .iter()
@@ -161,10 +176,10 @@ impl Catalog {
         let domain = format!("{{{}}}", domain.join(","));
         if !one.forgotten {
             engine.write(
-                "INSERT OR REPLACE INTO _pico_instance VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?6, ?7, ?8, ?9)",
+                "INSERT OR REPLACE INTO _pico_instance VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?10, ?7, ?8, ?9)",
                 &[
                     &one.name, &one.uuid, &one.raft_id, &set.name, &set.uuid, &state, &domain, &one.tier,
-                    &self.version,
+                    &self.version, &target,
                 ],
             );
             let names = [one.name.clone(), set.name.clone(), one.tier.clone()];
@@ -173,7 +188,10 @@ impl Catalog {
         let host = one.address.rsplit_once(':').map_or("", |(host, _)| host);
         for (address, kind) in [
             (format!("{host}:3301"), "iproto"),
-            (one.address.clone(), "pgproto"),
+            (
+                one.advertised.as_ref().unwrap_or(&one.address).clone(),
+                "pgproto",
+            ),
         ] {
             engine.write(
                 "INSERT OR REPLACE INTO _pico_peer_address VALUES (?1, ?2, ?3)",
@@ -198,20 +216,31 @@ impl Catalog {
                     &tier.bucket_count,
                 ],
             );
-            engine
-                .facts()
-                .buckets
-                .insert(tier.name.clone(), self.buckets(tier));
+            let mut facts = engine.facts();
+            facts.counts.insert(tier.name.clone(), tier.bucket_count);
+            if tier.bucket_count > 0 {
+                facts.buckets.insert(tier.name.clone(), self.buckets(tier));
+            }
         }
+        let mut stored = HashMap::<String, u64>::new();
+        for tier in self.tiers.iter().filter(|tier| tier.bucket_count > 0) {
+            for (first, last, set) in self.ranges(tier) {
+                *stored
+                    .entry(self.replicasets[set].name.clone())
+                    .or_default() += last + 1 - first;
+            }
+        }
+        engine.facts().stored = stored;
         for set in &self.replicasets {
             engine.write(
                 "INSERT OR REPLACE INTO _pico_replicaset \
-                 VALUES (?1, ?2, ?3, ?3, ?4, 1.0, 'auto', 'ready', 1, 1, '{}')",
+                 VALUES (?1, ?2, ?3, ?3, ?4, ?5, 'auto', 'ready', 1, 1, '{}')",
                 &[
                     &set.name,
                     &set.uuid,
                     &self.instances[set.master].name,
                     &set.tier,
+                    &f64::from(set.weight),
                 ],
             );
         }

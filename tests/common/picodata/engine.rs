@@ -43,6 +43,15 @@ pub struct Facts {
     pub buckets: HashMap<String, String>,
     /// The results of instances that have not learned of later moves, by uuid and tier.
     pub old_buckets: HashMap<String, HashMap<String, String>>,
+    /// The number of buckets of each tier, and of those that each replicaset stores, by name.
+    pub counts: HashMap<String, u64>,
+    pub stored: HashMap<String, u64>,
+    /// The name of a replicaset that is sending a bucket.
+    pub sending: Option<String>,
+    /// The number of buckets in the tier of the instance that has received the statement.
+    pub own_count: u64,
+    /// The number of rows that blocks have inserted into another bucket than their own.
+    pub misplaced: usize,
 }
 
 pub enum Outcome {
@@ -112,6 +121,17 @@ impl Engine {
         tables.map(|table| table.name.clone()).collect()
     }
 
+    /// Returns the number of buckets with which a block or an EXPLAIN computes the bucket of a statement. For an INSERT, it is that
+    /// of the instance's own tier.
+    pub fn count_for(&self, plan: &Plan) -> u32 {
+        let facts = self.facts();
+        let of_table = plan.tier.as_ref().and_then(|tier| facts.counts.get(tier));
+        let count = of_table
+            .filter(|_| !plan.inserts)
+            .unwrap_or(&facts.own_count);
+        (*count).max(1) as u32
+    }
+
     pub fn facts(&self) -> MutexGuard<'_, Facts> {
         self.facts.lock().unwrap()
     }
@@ -156,7 +176,7 @@ impl Engine {
                 let line = match plan
                     .bucket_key
                     .as_ref()
-                    .and_then(|key| bucket(key, params, 3000))
+                    .and_then(|key| bucket(key, params, self.count_for(plan)))
                 {
                     Some(bucket) => format!("buckets = [{bucket}]"),
                     None if plan.tier.is_none() => "buckets = any".to_owned(),
@@ -367,19 +387,36 @@ impl Engine {
         define("pico_tier_name", 1, |facts, uuid| name(facts, uuid, 2))?;
         define("pico_instance_health_status", 1, |facts, uuid| {
             let (index, owner) = (facts.applied, facts.limbo_owner);
-            let rest = format!(r#""raft":{{"appliedIndex":{index}}},"limboOwner":{owner}"#);
-            Ok(Value::Text(match facts.issues.get(uuid) {
-                Some((level, issue)) => {
-                    format!(r#"{{"status":"{level}","issues":["{issue}"],{rest}}}"#)
-                }
-                None => format!(r#"{{"status":"healthy",{rest}}}"#),
-            }))
+            let [_, set, tier] = facts.instances.get(uuid).cloned().unwrap_or_default();
+            let sending = u64::from(facts.sending.as_ref() == Some(&set));
+            let active = facts.stored.get(&set).map_or(0, |count| count - sending);
+            let total = facts.counts.get(&tier).copied().unwrap_or(0);
+            let rest = format!(
+                r#""raft":{{"appliedIndex":{index}}},"limboOwner":{owner},"buckets":{{"active":{active},"pinned":0,"sending":{sending},"receiving":0,"garbage":0,"total":{total}}}"#
+            );
+            let of_arbiter = (
+                "broken",
+                "failed to get bucket status: can't access _bucket space",
+            );
+            Ok(Value::Text(
+                match facts
+                    .issues
+                    .get(uuid)
+                    .or((total == 0).then_some(&of_arbiter))
+                {
+                    Some((level, issue)) => {
+                        format!(r#"{{"status":"{level}","issues":["{issue}"],{rest}}}"#)
+                    }
+                    None => format!(r#"{{"status":"healthy",{rest}}}"#),
+                },
+            ))
         })?;
         define("version", 0, |_, _| Ok(Value::Text("25.5.7-0".to_owned())))?;
         define("_pico_bucket", 1, |facts, tier| {
             let old = facts.old_buckets.get(&facts.me);
             let buckets = old.unwrap_or(&facts.buckets);
-            let ranges = buckets.get(tier).cloned().map(Value::Text);
+            let ranges = buckets.get(tier).filter(|_| facts.own_count > 0);
+            let ranges = ranges.cloned().map(Value::Text);
             ranges.ok_or_else(|| format!("_pico_bucket: tier '{tier}' doesn't exist"))
         })
     }

@@ -21,6 +21,7 @@ mod infer;
 mod lag;
 mod lexer;
 mod notices;
+mod partition;
 mod plan;
 mod script;
 mod server;
@@ -130,6 +131,7 @@ impl Builder {
                 first_values: doubles::FirstValues::default(),
                 engine: Engine::new(release),
                 catalog: Catalog {
+                    number: fastrand::u32(..),
                     tiers,
                     version: match release {
                         Release::V25 => catalog::VERSION_25,

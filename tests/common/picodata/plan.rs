@@ -80,6 +80,7 @@ pub struct Plan {
     pub key: Vec<(usize, u32)>,
     /// See [`buckets::key`].
     pub bucket_key: Option<Vec<Token>>,
+    pub inserts: bool,
     /// The tier of the first table that is sharded.
     pub tier: Option<String>,
     /// The indexes of the doubles that keep the type of their first value; see [`super::doubles`].
@@ -97,6 +98,7 @@ impl Plan {
             row_max: None,
             key: Vec::new(),
             bucket_key: None,
+            inserts: false,
             tier: None,
             loose_doubles: Vec::new(),
         }
@@ -217,6 +219,7 @@ pub fn statement(
         .collect();
     let sharded = tables.iter().find(|table| !table.distributed_by.is_empty());
     plan.bucket_key = sharded.and_then(|table| buckets::key(&words, table));
+    plan.inserts = words.first().is_some_and(|word| word.is("insert"));
     plan.tier = sharded.map(|table| table.tier.clone());
     plan.loose_doubles = super::doubles::loose(&words, &scope.params, sharded.is_some());
     plan.action = action(engine, sql, &mut words)?;

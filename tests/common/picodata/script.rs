@@ -103,6 +103,53 @@ impl PicodataCluster {
         });
     }
 
+    /// Gives a replicaset another weight. No bucket moves by itself.
+    pub fn set_weight(&self, replicaset: usize, weight: u32) {
+        self.server.call(move |world| {
+            world.catalog.replicasets[replicaset].weight = weight;
+            world.catalog.publish_sets(&world.engine);
+        });
+    }
+
+    /// Makes a replicaset report that it is sending a bucket, or none.
+    pub fn send_bucket(&self, replicaset: Option<usize>) {
+        self.server.call(move |world| {
+            let name = replicaset.map(|set| world.catalog.replicasets[set].name.clone());
+            world.engine.facts().sending = name;
+        });
+    }
+
+    /// Returns the number of rows that blocks have inserted into another bucket than their own.
+    pub fn misplaced(&self) -> usize {
+        self.server.call(|world| world.engine.facts().misplaced)
+    }
+
+    /// Stores each row of a table in several buckets, as equal keys with different bytes are. `*` shows the bucket from now on.
+    pub fn store_in_buckets(&self, table: &'static str, buckets: usize) {
+        self.server.call(move |world| {
+            let columns = world.engine.table(table).unwrap().columns.iter();
+            let columns = Vec::from_iter(columns.map(super::tables::declaration)).join(", ");
+            let write = |sql: String| world.engine.write(&sql, &[]);
+            write(format!("ALTER TABLE {table} RENAME TO whole"));
+            write(format!(
+                "CREATE TABLE {table} ({columns}, bucket_id INTEGER)"
+            ));
+            for bucket in (1..=buckets).rev() {
+                write(format!("INSERT INTO {table} SELECT *, {bucket} FROM whole"));
+            }
+            write("DROP TABLE whole".to_owned());
+        });
+    }
+
+    /// Makes the cluster list an instance at another address than the one that it listens at.
+    pub fn advertise(&self, index: usize, address: &str) {
+        let address = address.to_owned();
+        self.server.call(move |world| {
+            world.catalog.instances[index].advertised = Some(address);
+            world.catalog.publish(&world.engine, index);
+        });
+    }
+
     /// Makes an instance keep its current bucket maps, even after later moves, until `on` is false again.
     pub fn freeze_bucket_maps(&self, index: usize, on: bool) {
         self.server.call(move |world| {

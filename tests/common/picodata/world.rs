@@ -55,6 +55,8 @@ pub struct Counters {
     pub cancel_requests: u64,
     /// The last statements, oldest first.
     pub last: VecDeque<String>,
+    /// The number of statements that were refused for lack of a right, each of which is a record in the audit log.
+    pub denials: u64,
     /// The number of runs of each text.
     pub runs: HashMap<String, usize>,
 }
@@ -71,6 +73,7 @@ pub struct Node {
     pub generation: u64,
     pub counters: Counters,
     pub lag: Option<super::lag::Lag>,
+    pub cut_off: Option<super::partition::CutOff>,
     /// The faults to inject: the text that a statement must contain, the fault, and how many more times.
     pub faults: Vec<(String, Fault, usize)>,
 }

@@ -230,7 +230,24 @@ impl Session {
         if matches!(fault, Some(Fault::Stall | Fault::Close)) {
             return Ok(None);
         }
-        self.check_rights(world, plan)?;
+        let allowed = self.check_rights(world, plan);
+        allowed.inspect_err(|_| world.counters(self.node).denials += 1)?;
+        let own = &world.catalog.instances[self.node].tier;
+        let own_count = world.engine.facts().counts[own];
+        world.engine.facts().own_count = own_count;
+        if let Some(tier) = &plan.tier
+            && !matches!(plan.action, Action::Buckets)
+        {
+            if own_count == 0 {
+                return Err(PgError::sql(format!(
+                    "box error: ProcLua: [string \"src/vshard_helpers.lua\"]:8: no router found for tier '{tier}'"
+                )));
+            }
+            if world.nodes[self.node].cut_off.is_some() {
+                self.ended = Some(End::Stall);
+                return Ok(None);
+            }
+        }
         if plan.is_ddl() && world.quorum_lost() {
             return Err(PgError::new("XX000", "Timeout: timeout"));
         }
@@ -238,7 +255,8 @@ impl Session {
             Action::Block(_) => world.catalog.replicasets[0].master,
             _ => self.node,
         });
-        let hidden = world.hide(self.node, plan);
+        let mut hidden = world.hide(self.node, plan);
+        hidden.extend(world.hide_topology(self.node));
         let outcome = world.engine.run(plan, params);
         world.show(&hidden);
         let outcome = outcome.map_err(|failure| match failure {
