@@ -27,6 +27,7 @@ use crate::net::socket::Socket;
 use crate::node_store::yaml;
 use crate::picodata::discovery::{Discovery, Leader, decode_schema, decode_tier};
 use crate::picodata::sharding::{BucketMap, Distribution, StatementKey, StatementKeys};
+use crate::picodata::status::Status;
 use crate::pool::copying::{CopyRequest, Copying};
 use crate::pool::driver::{Attempt, BatchStep, NextRow, Session};
 use crate::pool::inbox::Inbox;
@@ -324,6 +325,7 @@ pub fn topology(data: &[u8]) {
         let _ = discovery.finish();
         let _ = (decode_schema(row), decode_tier(row));
     }
+    let _ = Status::parse(text);
     if let Ok(map) = BucketMap::parse(text) {
         let count = map.bucket_count();
         for bucket in [0, 1, count.unwrap_or(3000), u64::MAX] {

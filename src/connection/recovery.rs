@@ -6,7 +6,8 @@
 //!   because it counts bytes.
 //! - A statement that meets the lock of another connection is retried for `busy_timeout`, because dqlite refuses it
 //!   at once instead of waiting, and has not applied it. The writes of one pool take turns (`pool/writers`).
-//! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn.
+//! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn, and one that an
+//!   instance cannot run because of its tier goes to the other tiers.
 //! - In a transaction no statement is retried, except the first one (`transaction_state`), and on dqlite a write that
 //!   meets the lock before anything was read: the data that the
 //!   transaction has read may be out of date. [`Pool::transaction`](crate::Pool::transaction) retries the whole
@@ -268,10 +269,12 @@ impl RecoveringSession {
         if error.has_suspect_text() {
             return self.retry_suspect_text(error, &endpoint, call, retries);
         }
-        let instances = self.pool.backend.instances();
-        if instances.is_some_and(|instances| instances.is_for_another_master(&error)) {
+        if let Some(instances) = self.pool.backend.instances() {
             retries.refused_by.push(endpoint);
-            return self.move_to_another_master(error, call, &retries.refused_by);
+            if let Some(others) = instances.alternatives(&error, &retries.refused_by) {
+                return self.move_to_one_of(&others, error, call);
+            }
+            retries.refused_by.pop();
         }
         if error.kind() == ErrorKind::Busy && error.outcome() == Outcome::Rejected {
             if gone {
@@ -322,16 +325,10 @@ impl RecoveringSession {
         }
     }
 
-    /// Gets a session with a master that has not refused the statement yet, or returns `error` if none is left. A session
-    /// with Picodata has no state that would be lost.
-    fn move_to_another_master(
-        &mut self,
-        error: Error,
-        call: &Call<'_>,
-        refused_by: &[Arc<str>],
-    ) -> Result<()> {
-        let masters = self.pool.cluster.possible_masters();
-        for address in masters.iter().filter(|one| !refused_by.contains(one)) {
+    /// Gets a session with one of the instances that may run a refused statement, or returns `error` if none gives one. A
+    /// session with Picodata has no state that would be lost.
+    fn move_to_one_of(&mut self, others: &[Arc<str>], error: Error, call: &Call<'_>) -> Result<()> {
+        for address in others {
             // Callers that each keep a connection while they wait for another could wait for each other.
             self.lease = None;
             self.lease = self.pool.lease_again(address, call);
@@ -340,7 +337,7 @@ impl RecoveringSession {
                 _ => call.check()?,
             }
         }
-        Err(error.and("no master that this pool can reach has the rows"))
+        Err(error.and("no instance that this pool can reach can run the statement"))
     }
 
     /// Closes the session, if there is one, and records whether its settings are lost.
@@ -427,7 +424,7 @@ pub(super) struct Retries<'a> {
     has_suspect_text: bool,
     /// Whether a connection has ended after the statement was sent, and a receipt has shown that it was not applied.
     was_lost: bool,
-    /// The instances that have refused the statement because they are not the master of its rows.
+    /// The instances that have refused the statement because it is for another master or tier.
     refused_by: Vec<Arc<str>>,
     /// How long the statement has waited for the lock before.
     waited: Duration,

@@ -53,7 +53,8 @@ impl Skipped {
     #[cold]
     fn take(&mut self, recovering: &mut RecoveringSession, error: &Error) -> bool {
         let instances = recovering.pool.backend.instances();
-        if (self.waits_for(error) || instances.is_some_and(|all| all.is_for_another_master(error)))
+        if (self.waits_for(error)
+            || instances.is_some_and(|all| all.alternatives(error, &[]).is_some()))
             && let Some(lease) = &mut recovering.lease
             && let Some(session) = lease.session().ok().and_then(Session::postgres_protocol)
         {

@@ -64,6 +64,12 @@ impl Address {
         })
     }
 
+    /// Reports whether it is `0.0.0.0` or `::`, which a server listens on but which names no machine.
+    pub(crate) fn is_wildcard(&self) -> bool {
+        let ip = self.host().and_then(|host| host.parse::<IpAddr>().ok());
+        ip.is_some_and(|ip| ip.is_unspecified())
+    }
+
     /// Parses an address. `default_port` is used if the text has no port.
     ///
     /// It does no I/O: a name is not looked up.

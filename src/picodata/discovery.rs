@@ -9,9 +9,9 @@
 //! | [`INSTANCES`] | users who may read all tables | [`Discovery::push`] |
 //! | [`INSTANCES_WITHOUT_MASTERS`] | anyone | the same, without the masters |
 //! | [`INSTANCES_BRIEF`] | anyone | the same; for a server that lacks a column of the others |
+//! | [`PEERS`] | anyone | [`read_peers`] |
 //! | [`LEADER`] | anyone; plain PostgreSQL does not know it | [`Leader::decode`] |
 //! | [`TIERS`] | administrators | [`decode_tier`] |
-//! | [`buckets`] | anyone, 25.5.1 and later | [`BucketMap::parse`](super::sharding::BucketMap::parse) |
 //! | [`SCHEMA`] | users who may read the tables | [`decode_schema`] |
 //! | [`table`] | users who may read the table | [`Distribution::parse`](super::sharding::Distribution::parse) |
 
@@ -25,10 +25,12 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::address::Address;
 use crate::net::call::Call;
+use crate::picodata::rights::Rights;
 use crate::pool::driver::Session;
 use crate::pool::driver::read_rows;
+pub(super) use crate::postgres::picodata::tiers::literal;
 use crate::postgres::session::PostgresSession;
-use crate::topology::{Instance, InstanceState, Snapshot};
+use crate::topology::{Instance, InstanceState};
 use crate::value::ValueRef;
 
 /// All instances that accept connections with PostgreSQL's protocol, and what is known about them.
@@ -59,6 +61,10 @@ FROM _pico_peer_address AS p \
 JOIN _pico_instance AS i ON p.raft_id = i.raft_id \
 WHERE p.connection_type = 'pgproto'";
 
+/// The addresses at which the instances reach each other.
+const PEERS: &str =
+    "SELECT raft_id, address FROM _pico_peer_address WHERE connection_type = 'iproto'";
+
 /// The raft id of the leader, 0 if there is none.
 ///
 /// `pico_raft_leader_uuid()` would return an error if there is no leader.
@@ -73,13 +79,7 @@ pub(crate) const SCHEMA: &str =
     "SELECT count(*) AS tables, max(schema_version) AS version FROM _pico_table";
 
 /// The limit for the number of instances, since rows may arrive without end.
-const MAX_INSTANCES: usize = 65_536;
-
-/// Returns the query for the bucket ranges of a tier, as one JSON text.
-// The name is a literal, since a parameter would have to be written as the option `placeholders` says.
-pub(crate) fn buckets(tier: &str) -> String {
-    format!("SELECT _pico_bucket({}) AS buckets", literal(tier))
-}
+pub(super) const MAX_INSTANCES: usize = 65_536;
 
 /// Returns the query for the distribution of a table's rows.
 pub(crate) fn table(name: &str) -> String {
@@ -92,10 +92,6 @@ pub(super) fn release(version: &str) -> (u32, u32) {
     let mut numbers = version.split('.').map(|part| part.parse().ok());
     let (year, number) = (numbers.next().flatten(), numbers.next().flatten());
     year.zip(number).unwrap_or_default()
-}
-
-pub(super) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 /// The result of [`LEADER`].
@@ -130,7 +126,7 @@ pub(crate) fn decode_schema(row: &[ValueRef<'_>]) -> Option<(i64, i64)> {
     }
 }
 
-/// Collects the rows of [`INSTANCES`], [`INSTANCES_WITHOUT_MASTERS`] or [`INSTANCES_BRIEF`] for a [`Snapshot`].
+/// Collects the rows of [`INSTANCES`], [`INSTANCES_WITHOUT_MASTERS`] or [`INSTANCES_BRIEF`] for a snapshot.
 ///
 /// A row that is not understood is left out and counted: one odd instance must not hide the others.
 #[derive(Debug, Default)]
@@ -164,13 +160,13 @@ impl Discovery {
         self.skipped
     }
 
-    /// Returns the snapshot of the rows, with duplicates resolved.
+    /// Returns the instances of the rows. Several may have the same address.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Protocol`] if no row was understood. A cluster that responds has at least the
     /// instance that was queried.
-    pub(crate) fn finish(mut self) -> Result<Snapshot> {
+    pub(crate) fn finish(mut self) -> Result<Vec<Instance>> {
         if self.instances.is_empty() {
             return Err(Error::new(
                 ErrorKind::Protocol,
@@ -183,7 +179,7 @@ impl Discovery {
         if self.lacks_masters {
             self.find_masters();
         }
-        Ok(Snapshot::new(self.instances))
+        Ok(self.instances)
     }
 
     /// Makes an instance that is alone in its replicaset the master there.
@@ -249,7 +245,7 @@ pub(crate) fn text<'v>(value: &ValueRef<'v>) -> Option<Cow<'v, str>> {
     }
 }
 
-fn uuid(value: &ValueRef<'_>) -> Option<Arc<str>> {
+pub(super) fn uuid(value: &ValueRef<'_>) -> Option<Arc<str>> {
     let text = text(value)?;
     (!text.is_empty()).then(|| text.to_ascii_lowercase().into())
 }
@@ -294,26 +290,58 @@ fn decode_domain(value: &ValueRef<'_>) -> BTreeMap<String, String> {
     }
 }
 
-/// Reads the instances of the cluster from the server. Returns `None` if it is plain PostgreSQL, which has no such
-/// tables.
+/// Reads which raft leader an instance knows.
 ///
 /// # Errors
 ///
-/// The error that broke the connection, or that of a server that does have the tables.
-pub(crate) fn discover(
-    session: &mut dyn Session,
-    logger: &Logger,
-    call: &Call<'_>,
-) -> Result<Option<Snapshot>> {
+/// The error that broke the connection.
+pub(super) fn read_leader(session: &mut dyn Session, call: &Call<'_>) -> Result<Leader> {
     let mut leader = Leader::default();
     // Plain PostgreSQL does not know the functions, and a cluster without a quorum may refuse them.
     optional(read_rows(session, LEADER, call, |row| {
         leader = Leader::decode(row)
     }))?;
+    Ok(leader)
+}
+
+/// Reads the addresses at which the instances reach each other, by raft id.
+///
+/// # Errors
+///
+/// The error that broke the connection.
+pub(super) fn read_peers(
+    session: &mut dyn Session,
+    call: &Call<'_>,
+) -> Result<BTreeMap<u64, Address>> {
+    let mut peers = BTreeMap::new();
+    optional(read_rows(session, PEERS, call, |row| {
+        if let [id, address] = row
+            && peers.len() < MAX_INSTANCES
+        {
+            let address = text(address).and_then(|address| Address::parse(&address, None).ok());
+            peers.extend(raft_id(id).zip(address));
+        }
+    }))?;
+    Ok(peers)
+}
+
+/// Reads the instances of the cluster from a server that knows this leader. Returns `None` if it is plain PostgreSQL, which has
+/// no such tables.
+///
+/// # Errors
+///
+/// The error that broke the connection, or that of a server that does have the tables.
+pub(super) fn discover(
+    session: &mut dyn Session,
+    leader: Leader,
+    rights: &Rights,
+    logger: &Logger,
+    call: &Call<'_>,
+) -> Result<Option<Vec<Instance>>> {
     let mut first = None;
     for query in [INSTANCES, INSTANCES_WITHOUT_MASTERS, INSTANCES_BRIEF] {
         let mut discovery = Discovery::new(leader);
-        match optional(read_rows(session, query, call, |row| discovery.push(row)))? {
+        match rights.read(session, query, call, |row| discovery.push(row))? {
             None => {
                 if discovery.skipped() > 0 {
                     logger.debug(format_args!(

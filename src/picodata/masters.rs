@@ -12,9 +12,9 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::net::socket::Idle;
+use crate::picodata::members::Members;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{Attempt, Session};
-use crate::postgres::login::Login;
 use crate::postgres::picodata::own_writes::{Masters, Writes};
 use crate::postgres::session::PostgresSession;
 
@@ -22,7 +22,7 @@ use crate::postgres::session::PostgresSession;
 const SILENCE: Duration = Duration::from_secs(4);
 
 pub(super) struct MasterSessions {
-    login: Arc<Login>,
+    members: Arc<Members>,
     cluster: Arc<Cluster>,
     logger: Logger,
     /// The number of the last write that the masters are known to have.
@@ -32,9 +32,9 @@ pub(super) struct MasterSessions {
 }
 
 impl MasterSessions {
-    pub(super) fn new(login: Arc<Login>, cluster: Arc<Cluster>, logger: Logger) -> Self {
+    pub(super) fn new(members: Arc<Members>, cluster: Arc<Cluster>, logger: Logger) -> Self {
         MasterSessions {
-            login,
+            members,
             cluster,
             logger,
             applied: AtomicU64::new(0),
@@ -60,7 +60,7 @@ impl MasterSessions {
         let open = kept.and_then(|mut session| (session.idle() != Idle::Closed).then_some(session));
         let mut session = match open {
             Some(session) => session,
-            None => (self.login).connect((&**address).into(), Attempt::ALONE, call)?,
+            None => self.members.connect(address, Attempt::ALONE, call)?,
         };
         let half = call.deadline.remaining().unwrap_or(SILENCE) / 2;
         let has_applied = session.catch_up(writes, Deadline::after(half), call)?;

@@ -2,8 +2,11 @@
 //!
 //! | module | purpose |
 //! | --- | --- |
-//! | `backend` | implements the backend of a pool: finds the instances, and opens sessions with them |
-//! | `discovery` | reads the topology |
+//! | `backend` | implements the backend of a pool: chooses an instance, and opens a session with it |
+//! | `watch` | keeps the topology and the maps of the buckets up to date |
+//! | `discovery`, `status` | the queries for the topology, and for the state of one instance |
+//! | `members` | tells the cluster's instances from other servers, and finds addresses that lead to them |
+//! | `rights` | remembers which tables the user may not read |
 //! | `masters` | waits until the masters have what the pool has written to global tables |
 //! | `nearest` | chooses the instance for the rows of a call |
 //! | `refusals` | tells which errors of connecting may pass |
@@ -13,10 +16,14 @@
 pub(crate) mod backend;
 pub(crate) mod discovery;
 mod masters;
+mod members;
 mod nearest;
 mod refusals;
+mod rights;
 mod scan;
 pub(crate) mod sharding;
+pub(crate) mod status;
+mod watch;
 
 #[cfg(test)]
 mod tests;

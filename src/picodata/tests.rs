@@ -56,7 +56,7 @@ impl Place {
             discovery.push(&row.iter().map(Value::as_ref).collect::<Vec<_>>());
         }
         assert_eq!(discovery.skipped(), 0);
-        let snapshot = discovery.finish().unwrap();
+        let snapshot = Snapshot::new(discovery.finish().unwrap());
         snapshot
             .instances()
             .iter()

@@ -2,6 +2,7 @@
 //! that it implements.
 
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
@@ -20,8 +21,13 @@ pub(crate) trait Instances {
     /// again. Never blocks.
     fn may_return(&self, error: &Error) -> bool;
 
-    /// Reports whether an instance has refused a statement, and run nothing, only because another master has its rows.
-    fn is_for_another_master(&self, error: &Error) -> bool;
+    /// Returns the instances that may run a statement which those in `refused_by` have refused only because it is for another
+    /// master or tier. Returns `None` if the error is of another kind. Never blocks.
+    fn alternatives(&self, error: &Error, refused_by: &[Arc<str>]) -> Option<Vec<Arc<str>>>;
+
+    /// Records that `endpoint` cannot run the blocks of a tier. Returns the error that sends a block on to another instance, or
+    /// `None` if calls go to none that may. Never blocks.
+    fn redirect_block(&self, tier: &Arc<str>, endpoint: &str) -> Option<Error>;
 
     /// Ensures that the members of the cluster are known, if calls are spread over them. May block until `call` ends.
     fn discover(&self, call: &Call<'_>) -> Result<()>;
@@ -30,8 +36,8 @@ pub(crate) trait Instances {
     fn check_background(&self) -> Result<()>;
 
     /// Returns the reason why rows may be moving from one server to another, or why this is not known yet; `None` if
-    /// no rows are moving. May block until `call` ends.
-    fn rebalancing_reason(&self, call: &Call<'_>) -> Result<Option<Error>>;
+    /// no rows are moving, by what the servers have said after `since`. May block until `call` ends.
+    fn rebalancing_reason(&self, since: Instant, call: &Call<'_>) -> Result<Option<Error>>;
 
     /// Returns the sharding of the tables.
     fn sharding(&self) -> &dyn ShardingSource;
@@ -132,6 +138,9 @@ pub(crate) trait PicodataTexts {
 
     /// Returns the error of a write that is known to concern one bucket, with the outcome that this proves.
     fn of_one_bucket(&self, error: Error) -> Error;
+
+    /// Reports whether the instance computes the right bucket for a row that a block inserts into a table of this tier.
+    fn hashes_for(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool>;
 
     /// Waits until the instance has applied all that raft had committed when this call began.
     fn barrier(&mut self, call: &Call<'_>) -> Result<()>;

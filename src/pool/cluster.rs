@@ -180,6 +180,11 @@ impl Cluster {
             .map_or_else(Vec::new, |view| view.snapshot.instances().to_vec())
     }
 
+    /// Returns the instance at an address.
+    pub(crate) fn at(&self, address: &str) -> Option<Arc<Instance>> {
+        self.view()?.snapshot.at(address).cloned()
+    }
+
     /// Returns the instances that calls may go to, including those that have failed.
     fn admitted<'v>(&'v self, view: &'v View) -> impl Iterator<Item = &'v Arc<Instance>> {
         let instances = view.snapshot.instances().iter();

@@ -329,8 +329,8 @@ impl PoolInner {
         let Some(instances) = self.backend.instances() else {
             return Ok(());
         };
-        let waker = Waker::current();
-        while let Some(reason) = self.retry(call, || instances.rebalancing_reason(call))? {
+        let (waker, since) = (Waker::current(), system::now());
+        while let Some(reason) = self.retry(call, || instances.rebalancing_reason(since, call))? {
             // The worker reads the data that the decision is based on.
             self.signal.wake();
             let pause = call.at_most(Deadline::after(BALANCE_CHECK_PERIOD));

@@ -19,6 +19,8 @@ pub(crate) struct Kind {
     pub(crate) uuids: Option<UuidGuard>,
     /// Whether it writes to a global table of Picodata, as far as that is known yet.
     pub(crate) global_write: GlobalWrite,
+    /// Whether it is a block of Picodata with an INSERT, whose tier is checked.
+    pub(crate) inserts_in_block: bool,
 }
 
 impl Kind {
@@ -42,6 +44,7 @@ impl Kind {
             preparable: facts.count == 1 && (facts.verb.is_dml() || is_query),
             uuids: None,
             global_write: GlobalWrite::No,
+            inserts_in_block: false,
         })
     }
 

@@ -11,6 +11,7 @@ use crate::net::dial::Dialer;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::scram::SaltedPasswords;
+use crate::postgres::picodata::bucket_counts::BucketCounts;
 use crate::postgres::picodata::own_writes::{OwnWrites, Tables};
 use crate::postgres::pooler::Pooler;
 use crate::postgres::reset_rule::ResetRule;
@@ -72,6 +73,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) observer: Option<Arc<dyn PrepareObserver>>,
     /// What the pool has written to global tables of Picodata.
     pub(crate) own_writes: Arc<OwnWrites>,
+    /// The numbers of buckets of Picodata's tiers.
+    pub(crate) bucket_counts: Arc<BucketCounts>,
     /// What is undone when a session returns to its pool.
     pub(crate) reset: Arc<ResetRule>,
     pub(crate) cancellations: Arc<Cancellations>,
@@ -130,6 +133,7 @@ impl ConnectOptions {
             texts: Arc::new(Texts::new(Dialect::Postgres)),
             observer: None,
             own_writes: Arc::default(),
+            bucket_counts: Arc::default(),
             reset: Arc::default(),
             cancellations: Arc::default(),
             pooler: Arc::default(),

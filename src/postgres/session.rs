@@ -100,6 +100,8 @@ pub(crate) struct PostgresSession {
     pub(super) recoveries: Recoveries,
     /// How far an instance of Picodata has applied the writes to global tables.
     pub(super) applied: Applied,
+    /// The tier of an instance of Picodata, once it is known.
+    pub(crate) tier: Option<Arc<str>>,
     /// The time of the last use, accurate to one kernel tick.
     used: Moment,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
@@ -124,6 +126,7 @@ impl PostgresSession {
             statements: StatementCache::new(options.statement_cache),
             recoveries: Recoveries::default(),
             applied: Applied::default(),
+            tier: None,
             names: Names::default(),
             options,
             reading: RowReader::default(),

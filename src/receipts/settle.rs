@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{Attempt, Backend, RoutingHint, Session, Target, read_rows};
+use crate::pool::driver::{Attempt, Backend, Route, RoutingHint, Session, Target, read_rows};
 use crate::pool::inner::retry_backoff;
 use crate::pool::opening::run_on_connect;
 use crate::receipts::store::Owned;
@@ -252,6 +252,16 @@ pub(super) fn open_session(
     };
     let none = || Error::new(ErrorKind::Connect, "no server can be reached");
     let route = backend.route(&target, call)?.ok_or_else(none)?;
+    open_at(backend, config, route, call)
+}
+
+/// Like [`open_session`], on the endpoint of a route.
+pub(super) fn open_at(
+    backend: &dyn Backend,
+    config: &Config,
+    route: Route,
+    call: &Call<'_>,
+) -> Result<(Arc<str>, Box<dyn Session>)> {
     let session = match route.session {
         Some(session) => Ok(session),
         None => backend.connect(&route.endpoint, Attempt::ALONE, call),

@@ -46,6 +46,12 @@ pub(crate) fn is_call(sql: &str) -> bool {
     first.is_some_and(|first| first.eq_ignore_ascii_case(b"call"))
 }
 
+/// Reports whether a statement, or one in its block, is an INSERT.
+pub(crate) fn has_insert(sql: &str) -> bool {
+    let (open, tokens) = opened(sql);
+    tokens.iter().any(|token| token.is_word(&open, "insert"))
+}
+
 /// Reports whether a statement may name more than one table.
 pub(crate) fn may_name_several_tables(sql: &str) -> bool {
     let (open, tokens) = opened(sql);

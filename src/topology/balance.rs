@@ -45,6 +45,7 @@ impl Filter {
         let is_its = |tier: &String| **tier == *instance.tier;
         let may_be_its = |tier: &String| is_its(tier) || instance.tier.is_empty();
         instance.is_online()
+            && !instance.is_avoided
             && (self.tiers.is_empty() || self.tiers.iter().any(is_its))
             && !self.forbidden_tiers.iter().any(may_be_its)
     }

@@ -18,7 +18,8 @@ pub struct Instance {
     pub uuid: Arc<str>,
     /// The name, such as `default_1_1`; empty if unknown.
     pub name: Arc<str>,
-    /// The address for connections of this driver's protocol, as `host:port`.
+    /// The address for connections of this driver's protocol, as `host:port`. It is the one that the cluster lists, or a host of
+    /// the configuration if only that leads to the instance.
     pub address: Arc<str>,
     /// The number of the instance in the raft group.
     pub raft_id: u64,
@@ -41,6 +42,8 @@ pub struct Instance {
     pub is_leader: bool,
     /// The version of the server, such as `25.5.7`; empty if unknown.
     pub version: Arc<str>,
+    /// Whether calls keep away from the instance although it is online, because others can serve them better.
+    pub(crate) is_avoided: bool,
 }
 
 /// The state of an instance, as the cluster reports it.
@@ -101,6 +104,7 @@ impl Instance {
             is_replica: false,
             is_leader: false,
             version: Arc::default(),
+            is_avoided: false,
         }
     }
 
@@ -254,6 +258,7 @@ fn precedence(a: &Instance, b: &Instance) -> Ordering {
     };
     rank(a)
         .cmp(&rank(b))
+        .then_with(|| b.is_avoided.cmp(&a.is_avoided))
         .then_with(|| a.raft_id.cmp(&b.raft_id))
 }
 

@@ -175,3 +175,28 @@ fn doubles_that_an_ordered_result_would_change_are_exact() {
         doubles
     );
 }
+
+#[test]
+fn equal_keys_in_several_buckets_are_all_returned() {
+    for (kind, key) in [
+        ("DECIMAL", "10.5"),
+        ("DOUBLE", "10.5"),
+        ("DATETIME", "2026-01-01T10:00:00Z"),
+    ] {
+        let (cluster, pool) = start(1);
+        let create = format!("CREATE TABLE amount (k {kind} PRIMARY KEY, n INT)");
+        pool.exec(create, ()).unwrap();
+        for n in 10..20 {
+            let key = key.replace("10", &n.to_string());
+            let insert = format!("INSERT INTO amount VALUES (?::text::{kind}, ?)");
+            pool.exec(insert, (key, n)).unwrap();
+        }
+        cluster.store_in_buckets("amount", 3);
+        let found = Vec::from_iter(ids(pool.scan("SELECT n FROM amount", ()).unwrap()));
+        assert_eq!(
+            found,
+            Vec::from_iter((10..20).flat_map(|n| [n; 3])),
+            "{kind}"
+        );
+    }
+}

@@ -1,5 +1,6 @@
 use crate::picodata::discovery::*;
-use crate::topology::{Change, diff};
+use crate::postgres::picodata::tiers::buckets;
+use crate::topology::{Change, Snapshot, diff};
 use crate::value::Value;
 
 /// A row of a simulated cluster's tables, in which expelled instances remain.
@@ -49,7 +50,7 @@ fn discover<'r>(rows: impl IntoIterator<Item = &'r Row>, leader: u64) -> Result<
         discovery.push(&values);
     }
     assert_eq!(discovery.skipped(), 0);
-    discovery.finish()
+    discovery.finish().map(Snapshot::new)
 }
 
 fn row(place: usize, raft_id: u64, state: &'static str, master: bool) -> Row {
@@ -111,7 +112,7 @@ fn short_topology_rows_suffice() {
     let values = row(1, 7, "Online", true).values();
     let values: Vec<_> = values[..4].iter().map(Value::as_ref).collect();
     discovery.push(&values);
-    let snapshot = discovery.finish().unwrap();
+    let snapshot = Snapshot::new(discovery.finish().unwrap());
     let only = &snapshot.instances()[0];
     assert!(only.is_online() && !only.is_master);
     assert_eq!((only.raft_id, &*only.name), (7, ""));
@@ -135,7 +136,7 @@ fn a_single_instance_of_a_replicaset_is_its_master() {
         discovery.push(&values[..9].iter().map(Value::as_ref).collect::<Vec<_>>());
     }
     assert_eq!(discovery.skipped(), 0);
-    let snapshot = discovery.finish().unwrap();
+    let snapshot = Snapshot::new(discovery.finish().unwrap());
     let raft_id = |replicaset| snapshot.master(replicaset).map(|master| master.raft_id);
     assert_eq!(["r1", "r2", "r3"].map(raft_id), [Some(1), Some(4), None]);
     assert_eq!(&*snapshot.instances()[0].version, "25.5.7");
@@ -183,7 +184,7 @@ fn an_unreadable_row_is_skipped() {
             discovery.push(&row.iter().map(Value::as_ref).collect::<Vec<_>>());
         }
         assert_eq!(discovery.skipped(), 4);
-        assert_eq!(discovery.finish().unwrap().instances().len(), 1);
+        assert_eq!(discovery.finish().unwrap().len(), 1);
     }
     // Columns that are not needed to reach an instance may have any value.
     let mut odd = good.clone();
@@ -303,7 +304,7 @@ INSERT INTO _pico_peer_address VALUES
             discovery.push(&values.iter().map(Value::as_ref).collect::<Vec<_>>());
         }
         assert_eq!(discovery.skipped(), 0);
-        let snapshot = discovery.finish().unwrap();
+        let snapshot = Snapshot::new(discovery.finish().unwrap());
         let told: Vec<_> = snapshot
             .instances()
             .iter()

@@ -9,7 +9,7 @@
 //! and each replicaset has ranges of buckets. A statement that is sent to the master of its bucket needs no hop
 //! inside the cluster. Any instance can run any statement, so whatever cannot be computed is left to the
 //! balancer. So is everything while buckets are moving: a row that is written by an old map may end up where no
-//! query looks for it (`map`).
+//! query looks for it (`settling`).
 //!
 //! No statement waits for anything here: whatever is not known yet is requested, and the balancer decides in the
 //! meantime. It also decides if the master of a bucket has failed, is excluded by the filters or has no free
@@ -21,7 +21,9 @@
 //! | `table` | the distribution key of a table |
 //! | `statements` | the distribution keys of statements, as the sessions of a pool learn them |
 //! | `gather` | which replicaset gets which of many rows |
-//! | `map` | which replicaset has a bucket, and whether the buckets are settled, so that this can be followed |
+//! | `map` | which replicaset has a bucket |
+//! | `plan` | how many buckets each replicaset is to have |
+//! | `settling` | whether the buckets are settled, so that a map can be followed |
 //!
 //! Source: Picodata's decision record of 2025-09-12 on query metadata; picopyn 3.2; the responses of a 25.5.7 server
 //! (`tests/data/picodata-bucket-vectors.csv`).
@@ -29,10 +31,12 @@
 mod gather;
 mod hash;
 mod map;
+mod plan;
+mod settling;
 mod statements;
 mod table;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,17 +51,21 @@ use crate::net::call::Call;
 use crate::net::single_flight::SingleFlight;
 use crate::picodata::discovery;
 use crate::picodata::discovery::{SCHEMA, TIERS, decode_schema, decode_tier, optional, text};
+use crate::picodata::rights::Rights;
 use crate::picodata::sharding::hash::{DoubleForm, integer_keys};
-use crate::picodata::sharding::map::Settling;
+use crate::picodata::sharding::settling::{Settling, Verdict};
 use crate::picodata::sharding::table::TableKey;
 use crate::pool::capabilities::{ShardingSource, TableSharding};
 use crate::pool::driver::Session;
 use crate::pool::driver::read_rows;
+use crate::postgres::picodata::tiers;
 use crate::system;
-use crate::topology::{Instance, InstanceState, Snapshot};
+use crate::topology::Snapshot;
 use crate::value::params::ParamsRef;
 
 pub(crate) use crate::picodata::sharding::map::BucketMap;
+pub(super) use crate::picodata::sharding::plan::Plan;
+pub(super) use crate::picodata::sharding::settling::Survey;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::picodata::sharding::statements::StatementKey;
 pub(crate) use crate::picodata::sharding::statements::StatementKeys;
@@ -81,7 +89,7 @@ pub(crate) struct Sharding {
     tiers: RwLock<HashMap<Arc<str>, Option<Arc<Buckets>>>>,
     /// The bucket maps that the instances have returned, by tier.
     settling: Mutex<HashMap<Arc<str>, Settling>>,
-    /// The time for which the maps of all instances must be the same before they are followed.
+    /// The time for which the maps of all instances must be the same, where there is no proof that the buckets are settled.
     delay: Duration,
     /// How the servers hash doubles.
     doubles: RwLock<DoubleForm>,
@@ -109,8 +117,10 @@ struct Buckets {
     /// Whether the maps of the instances have ever been compared.
     was_compared: AtomicBool,
     count: Option<u64>,
-    /// The reason why the map or the count is missing.
+    /// The reason why the last reading has no map.
     fault: Option<Error>,
+    /// Whether the reason is that the tier has no buckets.
+    lacks_router: bool,
 }
 
 /// The replicaset that has a bucket.
@@ -229,33 +239,35 @@ impl Sharding {
         *self.doubles.write() = forms.min().unwrap_or_default();
     }
 
-    /// Reads again whatever is in use and may be outdated; `has_changed` says that the topology has changed. Returns
+    /// Reads again whatever is in use and may be outdated, or with `is_urgent` all of it. Returns
     /// the tiers whose maps were read, which must then be [compared](Sharding::compare) with those of other
     /// instances. Blocks until `call` ends at the latest.
     ///
     /// # Errors
     ///
     /// The error that broke the connection. Anything that the server refuses stays unknown.
-    pub(crate) fn refresh(
+    pub(super) fn refresh(
         &self,
         session: &mut dyn Session,
-        has_changed: bool,
+        rights: &Rights,
+        is_urgent: bool,
         call: &Call<'_>,
     ) -> Result<Vec<Arc<str>>> {
         let is_due = |known: &Option<Arc<Buckets>>| {
-            has_changed
+            is_urgent
                 || known.as_ref().is_none_or(|buckets| {
                     system::elapsed(buckets.read) >= buckets.oldest(self.delay)
                 })
         };
-        let due: Vec<Arc<str>> = {
+        let mut due: Vec<Arc<str>> = {
             let tiers = self.tiers.read();
             let due = tiers.iter().filter(|(_, known)| is_due(known));
             due.map(|(name, _)| Arc::clone(name)).collect()
         };
         for tier in &due {
-            self.read_tier(tier, session, call)?;
+            self.read_tier(tier, session, rights, call)?;
         }
+        due.retain(|tier| !self.lacks_router(tier));
         self.forget_outdated();
         if !self.tables.lock().keys.is_empty() {
             self.check_schema(session, call)?;
@@ -281,30 +293,33 @@ impl Sharding {
         Ok(())
     }
 
-    /// Decides which of the tiers' maps can be followed, once all instances that can be reached, `told` in
-    /// number, have returned theirs.
-    pub(crate) fn conclude(&self, tiers: &[Arc<str>], told: usize, snapshot: &[Arc<Instance>]) {
-        let now = system::now();
+    /// Decides which of the tiers' maps can be followed, once all instances that can be reached have returned theirs. Returns the
+    /// tiers whose buckets are newly found to be moving, each with the reason.
+    pub(super) fn conclude(
+        &self,
+        tiers: &[Arc<str>],
+        survey: &Survey,
+        plan: &Plan,
+    ) -> Vec<(Arc<str>, &'static str)> {
+        let (now, mut moving) = (system::now(), Vec::new());
         for tier in tiers {
-            let members = snapshot.iter().filter(|one| {
-                (one.tier == *tier || one.tier.is_empty()) && one.state != InstanceState::Expelled
-            });
-            let replicasets: HashSet<_> = members.map(|one| &one.replicaset).collect();
-            let settling = self.settling.lock();
-            let is_over = settling
-                .get(tier)
-                .is_some_and(|maps| maps.is_over(told, replicasets.len(), self.delay, now));
-            let is_agreed = settling
-                .get(tier)
-                .is_some_and(|maps| maps.is_over(told, replicasets.len(), Duration::ZERO, now));
+            let mut settling = self.settling.lock();
+            let Some(maps) = settling.get_mut(tier) else {
+                continue;
+            };
+            let verdict = maps.conclude(plan.of(tier), survey, self.delay, now);
+            moving.extend(maps.take_news().map(|reason| (Arc::clone(tier), reason)));
+            let is_agreed = maps.is_agreed(survey);
             drop(settling);
             if let Some(Some(buckets)) = self.tiers.read().get(tier) {
+                let is_settled = verdict == Verdict::Settled;
                 buckets.is_agreed.store(is_agreed, Ordering::Relaxed);
                 buckets.was_compared.store(true, Ordering::Release);
-                buckets.is_settled.store(is_over, Ordering::Relaxed);
-                buckets.was_settled.fetch_or(is_over, Ordering::Relaxed);
+                buckets.is_settled.store(is_settled, Ordering::Relaxed);
+                buckets.was_settled.fetch_or(is_settled, Ordering::Relaxed);
             }
         }
+        moving
     }
 
     /// Records the map that an instance has returned, or `None` if it could not. A new map is not followed yet.
@@ -325,22 +340,49 @@ impl Sharding {
         is_same
     }
 
-    /// Reports whether the buckets of these tiers are settled. An error says why that is not known. Tiers that were
-    /// not requested before are read from now on. Never blocks.
-    pub(crate) fn are_settled(&self, tiers: &[Arc<str>]) -> Result<bool> {
-        let mut all = true;
-        for tier in tiers {
-            let known = self.buckets(tier, &|| {});
-            let Some(buckets) = known else {
-                all = false;
-                continue;
-            };
-            if let (None, Some(fault)) = (&buckets.map, &buckets.fault) {
-                return Err(fault.copy());
+    /// Reports whether there is anything to [refresh](Sharding::refresh).
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.tiers.read().is_empty() || !self.tables.lock().keys.is_empty()
+    }
+
+    /// Has the maps of these tiers read from now on.
+    pub(super) fn request<'t>(&self, tiers: impl Iterator<Item = &'t Arc<str>>) {
+        tiers.for_each(|tier| drop(self.buckets(tier, &|| {})));
+    }
+
+    /// Reports whether the last instance that was asked routes no rows to a tier.
+    fn lacks_router(&self, tier: &str) -> bool {
+        let known = self.tiers.read().get(tier).cloned().flatten();
+        known.is_some_and(|buckets| buckets.lacks_router)
+    }
+
+    /// Returns why buckets may be moving, or `None` if those of all tiers were found settled by a survey that began after `since`.
+    /// Tiers without buckets do not count. Never blocks.
+    pub(super) fn unsettled_reason(&self, tiers: &[Arc<str>], since: Instant) -> Option<Error> {
+        let has_buckets = tiers.iter().any(|tier| !self.lacks_router(tier));
+        let mut counted = (tiers.iter()).filter(|tier| !has_buckets || !self.lacks_router(tier));
+        counted.find_map(|tier| {
+            let known = self.tiers.read().get(tier).cloned().flatten();
+            if let Some(fault) = known.as_ref().and_then(|buckets| buckets.fault.as_ref()) {
+                let text = "an instance does not report where the buckets are";
+                return Some(fault.copy().context(text));
             }
-            all &= buckets.is_settled.load(Ordering::Relaxed);
-        }
-        Ok(all)
+            let settling = self.settling.lock();
+            let verdict =
+                (settling.get(tier)).map_or(Verdict::NOT_AGREED, |maps| maps.verdict(since));
+            let text = format!(
+                "the buckets of the tier {tier:?} may be moving: {}",
+                verdict.reason()?
+            );
+            Some(Error::new(ErrorKind::Busy, text))
+        })
+    }
+
+    /// Forgets everything, which was about another cluster.
+    pub(super) fn clear(&self) {
+        self.tiers.write().clear();
+        self.settling.lock().clear();
+        self.tables.lock().keys.clear();
     }
 
     fn forget_outdated(&self) {
@@ -373,7 +415,7 @@ impl Sharding {
         let known = self.tiers.read().get(tier).cloned().flatten();
         let buckets = match known {
             Some(buckets) => buckets,
-            None => self.read_tier(tier, session, call)?,
+            None => self.read_tier(tier, session, &Rights::default(), call)?,
         };
         buckets.count.ok_or_else(|| {
                 let error = Error::new(
@@ -394,9 +436,11 @@ impl Sharding {
         &self,
         tier: &Arc<str>,
         session: &mut dyn Session,
+        rights: &Rights,
         call: &Call<'_>,
     ) -> Result<Arc<Buckets>> {
-        let (map, mut fault) = read_map(tier, session, call)?;
+        let (map, fault) = read_map(tier, session, call)?;
+        let lacks_router = fault.as_ref().is_some_and(tiers::has_no_router);
         let is_same = self.see(tier, map.as_ref());
         let before = self.tiers.read().get(tier).cloned().flatten();
         let is_set = |flag: fn(&Buckets) -> &AtomicBool| {
@@ -413,13 +457,12 @@ impl Sharding {
             _ => known.or(shown).is_some(),
         };
         let mut told = None;
-        if !is_settled {
+        if !is_settled && !lacks_router {
             // An ordinary user may not read this table.
-            let refused = optional(read_rows(session, TIERS, call, |row| {
+            rights.read(session, TIERS, call, |row| {
                 let tier_told = decode_tier(row).filter(|(name, _)| name == tier);
                 told = told.or(tier_told.map(|(_, count)| count));
-            }))?;
-            fault = fault.or(refused);
+            })?;
         }
         // A map that shows fewer buckets than an earlier one lacks its end.
         let count = told.or(known.max(shown));
@@ -437,6 +480,7 @@ impl Sharding {
             was_compared: AtomicBool::new(is_set(|before| &before.was_compared)),
             count,
             fault,
+            lacks_router: lacks_router && count.is_none(),
         });
         let known = Some(Arc::clone(&buckets));
         self.tiers.write().insert(Arc::clone(tier), known);
@@ -451,7 +495,7 @@ fn read_map(
     call: &Call<'_>,
 ) -> Result<(Option<BucketMap>, Option<Error>)> {
     let mut told = None;
-    let fault = optional(read_rows(session, &discovery::buckets(tier), call, |row| {
+    let fault = optional(read_rows(session, &tiers::buckets(tier), call, |row| {
         told = row.first().and_then(text).map(|map| BucketMap::parse(&map));
     }))?;
     Ok(match told.transpose() {

@@ -183,7 +183,7 @@ impl Round<'_> {
             Outcome::Rejected => {
                 self.has_cancelled
                     || matches!(error.kind(), ErrorKind::Busy | ErrorKind::Disconnected)
-                    || instances.is_some_and(|all| all.is_for_another_master(error))
+                    || instances.is_some_and(|all| all.alternatives(error, &[]).is_some())
             }
             Outcome::Unknown => false,
         }

@@ -33,6 +33,7 @@ use crate::postgres::login::admission::{Admission, PasswordTurn};
 use crate::postgres::login::connect::connect;
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::picodata::bucket_counts::BucketCounts;
 use crate::postgres::picodata::own_writes::OwnWrites;
 use crate::postgres::reset_rule::ResetRule;
 use crate::postgres::server::Server;
@@ -45,7 +46,7 @@ use crate::system;
 const UNKNOWN_PARAMETER: [&str; 3] = ["42704", "08P01", "0A000"];
 
 /// A query that works on every Picodata instance for every user, and on no other server.
-const IDENTIFY_PICODATA: &str = "SELECT pico_instance_uuid()";
+pub(crate) const IDENTIFY_PICODATA: &str = "SELECT pico_instance_uuid()";
 
 /// The prefixes of errors from Picodata, and from the database beneath it.
 const PICODATA_ERROR_PREFIXES: [&str; 2] = ["sbroad: ", "box error: "];
@@ -59,9 +60,13 @@ pub(crate) struct Login {
     is_picodata: AtomicBool,
     /// Whether a server has refused Picodata's start-up parameters: it is PostgreSQL, whatever the scheme says.
     refused_parameters: AtomicBool,
+    /// Whether the first session only reads the topology, and so runs no statement of the program.
+    first_reads_topology: bool,
     /// The server at each address, if it had to be asked which one it is.
     asked: Mutex<HashMap<Box<str>, Server>>,
     admission: Arc<Admission>,
+    /// The same for each address that may lead to another cluster, while it refuses the user.
+    unproven: Mutex<HashMap<Box<str>, Arc<Admission>>>,
     /// When the pool was opened.
     opened: Instant,
 }
@@ -125,8 +130,10 @@ impl Login {
             },
             is_picodata: AtomicBool::new(server == Server::Picodata),
             refused_parameters: AtomicBool::new(false),
+            first_reads_topology: own.topology && own.service_url.is_none(),
             asked: Mutex::default(),
             admission,
+            unproven: Mutex::default(),
             opened: system::now(),
         })
     }
@@ -163,15 +170,53 @@ impl Login {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
+        self.connect_by(&self.admission, place, attempt, call)
+    }
+
+    /// Like [`connect`](Login::connect), for an address that may lead to another cluster. If the user is refused there, only
+    /// that address is not tried again.
+    pub(crate) fn connect_unproven(
+        &self,
+        address: &str,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<PostgresSession> {
+        if self.check_ever_refused().is_err() {
+            return self.connect(address.into(), attempt, call);
+        }
+        let of_address = || Admission::of((&self.options.user, self.source.fingerprint(), address));
+        let admission = Arc::clone(
+            self.unproven
+                .lock()
+                .entry(address.into())
+                .or_insert_with(of_address),
+        );
+        // With the three attempts at the pool's own hosts, a second one could lock the user out.
+        if !self.source.has_function() {
+            admission.check_any_refusal(|| Some(self.source.fingerprint()))?;
+        }
+        let connected = self.connect_by(&admission, address.into(), attempt, call);
+        if admission.check_any_refusal(|| None).is_ok() {
+            self.unproven.lock().remove(address);
+        }
+        connected
+    }
+
+    fn connect_by(
+        &self,
+        admission: &Admission,
+        place: Destination<'_>,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<PostgresSession> {
         // The time of the program's function does not count against an instance's own limit.
         if attempt.time_limit.is_none() {
             (attempt.begins)();
         }
         let identity = self.source.identity(place.address, call)?;
-        self.admission.check(self.opened, || identity.fingerprint)?;
+        admission.check(self.opened, || identity.fingerprint)?;
         (attempt.begins)();
-        let mut turn = self
-            .admission
+        let mut turn = admission
             .turn(self.opened, attempt)
             .of(identity.fingerprint);
         let opened = self.open(place, &identity, &mut turn, call);
@@ -185,9 +230,9 @@ impl Login {
         }
         if server == Server::Picodata {
             self.is_picodata.store(true, Ordering::Relaxed);
-            // Statements of the program need Picodata's parameters. With a topology, the first session only reads that.
+            // Statements of the program need Picodata's parameters.
             if session.options.startup.is_empty()
-                && !self.options.reads_topology
+                && !self.first_reads_topology
                 && !self.startup().is_empty()
             {
                 Session::close(Box::new(session));
@@ -291,6 +336,10 @@ impl Login {
         &self.options.own_writes
     }
 
+    pub(crate) fn bucket_counts(&self) -> &BucketCounts {
+        &self.options.bucket_counts
+    }
+
     pub(crate) fn user(&self) -> &str {
         &self.options.user
     }
@@ -306,6 +355,7 @@ impl Login {
     /// Forgets that the server has refused the user, and which server it is.
     pub(crate) fn reset(&self) {
         self.admission.forget();
+        (self.unproven.lock().drain()).for_each(|(_, admission)| admission.forget());
         self.asked.lock().clear();
     }
 }

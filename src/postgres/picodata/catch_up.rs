@@ -14,17 +14,15 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::postgres::error::Failure;
 use crate::postgres::kind::Kind;
 use crate::postgres::picodata::outcome::is_not_planned;
 use crate::postgres::picodata::own_writes::{GlobalWrite, Masters, Unplaced, Writes};
-use crate::postgres::response::Progress;
 use crate::postgres::session::PostgresSession;
 use crate::sql::{Keyword, Text, is_call, may_name_several_tables, written_table};
 
 const APPLIED: &str =
     "SELECT pico_instance_health_status(pico_instance_uuid())['raft']['appliedIndex']::int";
-pub(super) const BARRIER: &str = "SET quorate_catch_up = 1";
+pub(crate) const BARRIER: &str = "SET quorate_catch_up = 1";
 /// The first and the longest pause before the instance is asked again.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 /// How long an instance gets to catch up before the call goes to another one, and to tell its index after a write.
@@ -198,7 +196,7 @@ impl PostgresSession {
             return Ok(None);
         }
         let tag = std::mem::take(&mut self.channel.command_tag);
-        let read = self.ask_number(APPLIED, call);
+        let read = self.ask_value(APPLIED, call);
         self.channel.command_tag = tag;
         let index = match read {
             Err(failure) if !failure.is_answer() => {
@@ -206,28 +204,10 @@ impl PostgresSession {
             }
             // The next question may succeed.
             Err(failure) if !is_not_planned(&failure.error) => return Ok(None),
-            read => read.ok().flatten(),
+            read => read.ok().flatten().and_then(|digits| digits.parse().ok()),
         };
         self.applied.is_old = index.is_none();
         self.applied.index = index.unwrap_or(0);
         Ok(index)
-    }
-
-    fn ask_number(&mut self, sql: &str, call: &Call<'_>) -> Result<Option<u64>, Failure> {
-        let mut response = self.send_text(sql)?;
-        let first = response.next(&mut self.channel, call);
-        let Progress::Row(head) =
-            first.map_err(|failure| self.failed_request(failure, &mut response))?
-        else {
-            return Ok(None);
-        };
-        self.channel.take(head);
-        // The digits follow the number of columns and their own length.
-        let digits = self.channel.body(head).get(6..).unwrap_or_default();
-        let number = str::from_utf8(digits)
-            .ok()
-            .and_then(|digits| digits.parse().ok());
-        self.finish(&mut response, call)?;
-        Ok(number)
     }
 }

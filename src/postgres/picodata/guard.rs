@@ -14,7 +14,7 @@ use crate::postgres::picodata::outcome::Reach;
 use crate::postgres::picodata::own_writes::GlobalWrite;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing, rewritten};
-use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text, is_call};
+use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
 /// Returns the kind of a text with these facts, with the checks that its values need.
@@ -54,6 +54,7 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
         return Ok(kind);
     }
     check_text(sql)?;
+    kind.inserts_in_block = reach == Reach::Block && has_insert(sql);
     if kind.preparable || is_about_procedure(sql) {
         let uuids = kind.uuids.insert(UuidGuard::of(sql));
         // CALL and CREATE PROCEDURE cannot be prepared with parameters, so the type of the literal stays unknown.

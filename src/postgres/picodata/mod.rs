@@ -9,11 +9,13 @@
 //! | `leader` | holds back a write to a global table while there is no raft leader |
 //! | `own_writes` | what the pool has written to global tables; `catch_up`: waits until an instance has it |
 //! | `refused` | retries a statement that an instance cannot run yet; `one_bucket`: whether a write has only one part |
+//! | `tiers` | keeps a block from an instance that would put its rows into the wrong bucket; `bucket_counts`: what that compares |
 //! | `texts` | a text of the program as a part of one of the driver |
 //! | `resume` | sends the rest of a batch again that was skipped after an error; `resumption`: what is kept for that |
 //! | `gathered` | many rows of an INSERT as one statement |
 
-mod catch_up;
+pub(crate) mod bucket_counts;
+pub(crate) mod catch_up;
 pub(super) mod doubles;
 mod gathered;
 pub(super) mod guard;
@@ -26,3 +28,4 @@ mod refused;
 mod resume;
 pub(super) mod resumption;
 mod texts;
+pub(crate) mod tiers;

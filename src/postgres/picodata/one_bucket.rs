@@ -12,7 +12,7 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::steps::Steps;
 use crate::postgres::statements::StatementParams;
-use crate::sql::{Facts, Text};
+use crate::sql::{Facts, Text, has_insert};
 use crate::value::ValueRef;
 use crate::value::params::Params;
 
@@ -38,7 +38,15 @@ impl PostgresSession {
             Err(error) if matches!(error.kind(), ErrorKind::Database | ErrorKind::Unsupported) => {
                 Ok(Buckets::Other)
             }
-            read => read.map(|()| buckets),
+            Ok(()) => match &buckets {
+                Buckets::One(Some(tier), _)
+                    if has_insert(run.sql) && !self.hashes_for(tier, call)? =>
+                {
+                    Ok(Buckets::Other)
+                }
+                _ => Ok(buckets),
+            },
+            Err(error) => Err(error),
         }
     }
 

@@ -123,7 +123,7 @@ const NOT_DISPATCHED: &[&str] = &[
     NOT_OPERABLE,
     "TableNotAllowed: ",
     "ConfigNotAllowed: ",
-    "Failed to get replicaset from bucket ",
+    NO_REPLICASET,
     "transaction cannot be executed on all buckets",
     "transaction can only be executed on a single bucket",
     "cannot execute transaction on all buckets",
@@ -229,6 +229,10 @@ const NO_CONNECTION: &str = "failed to connect to address ";
 /// The error of vshard if it was reconfigured during a request. It then sends nothing to that replicaset, but may have
 /// sent the parts of others (`sql/dispatch.lua`).
 const OUTDATED_OBJECT: &str = "Object is outdated after module reload";
+/// The error of a connection between two instances that is still being made, as after a join. It takes no request
+/// (`luaT_netbox_transport_make_request` in Tarantool's `net_box.c`), but other replicasets may have got their parts.
+const NOT_ESTABLISHED: &str = "Connection is not established, state is ";
+const NO_REPLICASET: &str = "Failed to get replicaset from bucket ";
 /// The error for a closed connection between two instances. The request sent over it may have been applied.
 const PEER_CLOSED: &str = "Peer closed";
 
@@ -253,7 +257,8 @@ fn text_proves(Unwrapped { origin, text }: Unwrapped, reach: Reach) -> bool {
     let is_only_part = matches!(reach, Reach::OneRow | Reach::Block);
     match origin {
         Origin::Receiver if reach == Reach::Steps => text.starts_with(SYNTAX),
-        _ if text.starts_with(OUTDATED_OBJECT) => is_only_part,
+        _ if begins(&text, &[OUTDATED_OBJECT, NOT_ESTABLISHED]) => is_only_part,
+        Origin::Receiver if is_without_router(&text) => true,
         // The receiver runs a part itself only if that is the whole statement (`sql/dispatch.rs`).
         Origin::Receiver if begins(&text, &NO_OWN_REFERENCE) => is_only_part,
         Origin::Receiver => is_refused(&text) || begins(&text, PART_UNDONE),
@@ -328,11 +333,27 @@ pub(crate) fn is_misdirected(error: &Error) -> bool {
         && text.ends_with("try using \"forward = ro_to_rw\" instead")
 }
 
+/// Reports whether an instance has refused a statement because it routes no rows, as in a tier without buckets.
+pub(crate) fn lacks_router(error: &Error) -> bool {
+    let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
+    let reason =
+        (told.text.strip_prefix(NO_REPLICASET)).and_then(|rest| rest.split_once("box error: "));
+    error.outcome() == Outcome::Rejected
+        && is_without_router(reason.map_or(&told.text, |(_, text)| text))
+}
+
+/// Reports whether a text is the error with which a dispatch begins, if the instance has no router for the tier
+/// (`get_router_for_tier` in `vshard_helpers.lua`). The file and the line come first.
+fn is_without_router(text: &str) -> bool {
+    let said = (text.strip_prefix("ProcLua: [string ")).and_then(|rest| rest.split_once(": "));
+    said.is_some_and(|(_, said)| said.starts_with("no router found for tier '"))
+}
+
 /// Reports whether a text says that a master is being replaced, or that its buckets are being moved.
 fn is_about_master(text: &str) -> bool {
     let reason = text.strip_prefix(message::ROLLED_BACK);
     begins(text, NOT_BEGUN)
-        || text.starts_with(OUTDATED_OBJECT)
+        || begins(text, &[OUTDATED_OBJECT, NOT_ESTABLISHED])
         || reason.is_some_and(|reason| reason.starts_with(READ_ONLY))
 }
 

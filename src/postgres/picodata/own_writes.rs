@@ -125,6 +125,11 @@ impl OwnWrites {
         named.fold(Writes::default(), |all, (_, writes)| all.and(*writes))
     }
 
+    /// Forgets the writes, whose indexes are those of another cluster's log.
+    pub(crate) fn clear(&self) {
+        self.tables.write().clear();
+    }
+
     /// Records a write of the session `writer`, which is 0 before its first one. `index` is that of its instance afterwards.
     pub(super) fn add(&self, table: &str, index: Option<u64>, writer: &mut u64) {
         self.record(table, |number| {

@@ -14,7 +14,7 @@ use crate::postgres::picodata::outcome::of_one_bucket;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
-use crate::sql::{Facts, ParameterList, Text, with_numbered_marks};
+use crate::sql::{Facts, Keyword, ParameterList, Text, with_numbered_marks};
 use crate::value::params::ParamsRef;
 use crate::value::{Value, ValueRef};
 
@@ -44,7 +44,10 @@ impl PicodataTexts for PostgresSession {
         call: &Call<'_>,
     ) -> Result<Option<Arc<str>>> {
         self.begin(call)?;
-        let known = self.look_up(sql, params, call)?;
+        let mut known = self.look_up(sql, params, call)?;
+        if known.kind.facts.verb != Keyword::Select {
+            known = self.with_current_tier(sql, known, params, call)?;
+        }
         if known.write(params, &mut Vec::new()).is_ok() {
             return Ok(known.tier.clone());
         }
@@ -89,6 +92,10 @@ impl PicodataTexts for PostgresSession {
 
     fn of_one_bucket(&self, error: Error) -> Error {
         of_one_bucket(error)
+    }
+
+    fn hashes_for(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool> {
+        PostgresSession::hashes_for(self, tier, call)
     }
 
     fn barrier(&mut self, call: &Call<'_>) -> Result<()> {

@@ -65,6 +65,7 @@ impl PostgresSession {
                 self.await_own_writes(sql, call)?;
             }
         }
+        self.check_tiers(&kinds, call)?;
         let once = self.prepare_batch(&kinds, call)?;
         if self.is_picodata()
             && (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, kind))

@@ -124,7 +124,7 @@ impl PostgresSession {
     ) -> Result<Started> {
         let Run { sql, given, .. } = *run;
         let is_sent = self.submitted.is_some();
-        let (prepared, was_known) = match (self.submitted.take(), known) {
+        let (mut prepared, was_known) = match (self.submitted.take(), known) {
             (Some((prepared, sent)), _) => {
                 *response = sent;
                 (prepared, false)
@@ -140,11 +140,20 @@ impl PostgresSession {
         if !is_sent && self.is_picodata() && self.may_lack_leader(sql, &prepared.kind) {
             self.wait_for_leader(call)?;
         }
+        if !is_sent && prepared.kind.inserts_in_block {
+            if was_known {
+                prepared = self.with_current_tier(sql, prepared, given.values(), call)?;
+            }
+            self.check_tier(&prepared, call)?;
+        }
         let failure = match self.start(&prepared, is_sent, run, response, call) {
             Ok(first) => return Ok((prepared, first)),
             Err(failure) => failure,
         };
         let again = self.renew(sql, &prepared, was_known, failure, given.values(), call)?;
+        if again.kind.inserts_in_block {
+            self.check_tier(&again, call)?;
+        }
         match self.start(&again, false, run, response, call) {
             Ok(first) => Ok((again, first)),
             Err(failure) => Err(self.error_of(sql, &again, failure)),
@@ -301,6 +310,41 @@ impl PostgresSession {
         Ok((response, count))
     }
 
+    /// Runs a query of the driver's own for one value, and returns that as text; `None` if there is no row.
+    pub(crate) fn ask_value(
+        &mut self,
+        sql: &str,
+        call: &Call<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let mut response = self.send_text(sql)?;
+        let first = response.next(&mut self.channel, call);
+        let Progress::Row(head) =
+            first.map_err(|failure| self.failed_request(failure, &mut response))?
+        else {
+            return Ok(None);
+        };
+        self.channel.take(head);
+        // The text follows the number of columns and its own length.
+        let bytes = self.channel.body(head).get(6..).unwrap_or_default();
+        let value = String::from_utf8_lossy(bytes).into_owned();
+        self.finish(&mut response, call)?;
+        Ok(Some(value))
+    }
+
+    /// Like [`ask_value`](Self::ask_value). The inner error is the server's refusal, and the outer one that of the connection.
+    pub(crate) fn ask_optional(
+        &mut self,
+        sql: &str,
+        call: &Call<'_>,
+    ) -> Result<Result<Option<String>>> {
+        match self.ask_value(sql, call) {
+            Err(failure) if !failure.is_answer() => {
+                Err(failure.error.with_outcome(Outcome::NotSent))
+            }
+            asked => Ok(asked.map_err(|failure| failure.error)),
+        }
+    }
+
     /// Queues a text to be run as it is, with the simple query protocol.
     pub(crate) fn send_text(&mut self, sql: &str) -> Result<Response, Failure> {
         let queued = self.channel.queue(|requests| {
@@ -361,6 +405,7 @@ impl PostgresSession {
         let prepared = self.statements.get(sql).map(Arc::clone)?;
         let must_wait = !prepared.serves(params)
             || self.must_check_types(&prepared, params)
+            || prepared.kind.inserts_in_block && prepared.tier != self.tier
             || self.is_picodata()
                 && (self.misses_own_writes(sql) || self.may_lack_leader(sql, &prepared.kind));
         (!must_wait).then_some(prepared)

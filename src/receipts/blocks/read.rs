@@ -12,7 +12,7 @@ use crate::pool::capabilities::Buckets;
 use crate::pool::driver::read_with;
 use crate::receipts::blocks::settle::is_synchronous;
 use crate::receipts::blocks::table::{Table, is_missing};
-use crate::receipts::blocks::write::{ATTEMPTS, Writer, unsteady};
+use crate::receipts::blocks::write::{ATTEMPTS, OTHER_TIER, Writer, unsteady};
 use crate::receipts::token::Receipt;
 use crate::sql::{BlockRead, Facts, Keyword, Text};
 use crate::value::params::ParamsRef;
@@ -58,6 +58,9 @@ impl Writer<'_> {
                 self.session.query(sql, params, call)
             }
             (Buckets::One(Some(tier), bucket), Some(read)) => {
+                if !self.is_in_place_for(&tier, call)? {
+                    return Err(unprovable(OTHER_TIER));
+                }
                 let (table, key) = self.place(&tier, bucket, call)?;
                 self.read_in_block(&table, key, (&read, &values), call)
             }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::error::{ErrorKind, Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
@@ -11,10 +11,10 @@ use crate::pool::answer::Answer;
 use crate::pool::capabilities::{Asynchronous, PicodataTexts, Pipeline, TypedParams};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{
-    BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
+    BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Route, Session, lacks,
 };
 use crate::receipts::blocks::write::{Writer, Written};
-use crate::receipts::settle::open_session;
+use crate::receipts::settle::{open_at, open_session};
 use crate::receipts::store::Store;
 use crate::sql::Text;
 use crate::value::params::{BatchItem, Params, ParamsRef};
@@ -118,6 +118,29 @@ impl BlockSession {
         !self.is_linearizable() && self.store.backend.texts().facts(sql).is_select()
     }
 
+    /// Goes on with another instance if a statement of a batch was refused only because it is for that one, and otherwise returns
+    /// the error.
+    fn move_on(&mut self, error: Error, refused_by: &[Arc<str>], call: &Call<'_>) -> Result<()> {
+        let (backend, config) = (&*self.store.backend, &self.store.config);
+        let others = backend
+            .instances()
+            .and_then(|all| all.alternatives(&error, refused_by));
+        for endpoint in others.unwrap_or_default() {
+            match open_at(backend, config, Route::to(endpoint), call) {
+                Ok((endpoint, session)) => {
+                    self.endpoint = endpoint;
+                    std::mem::replace(&mut self.inner, session).close();
+                    self.is_given_up = true;
+                    return Ok(());
+                }
+                Err(other) => {
+                    (config.logger).debug(format_args!("{other}; trying another instance"))
+                }
+            }
+        }
+        Err(error)
+    }
+
     /// Runs the next statement of a batch like a call of its own.
     fn run(&mut self, item: &BatchItem, call: &Call<'_>) -> Result<BatchStep> {
         call.check()?;
@@ -128,7 +151,11 @@ impl BlockSession {
             self.is_given_up = true;
         }
         let sql = &Text::new(&item.sql);
-        (item.params).with_values(|params| self.start(sql, params, call))?;
+        let mut refused_by = Vec::new();
+        while let Err(error) = (item.params).with_values(|params| self.start(sql, params, call)) {
+            refused_by.push(Arc::clone(&self.endpoint));
+            self.move_on(error, &refused_by, call)?;
+        }
         if !self.columns().is_empty() {
             return Ok(BatchStep::Rows);
         }

@@ -22,6 +22,9 @@ const TRIAL: &str =
 /// How many receipts a write tries. One is of no use once its master has changed, or its bucket has moved.
 pub(super) const ATTEMPTS: usize = 3;
 
+pub(super) const OTHER_TIER: &str = "the pool uses no instance whose tier has the bucket_count of the table's tier; let it use an \
+    instance of that tier";
+
 /// What has become of a write.
 pub(super) enum Written {
     Changed(u64),
@@ -73,14 +76,17 @@ impl Writer<'_> {
         let tier = self.texts()?.check(sql, params, call)?;
         let (text, values) = self.texts()?.numbered(sql, params)?;
         self.check_server(call)?;
-        if tier.is_none() {
+        let Some(tier) = tier else {
             return Ok(self.without("its table is global"));
-        }
+        };
         let Some(mut write) = BlockWrite::of(&text) else {
             return Ok(self.without(
                 "it has ON CONFLICT, a subquery, a computed array or no condition, or it returns rows",
             ));
         };
+        if !self.is_in_place_for(&tier, call)? {
+            return Ok(self.without(OTHER_TIER));
+        }
         let values: Vec<_> = values.iter().map(Value::as_ref).collect();
         let Buckets::One(Some(tier), bucket) = self.buckets(&text, &values, call)? else {
             return Ok(self.without("its rows are not known to be of one bucket"));
@@ -110,6 +116,16 @@ impl Writer<'_> {
     pub(super) fn texts(&mut self) -> Result<&mut dyn PicodataTexts> {
         let other = || Error::new(ErrorKind::Internal, "the session is not one with Picodata");
         self.session.picodata_texts().ok_or_else(other)
+    }
+
+    /// Reports whether the instance can run the blocks of a tier. Fails if the statement is to go to another one that may.
+    pub(super) fn is_in_place_for(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool> {
+        if self.texts()?.hashes_for(tier, call)? {
+            return Ok(true);
+        }
+        let instances = self.store.backend.instances();
+        let redirect = instances.and_then(|all| all.redirect_block(tier, self.endpoint));
+        redirect.map_or(Ok(false), Err)
     }
 
     /// Returns the table of receipts of a tier, and the key for a bucket.

@@ -105,6 +105,11 @@ fn transient_errors_are_recognised() {
         ),
         (remote(reloaded), (busy, rejected), (busy, unknown)),
         (
+            remote(r#"Connection is not established, state is \"initial\""#),
+            (busy, rejected),
+            (busy, unknown),
+        ),
+        (
             remote("Peer closed"),
             (database, unknown),
             (database, unknown),

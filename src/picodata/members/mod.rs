@@ -1,0 +1,323 @@
+//! The instances that belong to the cluster, and the addresses that lead to them.
+//!
+//! The cluster lists the address that each instance believes it has. From here, that may lead nowhere, or to another cluster. So
+//! every new session tells its uuid before it is used.
+//!
+//! | file | contents |
+//! | --- | --- |
+//! | `entrances` | the hosts of the configuration that are used in place of listed addresses |
+//! | `wildcards` | the host of an instance that lists only its port |
+
+mod entrances;
+pub(super) mod wildcards;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::logging::Logger;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::picodata::discovery::literal;
+use crate::pool::cluster::Cluster;
+use crate::pool::driver::Attempt;
+use crate::postgres::login::{IDENTIFY_PICODATA, Login};
+use crate::postgres::session::PostgresSession;
+use crate::topology::{Filter, Instance, InstanceState};
+
+const FOREIGN: &str = "the address leads to a server that is not an instance of this cluster, so nothing is sent there; set \
+    pgproto.advertise on the instance to an address that this machine can reach";
+/// How long an address that leads to another cluster is not dialled. Each login is a record in that cluster's audit log.
+const FOREIGN_PAUSE: Duration = Duration::from_secs(10);
+/// How many of the known uuids a server is asked for, if its own is not among them.
+const SAMPLE: usize = 8;
+/// How often an address is dialled for one session, while it leads to instances that get no calls.
+const DIALS: usize = 4;
+
+pub(super) struct Members {
+    login: Arc<Login>,
+    cluster: Arc<Cluster>,
+    pub(super) seeds: Vec<Arc<str>>,
+    filter: Filter,
+    logger: Logger,
+    dial_timeout: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The instances with their listed addresses, by uuid. Several may have the same address.
+    listed: BTreeMap<Arc<str>, Instance>,
+    /// The addresses that led to the cluster when they were last tried.
+    reached: HashSet<Arc<str>>,
+    /// The host that is used in place of the listed address, by uuid.
+    entrances: HashMap<Arc<str>, Arc<str>>,
+    /// When the worker tries an address again, and the pause after that.
+    attempts: HashMap<Arc<str>, (Deadline, Duration)>,
+    /// Until when an address counts as one of another cluster.
+    foreign: HashMap<Arc<str>, Deadline>,
+    /// The addresses about which a warning was logged.
+    explained: HashSet<Arc<str>>,
+}
+
+/// A session with a member, and the uuid that it has told; a server before 25.2 tells none.
+pub(super) struct Visit {
+    pub(super) address: Arc<str>,
+    pub(super) session: PostgresSession,
+    pub(super) uuid: Option<Arc<str>>,
+}
+
+pub(super) fn is_foreign(error: &Error) -> bool {
+    error.message() == FOREIGN
+}
+
+impl Members {
+    pub(super) fn new(config: &Config, login: Arc<Login>, cluster: Arc<Cluster>) -> Self {
+        Members {
+            login,
+            cluster,
+            seeds: (config.hosts.iter().map(|host| host.as_str().into())).collect(),
+            filter: config.postgres.filter.clone(),
+            logger: config.logger.clone(),
+            dial_timeout: config.dial_timeout,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Records the instances that the cluster lists. Returns true if they are those of another cluster than before.
+    pub(super) fn learn(&self, instances: &[Instance]) -> bool {
+        let mut state = self.state.lock();
+        let is_known = |one: &Instance| state.listed.contains_key(&one.uuid);
+        let is_other = !state.listed.is_empty() && !instances.iter().any(is_known);
+        if is_other {
+            *state = State::default();
+        }
+        let listed = instances
+            .iter()
+            .map(|one| (Arc::clone(&one.uuid), one.clone()));
+        let before = std::mem::replace(&mut state.listed, listed.collect());
+        for one in instances {
+            // Meanwhile, its address may be given to somebody else, or be given back.
+            if (before.get(&one.uuid)).is_some_and(|was| was.state != one.state) {
+                state.forget(&one.address);
+            }
+        }
+        for was in before.values() {
+            if (state.listed.get(&was.uuid)).is_none_or(|is| is.address != was.address) {
+                state.forget(&was.address);
+                state.explained.remove(&was.address);
+            }
+        }
+        let State {
+            listed, entrances, ..
+        } = &mut *state;
+        entrances.retain(|uuid, _| {
+            (listed.get(uuid)).is_some_and(|one| one.state != InstanceState::Expelled)
+        });
+        is_other
+    }
+
+    pub(super) fn instance(&self, uuid: &str) -> Option<Instance> {
+        self.state.lock().listed.get(uuid).cloned()
+    }
+
+    /// Returns the listed instances, each with the address at which it is reached.
+    pub(super) fn instances(&self) -> Vec<Instance> {
+        let state = self.state.lock();
+        let mut instances: Vec<_> = state.listed.values().cloned().collect();
+        for one in &mut instances {
+            if let Some(entrance) = state.entrances.get(&one.uuid) {
+                one.address = Arc::clone(entrance);
+            }
+        }
+        instances
+    }
+
+    /// Reports whether calls should keep away from one of the [`instances`](Members::instances), since the cluster's addresses
+    /// are not this machine's and its own has not been found to work.
+    pub(super) fn is_out_of_reach(&self, one: &Instance) -> bool {
+        let state = self.state.lock();
+        let mut entrances = state.entrances.values();
+        !state.entrances.is_empty()
+            && !state.entrances.contains_key(&one.uuid)
+            && (!state.reached.contains(&one.address) || entrances.any(|at| *at == one.address))
+    }
+
+    /// Forgets what was found at each address, but for the entrances.
+    pub(super) fn reset(&self) {
+        let mut state = self.state.lock();
+        state.attempts.clear();
+        state.foreign.clear();
+    }
+
+    /// Opens a session for calls, which go to the instance at `address`.
+    pub(super) fn connect(
+        &self,
+        address: &str,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<PostgresSession> {
+        if self.state.lock().listed.is_empty() {
+            return self.login.connect(address.into(), attempt, call);
+        }
+        let has_buckets = |one: &Instance| self.login.bucket_counts().of(&one.tier).is_some();
+        let (address, mut dials) = (Arc::from(address), 1..DIALS);
+        loop {
+            let Visit {
+                mut session, uuid, ..
+            } = self.visit(&address, attempt, call)?;
+            let Some(found) = uuid.and_then(|uuid| self.instance(&uuid)) else {
+                return Ok(session);
+            };
+            // A load balancer leads to any of them.
+            let meant = self
+                .cluster
+                .at(&address)
+                .filter(|one| one.uuid != found.uuid);
+            let is_unfit = |meant: Arc<Instance>| {
+                !self.filter.admits(&found) || has_buckets(&meant) && !has_buckets(&found)
+            };
+            if !meant.is_some_and(is_unfit) {
+                session.tier = Some(found.tier).filter(|tier| !tier.is_empty());
+                return Ok(session);
+            }
+            if dials.next().is_none() {
+                let text = format!("the address has led to {found}, which gets no calls");
+                return Err(Error::new(ErrorKind::Connect, text));
+            }
+        }
+    }
+
+    /// Opens a session with whichever member is at `address`.
+    ///
+    /// # Errors
+    ///
+    /// Those of a login, and [`ErrorKind::Connect`] if the server is not a member, or may not be and refuses the session.
+    pub(super) fn visit(
+        &self,
+        address: &Arc<str>,
+        attempt: Attempt<'_>,
+        call: &Call<'_>,
+    ) -> Result<Visit> {
+        let state = self.state.lock();
+        if (state.foreign.get(address)).is_some_and(|until| !until.has_passed()) {
+            return Err(Error::new(ErrorKind::Connect, FOREIGN));
+        }
+        let is_seed = self.seeds.contains(address);
+        let is_trusted = is_seed || state.reached.contains(address);
+        drop(state);
+        let opened = match is_trusted {
+            true => self.login.connect((&**address).into(), attempt, call),
+            false => (self.login.connect_unproven(address, attempt, call))
+                .map_err(|error| self.of_stranger(address, error)),
+        };
+        let visit = opened.and_then(|session| self.verify(address, session, call));
+        let mut state = self.state.lock();
+        match &visit {
+            Ok(_) => _ = state.reached.insert(Arc::clone(address)),
+            Err(error) if error.kind() == ErrorKind::Connect && !error.is_local() => {
+                state.reached.remove(address);
+                if is_foreign(error) && !is_seed {
+                    let until = Deadline::after(FOREIGN_PAUSE);
+                    state.foreign.insert(Arc::clone(address), until);
+                }
+            }
+            Err(_) => {}
+        }
+        drop(state);
+        if visit.as_ref().is_err_and(is_foreign) {
+            self.explain(address, FOREIGN);
+        }
+        visit
+    }
+
+    /// Returns the error of a login at an address that has not led to the cluster yet. If calls can go to one that has, a refusal
+    /// is only that of this address.
+    fn of_stranger(&self, address: &Arc<str>, error: Error) -> Error {
+        let is_refusal = matches!(error.kind(), ErrorKind::Authentication | ErrorKind::Tls);
+        if !is_refusal || self.login.check_ever_refused().is_err() {
+            return error;
+        }
+        let addresses = self.cluster.addresses();
+        let state = self.state.lock();
+        if !addresses.iter().any(|other| state.reached.contains(other)) {
+            return error;
+        }
+        drop(state);
+        let text = format!(
+            "the address may lead to another cluster, and is not used: {}",
+            error.message()
+        );
+        self.explain(address, &text);
+        Error::new(ErrorKind::Connect, text).with_source(error)
+    }
+
+    /// Fails unless a new session is with a member.
+    pub(super) fn verify(
+        &self,
+        address: &Arc<str>,
+        session: PostgresSession,
+        call: &Call<'_>,
+    ) -> Result<Visit> {
+        let limited = call.at_most(Deadline::after(self.dial_timeout));
+        let late = |error: Error| match error.kind() {
+            ErrorKind::Timeout if call.check().is_ok() => {
+                Error::new(ErrorKind::Connect, "the server did not respond in time")
+            }
+            _ => error,
+        };
+        let mut visit = Visit::of(address, session, &limited).map_err(late)?;
+        let state = self.state.lock();
+        if (visit.uuid.as_ref()).is_some_and(|uuid| state.listed.contains_key(uuid)) {
+            return Ok(visit);
+        }
+        // It has only just joined, or cannot tell its uuid. A member knows the others.
+        let mut known: Vec<_> = state.listed.values().collect();
+        known.sort_by_key(|one| !one.is_online());
+        let known: Vec<_> = (known.iter().take(SAMPLE).map(|one| literal(&one.uuid))).collect();
+        drop(state);
+        let query = format!(
+            "SELECT raft_id FROM _pico_instance WHERE \"uuid\" IN ({})",
+            known.join(", ")
+        );
+        match visit.session.ask_optional(&query, &limited).map_err(late)? {
+            Ok(Some(_)) => Ok(visit),
+            Ok(None) => Err(Error::new(ErrorKind::Connect, FOREIGN)),
+            Err(refusal) => Err(Error::new(ErrorKind::Connect, FOREIGN).with_source(refusal)),
+        }
+    }
+
+    /// Logs a warning, once for each address.
+    fn explain(&self, address: &Arc<str>, text: &str) {
+        if self.state.lock().explained.insert(Arc::clone(address)) {
+            self.logger.warn(format_args!("{address}: {text}"));
+        }
+    }
+}
+
+impl State {
+    fn forget(&mut self, address: &str) {
+        self.reached.remove(address);
+        self.attempts.remove(address);
+        self.foreign.remove(address);
+    }
+}
+
+impl Visit {
+    /// Asks the server of a new session for its uuid.
+    pub(super) fn of(
+        address: &Arc<str>,
+        mut session: PostgresSession,
+        call: &Call<'_>,
+    ) -> Result<Visit> {
+        let told = session.ask_optional(IDENTIFY_PICODATA, call)?;
+        Ok(Visit {
+            address: Arc::clone(address),
+            session,
+            uuid: (told.ok().flatten()).map(|uuid| uuid.to_ascii_lowercase().into()),
+        })
+    }
+}
