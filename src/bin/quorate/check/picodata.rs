@@ -146,6 +146,15 @@ fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &m
         Ok(own)
     });
     match &answer {
+        Ok(own) if is_other_server(own, one, pool, time_limit) => {
+            report.problem(
+                "unreachable",
+                &subject,
+                "its address leads to a server of another cluster, so pools do not use it",
+                "set pgproto.advertise on the instance to an address that this machine can reach",
+            );
+            return false;
+        }
         Ok(own) => {
             let role = one.role().unwrap_or("role unknown");
             let leads = if one.is_leader { ", leader" } else { "" };
@@ -174,4 +183,13 @@ fn report_instance(pool: &Pool, one: &Instance, time_limit: Duration, report: &m
         ),
     }
     answer.is_ok()
+}
+
+/// Reports whether the server of `own` says that it is none of the instances of `pool`. One that cannot say counts as `one`.
+fn is_other_server(own: &Pool, one: &Instance, pool: &Pool, time_limit: Duration) -> bool {
+    let told = (own.within(time_limit)).query_row::<(String,)>("SELECT pico_instance_uuid()", ());
+    let is_known = |uuid: &str| {
+        *one.uuid == *uuid || pool.instances().iter().any(|other| *other.uuid == *uuid)
+    };
+    told.is_ok_and(|(uuid,)| !is_known(&uuid))
 }

@@ -13,6 +13,8 @@ const STATUS: &str = "SELECT pico_instance_health_status(pico_instance_uuid())";
 const REASON: &str = "SELECT target_state_reason FROM _pico_instance WHERE \"uuid\" = ";
 /// The beginning of the reason for an instance whose replication has stopped (`reachability.rs`).
 const REPLICATION_BROKEN: &str = "Replication broken";
+/// The beginning of an issue with which every instance of a tier without buckets calls itself broken (`http_server/health.rs`).
+const NO_BUCKETS: &str = "failed to get bucket status";
 
 /// Reports the issues of an instance. `own` is a pool of that instance alone.
 pub(super) fn report_status(own: &Pool, one: &Instance, time_limit: Duration, report: &mut Report) {
@@ -36,7 +38,15 @@ pub(super) fn report_status(own: &Pool, one: &Instance, time_limit: Duration, re
         }
     };
     let issues = status["issues"].as_array().into_iter().flatten();
-    let issues: Vec<_> = issues.filter_map(Json::as_str).collect();
+    let mut issues: Vec<_> = issues.filter_map(Json::as_str).collect();
+    if status["buckets"]["total"] == 0 && issues.iter().any(|one| one.starts_with(NO_BUCKETS)) {
+        issues.retain(|one| !one.starts_with(NO_BUCKETS));
+        if !issues.is_empty() {
+            let text = format!("it reports: {}", issues.join("; "));
+            report.warning("health", &subject, text, "see its log if this persists");
+        }
+        return;
+    }
     let level = status["status"].as_str().unwrap_or("of unknown health");
     let text = match issues.is_empty() {
         true => format!("it reports itself as {level}"),
