@@ -1,6 +1,7 @@
 //! The backend of a dqlite pool. Its only endpoint is the leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::config::Config;
 use crate::dqlite::channel::Channel;
@@ -17,6 +18,9 @@ use crate::node_store::{MemoryNodeStore, NodeInfo, NodeStore};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
 use crate::sql::Texts;
+
+/// How long a leader's advertised address has to answer in the background, after it was too slow for a lookup.
+const SECOND_CHANCE: Duration = Duration::from_secs(1);
 
 /// A backend that remembers the leader, and looks it up again after losing it.
 pub(crate) struct DqliteBackend {
@@ -208,7 +212,15 @@ impl Backend for DqliteBackend {
         if !self.refreshes {
             return Ok(());
         }
-        let nodes = self.nodes(ask, call)?;
+        let (leader, mut channel) = self.leader_channel(ask, call)?;
+        let nodes = (channel.nodes(call)).map_err(|error| error.with_node(&*leader))?;
+        // Behind a mapped port, the listed addresses would replace those that work, and may lead to another cluster.
+        if channel.advertised.is_some()
+            && self.prober.probe(&leader, SECOND_CHANCE, call)?.0 == leader
+        {
+            return Ok(());
+        }
+        drop(channel);
         let stored = self.store.get_within(call.deadline);
         if nodes.is_empty() || stored.is_ok_and(|stored| stored == nodes) {
             return Ok(());

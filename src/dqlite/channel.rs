@@ -76,6 +76,8 @@ pub(crate) struct Channel {
     state: Option<u64>,
     floor: Option<Arc<Floor>>,
     broken: bool,
+    /// The node's address in its cluster, if it has proved to be the leader at another one.
+    pub(super) advertised: Option<String>,
     /// Only for the node of a directory.
     watch: Option<Box<dyn NodeWatch>>,
     /// One look at its files holds for all answers that had been received by then.
@@ -106,6 +108,7 @@ impl Channel {
             state: None,
             floor: None,
             broken: false,
+            advertised: None,
             watch,
             checked_reads: 0,
             statement: Default::default(),
@@ -527,6 +530,25 @@ impl Channel {
                 .unwrap_or(NodeRole::Spare),
         };
         Ok(nodes.into_iter().map(info).collect())
+    }
+
+    /// Asks the node whether it is the leader, and if so records its advertised address. No database may be open.
+    ///
+    /// A node looks for the database of a query only if it leads (`handle_query_sql` in `src/gateway.c`), so nothing is run.
+    /// OPEN and PREPARE prove nothing: a follower of 1.11 answers them as a leader does.
+    pub(super) fn proves_to_lead(&mut self, advertised: &str, call: &Call<'_>) -> Result<bool> {
+        let (db, sql, params) = (0, "SELECT 1", &[]);
+        self.request(&Request::QuerySql { db, sql, params }, call)
+            .map_err(as_not_sent)?;
+        let leads = match self.response().map_err(as_not_sent)? {
+            Response::Failure { code, .. } => code == ERROR_NOT_FOUND,
+            _ => return Err(as_not_sent(self.unexpected("FAILURE"))),
+        };
+        // It may have been elected since it named another node.
+        if leads && self.leader(call)? == advertised {
+            self.advertised = Some(advertised.to_owned());
+        }
+        Ok(self.advertised.is_some())
     }
 
     /// Asks a node of any role whether it runs dqlite 1.11. No database may be open. Later versions refuse an unknown schema

@@ -197,7 +197,7 @@ impl ClusterClient {
         self.cancel.as_ref().and_then(CancelHandle::enter)
     }
 
-    /// Returns the address of the leader.
+    /// Returns the address of the leader, as [`nodes`](Self::nodes) lists it.
     ///
     /// # Errors
     ///
@@ -210,7 +210,19 @@ impl ClusterClient {
                     .ok_or_else(knows_no_leader)
             });
         }
-        self.retry(|backend, call| Ok(backend.confirmed_leader(NO_POOL, call)?.to_string()))
+        self.retry(|backend, call| {
+            let leader = backend.confirmed_leader(NO_POOL, call)?;
+            Ok((backend.prober().advertised(&leader)).unwrap_or_else(|| leader.to_string()))
+        })
+    }
+
+    /// Returns the address that is used in place of the leader's advertised one, if any. For the program `quorate` alone.
+    #[doc(hidden)]
+    pub fn mapped_leader(&self) -> Result<Option<String>> {
+        self.retry(|backend, call| {
+            let leader = backend.confirmed_leader(NO_POOL, call)?;
+            Ok((backend.prober().advertised(&leader)).map(|_| leader.to_string()))
+        })
     }
 
     /// Returns the nodes of the cluster, as the leader lists them. If no leader is found within 3 seconds, or within

@@ -42,14 +42,18 @@ impl Confirmations {
         }
     }
 
-    pub(super) fn of(&self, leader: &str) -> Arc<Confirmation> {
+    /// Returns that of the server at `address`, which the voters know as `leader`.
+    pub(super) fn of(&self, address: &str, leader: &str) -> Arc<Confirmation> {
         let mut servers = self.servers.lock();
         servers.retain(|server| server.strong_count() > 0);
         let mut known = servers.iter().filter_map(Weak::upgrade);
-        if let Some(known) = known.find(|server| server.leader == leader) {
+        if let Some(known) =
+            known.find(|server| server.address == address && server.leader == leader)
+        {
             return known;
         }
         let new = Arc::new(Confirmation {
+            address: address.to_owned(),
             leader: leader.to_owned(),
             dialer: self.dialer.clone(),
             patience: self.patience,
@@ -66,6 +70,7 @@ impl Confirmations {
 
 /// The rounds in which the voters confirm one server.
 pub(super) struct Confirmation {
+    address: String,
     leader: String,
     dialer: Dialer,
     patience: Duration,
@@ -92,7 +97,12 @@ impl Confirmation {
                 return Ok(());
             };
             let round = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
-            let new = || (Contact::new(&self.leader), Voters::new(self.dialer.clone()));
+            let new = || {
+                (
+                    Contact::new(&self.address),
+                    Voters::new(self.dialer.clone()),
+                )
+            };
             let (mut server, mut voters) = self.contacts.lock().take().unwrap_or_else(new);
             let asked = self.ask(&mut server, &mut voters, call);
             *self.contacts.lock() = Some((server, voters));
@@ -113,7 +123,7 @@ impl Confirmation {
             match server.ask(&self.dialer, &bounded, |channel| channel.nodes(&bounded)) {
                 Ok(nodes) => voters.set(&nodes, &self.leader),
                 Err(error) => {
-                    let node = self.leader.clone();
+                    let node = self.address.clone();
                     break vec![NodeCause { node, error }];
                 }
             }

@@ -8,6 +8,7 @@ mod confirmation;
 #[doc(hidden)]
 pub mod copies;
 mod floor;
+mod identity;
 mod leader;
 mod outcome;
 pub(crate) mod probe;

@@ -1,5 +1,9 @@
 //! Probing: asking one node who leads, and following its answer to the leader.
+//!
+//! A node names the leader by its advertised address. Behind a mapped port, that leads nowhere or to another cluster. The
+//! address at which the leader was reached is then used in its place.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -7,10 +11,12 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::Confirmations;
+use crate::dqlite::identity::{self, Identity};
 use crate::dqlite::session::local_state::LocalReads;
 use crate::dqlite::session::{DqliteSession, Reads};
 use crate::dqlite::wire::VERSION;
 use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -38,6 +44,8 @@ pub(crate) struct Prober {
     confirmations: Option<Arc<Confirmations>>,
     local_reads: Option<Arc<LocalReads>>,
     texts: Arc<Texts>,
+    /// The addresses that are used in place of a leader's own, each with that one.
+    mapped: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 /// The address of the leader, and the session that was opened on it.
@@ -77,6 +85,7 @@ impl Prober {
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
             texts: Arc::new(Texts::new(Dialect::Sqlite)),
+            mapped: Arc::default(),
         })
     }
 
@@ -101,6 +110,8 @@ impl Prober {
     /// | knows no leader | [`ErrorKind::NoLeader`] |
     /// | is a stand-by | as for the first of its voters that names a leader |
     /// | is the leader | a session on it |
+    /// | is the leader, and its advertised address does not lead to it | a session on it, at `address` |
+    /// | names another node, which is in another cluster | [`ErrorKind::Connect`] |
     /// | names another node, which is the leader | a session on that node |
     /// | names another node, which is not the leader | [`ErrorKind::NotLeader`] |
     /// | names another node, which does not answer within `answer_timeout` | [`ErrorKind::Connect`] |
@@ -115,42 +126,106 @@ impl Prober {
     ) -> Result<Leader> {
         within(self.attempt_timeout, call, |call| {
             let mut channel = self.dial(address, call)?;
-            let leader = channel.leader(call)?;
+            let (id, leader) = channel.leader_with_id(call)?;
             if leader == address {
                 return self.open(channel, address, call);
             }
-            let leader = match leader.is_empty() {
-                true => self.ask_voters(channel, address, answer_timeout, call)?,
+            let is_named = !leader.is_empty();
+            let (leader, nodes) = match is_named {
+                true => (leader, listed(&mut channel, call)?),
                 false => {
-                    drop(channel);
-                    leader
+                    // Whatever fails from here on, the node's answer is that it knows no leader.
+                    let nodes = within(answer_timeout, call, |call| channel.nodes(call));
+                    let nodes = nodes.unwrap_or_default();
+                    (
+                        self.ask_voters(&nodes, address, answer_timeout, call)?,
+                        nodes,
+                    )
                 }
             };
-            let follow = |call: &Call<'_>| {
-                let (channel, own_leader) = self.ask(&leader, call)?;
-                if own_leader == leader {
-                    return self.open(channel, &leader, call);
-                }
-                Err(Error::new(
-                    ErrorKind::NotLeader,
-                    format!("names {} as the leader", shown(&own_leader)),
-                ))
+            let lists = |address: &str| nodes.iter().any(|node| node.address == address);
+            if lists(address) || !lists(&leader) {
+                drop(channel);
+                return self.follow((id, &leader), None, answer_timeout, call);
+            }
+            let term = match is_named {
+                true => identity::term(&mut channel, call)?,
+                false => None,
             };
-            within(answer_timeout, call, follow).map_err(|error| match error.kind() {
-                // The node is at fault, not the configuration, and other nodes may know better.
-                ErrorKind::Config => Error::new(
-                    ErrorKind::Protocol,
-                    format!(
-                        "it names {} as the leader, which is not a valid address",
-                        shown(&leader)
-                    ),
-                ),
-                _ => error.context(format_args!(
-                    "it names {} as the leader, which cannot be used",
-                    shown(&leader)
-                )),
-            })
+            let own = Identity { nodes, term };
+            let error = match self.follow((id, &leader), Some(&own), answer_timeout, call) {
+                Err(error) if call.check().is_ok() => error,
+                done => return done,
+            };
+            if !channel.proves_to_lead(&leader, call)? {
+                return Err(error.and(
+                    "this node is not the leader; if it is behind a mapped port or a tunnel, map a port for each \
+                     voter and give them all as hosts",
+                ));
+            }
+            let opened = self.open(channel, address, call)?;
+            let before = self.mapped.lock().insert(address.to_owned(), leader);
+            if before.is_none() {
+                self.logger.warn(format_args!(
+                    "{address} is the leader, and is used in place of its advertised address: {}",
+                    error.message()
+                ));
+            }
+            Ok(opened)
         })
+    }
+
+    /// Opens a session on the node that another one has named as the leader. It must have `id`, unless that is 0, and belong
+    /// to `cluster`.
+    fn follow(
+        &self,
+        (id, leader): (u64, &str),
+        cluster: Option<&Identity>,
+        answer_timeout: Duration,
+        call: &Call<'_>,
+    ) -> Result<Leader> {
+        let follow = || {
+            let (mut channel, own_id, own_leader) =
+                within(answer_timeout, call, |call| self.ask(leader, call))?;
+            if own_leader != leader {
+                let text = format!("names {} as the leader", shown(&own_leader));
+                return Err(Error::new(ErrorKind::NotLeader, text));
+            }
+            let mut is_same = id == 0 || id == own_id;
+            if is_same && let Some(cluster) = cluster {
+                let nodes = within(answer_timeout, call, |call| channel.nodes(call))?;
+                let term = within(answer_timeout, call, |call| {
+                    identity::term(&mut channel, call)
+                })?;
+                is_same = cluster.agrees_with(&Identity { nodes, term }, leader);
+            }
+            if !is_same {
+                let text = "the node at that address is in another cluster";
+                return Err(Error::new(ErrorKind::Connect, text));
+            }
+            within(answer_timeout, call, |call| {
+                self.open(channel, leader, call)
+            })
+        };
+        follow().map_err(|error| match error.kind() {
+            // The node is at fault, not the configuration, and other nodes may know better.
+            ErrorKind::Config => Error::new(
+                ErrorKind::Protocol,
+                format!(
+                    "it names {} as the leader, which is not a valid address",
+                    shown(leader)
+                ),
+            ),
+            _ => error.context(format_args!(
+                "it names {} as the leader, which cannot be used",
+                shown(leader)
+            )),
+        })
+    }
+
+    /// Returns the leader's advertised address, if `address` is used in its place.
+    pub(crate) fn advertised(&self, address: &str) -> Option<String> {
+        self.mapped.lock().get(address).cloned()
     }
 
     /// Opens a session on the node at `address`, if it is the leader.
@@ -168,13 +243,14 @@ impl Prober {
     /// now, and the caller looks the leader up again.
     pub(crate) fn channel(&self, address: &str, call: &Call<'_>) -> Result<Channel> {
         within(self.attempt_timeout, call, |call| {
-            let (channel, leader) =
-                self.ask(address, call)
-                    .map_err(|error| match error.kind() {
-                        ErrorKind::NoLeader => Error::new(ErrorKind::NotLeader, error.message()),
-                        _ => error,
-                    })?;
-            if leader == address {
+            let (mut channel, _, leader) = self.ask(address, call).map_err(|error| match error
+                .kind()
+            {
+                ErrorKind::NoLeader => Error::new(ErrorKind::NotLeader, error.message()),
+                _ => error,
+            })?;
+            let is_mapped = || self.advertised(address).is_some_and(|own| own == leader);
+            if leader == address || is_mapped() && channel.proves_to_lead(&leader, call)? {
                 return Ok(channel);
             }
             Err(Error::new(
@@ -194,27 +270,24 @@ impl Prober {
         &self.dialer
     }
 
-    /// Opens a channel to the node at `address` and asks it who leads.
-    fn ask(&self, address: &str, call: &Call<'_>) -> Result<(Channel, String)> {
+    /// Opens a channel to the node at `address` and asks it for the id and the address of the leader.
+    fn ask(&self, address: &str, call: &Call<'_>) -> Result<(Channel, u64, String)> {
         let mut channel = self.dial(address, call)?;
-        let leader = channel.leader(call)?;
+        let (id, leader) = channel.leader_with_id(call)?;
         if leader.is_empty() {
             return Err(knows_no_leader());
         }
-        Ok((channel, leader))
+        Ok((channel, id, leader))
     }
 
     /// Returns the leader for the node at `address`, which has named none. A stand-by never does, but lists the voters.
     fn ask_voters(
         &self,
-        mut channel: Channel,
+        nodes: &[NodeInfo],
         address: &str,
         answer_timeout: Duration,
         call: &Call<'_>,
     ) -> Result<String> {
-        // Whatever fails from here on, the node's answer is that it knows no leader.
-        let nodes = within(answer_timeout, call, |call| channel.nodes(call)).unwrap_or_default();
-        drop(channel);
         let is_stand_by = |node: &NodeInfo| node.role == NodeRole::StandBy;
         // The list may have another name for the node than the caller.
         let may_be_stand_by = match nodes.iter().find(|node| node.address == address) {
@@ -227,7 +300,7 @@ impl Prober {
         let mut answers =
             voters.map(|voter| within(answer_timeout, call, |call| self.ask(&voter.address, call)));
         let answer = answers.find_map(Result::ok).ok_or_else(knows_no_leader)?;
-        Ok(answer.1)
+        Ok(answer.2)
     }
 
     /// Opens the database over a channel to the leader.
@@ -252,6 +325,14 @@ impl Prober {
         .with_forms(self.placeholders, self.convert_types)
         .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))
+    }
+}
+
+/// Returns the nodes that a node lists, or none if it refuses the request.
+fn listed(channel: &mut Channel, call: &Call<'_>) -> Result<Vec<NodeInfo>> {
+    match channel.nodes(call) {
+        Err(_) if !channel.is_broken() => Ok(Vec::new()),
+        listed => listed,
     }
 }
 

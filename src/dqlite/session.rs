@@ -441,9 +441,10 @@ impl Session for DqliteSession {
         self.proof.obtain(self.transaction.is_open(), call)?;
         self.channel.note_statement("", 0);
         self.converse(&Request::Leader, call).map_err(as_not_sent)?;
+        let advertised = self.channel.advertised.clone();
         match self.channel.response().map_err(as_not_sent)? {
             Response::Node { address, .. } | Response::NodeLegacy { address }
-                if address == self.address =>
+                if address == advertised.as_deref().unwrap_or(&self.address) =>
             {
                 Ok(())
             }

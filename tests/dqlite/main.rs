@@ -20,6 +20,7 @@ mod large_writes;
 mod leadership;
 mod lookup;
 mod malformed;
+mod mapped;
 mod partial_writes;
 mod pool;
 mod repeated_transactions;

@@ -27,7 +27,8 @@ impl ReadProof {
         address: &str,
     ) -> Self {
         let own_work = confirmations.filter(|_| !channel.has_own_engine());
-        ReadProof(own_work.map(|all| all.of(address)))
+        let advertised = channel.advertised.as_deref().unwrap_or(address);
+        ReadProof(own_work.map(|all| all.of(address, advertised)))
     }
 
     /// Reports whether a statement cannot be sent without a wait.

@@ -36,6 +36,12 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
         own.flat_map(directory::Local::former_members).collect()
     };
     let nodes = nodes::look(&client, config, time_limit, &former);
+    if nodes.iter().any(Node::is_unlisted)
+        && let Ok(Some(address)) = client.within(time_limit).mapped_leader()
+        && let Some(leader) = nodes.iter().find(|node| node.address == address)
+    {
+        return check_mapped(&client, config, leader, options, report);
+    }
     let list = nodes::members(&nodes);
     let (answering, needed) = nodes::majority(&nodes, &list);
     // A leader that has lost its majority calls itself the leader for a while, but replies to no statement.
@@ -91,6 +97,39 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
         }
         Some(_) => {}
         None => report_open_ports(&answering, report),
+    }
+}
+
+/// Checks a leader that is behind a mapped port. The addresses of the members lead nowhere from here, or to another cluster.
+fn check_mapped(
+    client: &ClusterClient,
+    config: &Config,
+    leader: &Node,
+    options: &Options,
+    report: &mut Report,
+) {
+    let (address, time_limit) = (&*leader.address, options.timeout);
+    report.ok(
+        address,
+        "leader, whose advertised address does not lead to it from here",
+    );
+    let response = leader.view.as_ref().ok().map(|(_, time)| ("leader", *time));
+    report.measure_node(address, response);
+    if leader.view().is_some_and(|view| view.nodes.len() > 1) {
+        let text = "only the leader is checked; run the check where the nodes' own addresses can be reached";
+        report.skipped("members", text);
+    }
+    if report_leader(config, leader, report) {
+        copies::check(client, config.name(), address, &[], options, report);
+        report_roles(client, address, time_limit, report);
+        if options.write {
+            report_write(config, address, report);
+        }
+    }
+    report_old_versions(client, &[address], time_limit, report);
+    match certificate::with_tls(config, &[address], time_limit) {
+        Some(config) => certificate::check(&config, &[address], time_limit, report),
+        None => report_open_ports(&[address], report),
     }
 }
 

@@ -56,7 +56,8 @@ pub(super) fn report_node(
             "not-a-member",
             address,
             format!("it is running, but is not a member of the cluster; the members are {}", others.join(", ")),
-            "restart it at the address that the cluster has for it, or add it: quorate sql URL \".add ID ADDRESS\"",
+            "restart it at the address that the cluster has for it, or add it: quorate sql URL \".add ID ADDRESS\"; \
+             if this is a mapped port, map one for each voter and give them all as hosts",
         );
     };
     if node.leads() {

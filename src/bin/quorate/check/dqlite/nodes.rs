@@ -39,6 +39,13 @@ impl Node {
         self.follows(&self.address)
     }
 
+    /// Reports whether the node names a leader, and was reached at an address that it does not list.
+    pub(super) fn is_unlisted(&self) -> bool {
+        self.view().is_some_and(|view| {
+            view.leader.is_some() && member(&view.nodes, &self.address).is_none()
+        })
+    }
+
     /// Reports whether the node responds and has a log. One that has none lists no members.
     pub(super) fn has_log(&self) -> bool {
         self.view().is_some_and(|view| !view.nodes.is_empty())
