@@ -1028,8 +1028,8 @@ typedef void (*quorate_destroy_fn)(void *user_data);
  * failure, such as `-ECONNREFUSED`.
  *
  * It should return within `timeout_ms` milliseconds (`QUORATE_TIMEOUT_NONE` is no limit): nothing else limits how
- * long it takes. Called on the thread that needs the connection, or on a short-lived thread that looks for the
- * leader.
+ * long it takes, unless it uses `quorate_cancel_wait`. Called on the thread that needs the connection, or on a
+ * short-lived thread that looks for the leader.
  */
 typedef int32_t (*quorate_dial_fn)(void *user_data,
                                    const char *address,
@@ -2576,6 +2576,18 @@ quorate_status quorate_pool_ping(const struct quorate_pool *pool,
                                  int64_t timeout_ms,
                                  const struct quorate_cancel *cancel,
                                  struct quorate_error **out_error);
+
+/**
+ * Waits until the pool knows its servers: a host of Picodata or PostgreSQL has accepted the login, and Picodata has
+ * listed its instances. Unlike `quorate_pool_ping`, it waits for no other instance. Returns at once with dqlite. `cancel`
+ * may be NULL.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_pool_discover(const struct quorate_pool *pool,
+                                     int64_t timeout_ms,
+                                     const struct quorate_cancel *cancel,
+                                     struct quorate_error **out_error);
 
 /**
  * Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
@@ -4700,6 +4712,18 @@ quorate_status quorate_cancel_clone(const struct quorate_cancel *cancel,
  * Cancels all calls that use the handle. Never blocks, and may be called any number of times.
  */
 quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel,
+                                   struct quorate_error **out_error);
+
+/**
+ * Waits until the handle is fired. This is for a dial callback that connects on another thread, which fires the handle
+ * when it is done or out of time.
+ *
+ * On the thread of such a callback, it returns `QUORATE_STATUS_CLOSED` or `QUORATE_STATUS_CANCELLED` as soon as the
+ * connection is no longer needed, for example because the pool is being closed. The callback should then fail at once.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_cancel_wait(const struct quorate_cancel *cancel,
                                    struct quorate_error **out_error);
 
 /**

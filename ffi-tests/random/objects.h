@@ -197,6 +197,7 @@ static void use_cancel(void)
     if (one_in(3)) {
         CHECK(WORKS(quorate_cancel_fire, *handle));
         *fired = true;
+        CHECK(WORKS(quorate_cancel_wait, *handle));
     } else if (*fired || one_in(3)) {
         FREE(quorate_cancel_free, *handle);
     }

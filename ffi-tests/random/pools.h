@@ -76,7 +76,13 @@ static void use_pool(void)
     case 1:
         if (pool->own) close_pool(pool);
         break;
-    case 2: TRY(quorate_pool_ping, pool->handle, BOUNDS_FOR(pool)); break;
+    case 2:
+        if (one_in(2)) TRY(quorate_pool_ping, pool->handle, BOUNDS_FOR(pool));
+        else {
+            may(S(CLOSED) | LATE | S(CANCELLED));
+            TRY(quorate_pool_discover, pool->handle, 1000, NULL);
+        }
+        break;
     case 3:
         may(S(CLOSED) | LATE | S(CANCELLED));
         TRY(quorate_pool_wait_balanced, pool->handle, 1000, NULL);

@@ -425,6 +425,11 @@ impl Pool {
         }
     }
 
+    /// Waits until the pool knows its servers.
+    pub(crate) fn discover(&self) -> Result<()> {
+        self.on_all(|pool, call| pool.discover(call))
+    }
+
     /// Makes a call that concerns all endpoints.
     fn on_all<R>(&self, f: impl FnOnce(&Arc<PoolInner>, &Call<'_>) -> Result<R>) -> Result<R> {
         let (pool, cancel) = (self.inner(), self.cancel.as_ref());

@@ -14,6 +14,7 @@ use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
+use crate::net::dial::wait_in_dial;
 
 /// A handle that cancels calls from any thread.
 pub struct quorate_cancel {
@@ -144,6 +145,21 @@ pub unsafe extern "C" fn quorate_cancel_fire(
     boundary(out_error, (), || {
         borrow(cancel, "cancel")?.handle.cancel();
         Ok(())
+    })
+}
+
+/// Waits until the handle is fired. This is for a dial callback that connects on another thread, which fires the handle
+/// when it is done or out of time.
+///
+/// On the thread of such a callback, it returns `QUORATE_STATUS_CLOSED` or `QUORATE_STATUS_CANCELLED` as soon as the
+/// connection is no longer needed, for example because the pool is being closed. The callback should then fail at once.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cancel_wait(
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        Ok(wait_in_dial(&borrow(cancel, "cancel")?.handle)?)
     })
 }
 

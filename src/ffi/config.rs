@@ -81,8 +81,8 @@ pub type quorate_log_fn = Option<
 /// failure, such as `-ECONNREFUSED`.
 ///
 /// It should return within `timeout_ms` milliseconds (`QUORATE_TIMEOUT_NONE` is no limit): nothing else limits how
-/// long it takes. Called on the thread that needs the connection, or on a short-lived thread that looks for the
-/// leader.
+/// long it takes, unless it uses `quorate_cancel_wait`. Called on the thread that needs the connection, or on a
+/// short-lived thread that looks for the leader.
 pub type quorate_dial_fn = Option<
     unsafe extern "C" fn(
         user_data: *mut c_void,

@@ -314,6 +314,23 @@ pub unsafe extern "C" fn quorate_pool_ping(
     })
 }
 
+/// Waits until the pool knows its servers: a host of Picodata or PostgreSQL has accepted the login, and Picodata has
+/// listed its instances. Unlike `quorate_pool_ping`, it waits for no other instance. Returns at once with dqlite. `cancel`
+/// may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pool_discover(
+    pool: *const quorate_pool,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let pool = borrow(pool, "pool")?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        Ok(pool.within(&bounds).discover()?)
+    })
+}
+
 /// Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
 /// bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
 ///

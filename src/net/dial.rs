@@ -1,5 +1,6 @@
 //! Dials an address: returns a connected socket, within a deadline.
 
+use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
@@ -14,10 +15,12 @@ use rustix::net::{AddressFamily, SocketAddrUnix, connect, getpeername, getsockna
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::address::Address;
 use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::resolve::{Resolver, SocketAddress};
 use crate::net::socket::{Keepalive, Raw, Socket};
 use crate::net::tls::TlsConnector;
+use crate::net::waker::Waker;
 use crate::{platform, system};
 
 /// A user-supplied dial function. It receives the address of a node and the deadline of the dial, and returns a
@@ -28,6 +31,31 @@ use crate::{platform, system};
 /// interrupt it, so it should respect the deadline. That may be later than the deadline of the call: if the call times
 /// out first, the connection is still completed, for use by the next call.
 pub type DialFn = dyn Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync;
+
+thread_local! {
+    /// The cancel handle and the closing handle of the call whose dial function runs on this thread.
+    static DIALLING: RefCell<[Option<CancelHandle>; 2]> = const { RefCell::new([None, None]) };
+}
+
+/// Waits, in a dial function, until `done` is cancelled. Fails if the call that needs the connection is cancelled first, or
+/// its pool is closed.
+pub(crate) fn wait_in_dial(done: &CancelHandle) -> Result<()> {
+    let [cancel, closing] = DIALLING.with_borrow(Clone::clone);
+    let call = Call {
+        closing: closing.as_ref(),
+        ..Call::within(Deadline::NONE, cancel.as_ref())
+    };
+    // Only a handle that is shared wakes a thread.
+    let (done, waker) = (done.clone(), Waker::current());
+    let _running = done.enter();
+    let mut waited = Ok(());
+    while waited.is_ok() && !done.is_cancelled() {
+        waited = call.wait(&waker);
+    }
+    // This may have consumed a wake-up that the call waits for afterwards.
+    waker.wake();
+    waited
+}
 
 /// A more direct way than the network to one address, whose node runs in this process or on this machine. The socket
 /// that the function returns is used in plain text, whatever the options for other addresses.
@@ -136,10 +164,15 @@ impl Dialer {
         }
         if let Some(dial) = &self.dial {
             // The function also runs on threads of the library, where a panic would go unnoticed.
+            let outer = DIALLING.replace([call.cancel.cloned(), call.closing.cloned()]);
             let dialled = catch_unwind(AssertUnwindSafe(|| dial(address, call.deadline)));
+            DIALLING.set(outer);
             let fd = match dialled {
                 Ok(Ok(fd)) => fd,
                 Ok(Err(error)) => {
+                    // A dial that was ended on purpose says nothing about the server.
+                    let deadline = Deadline::NONE;
+                    Call { deadline, ..*call }.check()?;
                     let text = format!("the dial function failed: {error}");
                     return Err(Error::new(ErrorKind::Connect, text).with_source(error));
                 }

@@ -163,6 +163,14 @@ impl Waiter {
 }
 
 impl PoolInner {
+    /// Waits until the backend knows its servers, without a connection to any endpoint.
+    pub(crate) fn discover(&self, call: &Call<'_>) -> Result<()> {
+        match self.backend.instances() {
+            Some(instances) => self.retry(call, || instances.discover(call)),
+            None => Ok(()),
+        }
+    }
+
     /// Opens idle connections until there are `min`, while permits are free. Returns early if one takes longer than
     /// `time_limit`.
     pub(super) fn fill(

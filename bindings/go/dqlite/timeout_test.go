@@ -2,6 +2,8 @@ package dqlite_test
 
 import (
 	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -70,4 +72,31 @@ func TestAPingOfAnOpenConnectionSendsNothing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	must(t, db.PingContext(ctx))
+}
+
+func TestCloseEndsADialThatIsUnderWay(t *testing.T) {
+	store := dqlite.NewInmemServerStore()
+	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: freeAddress(t)}}))
+	var waiting atomic.Int32
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		waiting.Add(1)
+		defer waiting.Add(-1)
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	d, err := dqlite.NewDriver(store, dqlite.WithDialFunc(dial))
+	must(t, err)
+	db := openDB(t, d, "app")
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	if db.PingContext(ctx) == nil {
+		t.Fatal("a silent node has answered")
+	}
+	testcluster.Eventually(t, "a dial of the worker", func() bool { return waiting.Load() > 0 })
+	begun := time.Now()
+	must(t, db.Close())
+	testcluster.Eventually(t, "the end of the dial", func() bool { return waiting.Load() == 0 })
+	if took := time.Since(begun); took > 2*time.Second {
+		t.Errorf("Close took %v", took)
+	}
 }

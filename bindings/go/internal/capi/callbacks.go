@@ -153,25 +153,40 @@ func quorateGoDial(handle C.uintptr_t, address *C.char, length C.size_t, timeout
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	}
 	defer cancel()
+	done, err := newCanceller()
+	if err != nil {
+		return -C.int32_t(syscall.ENOMEM)
+	}
+	defer done.drop()
+	// This context also ends when the function returns, or the library no longer needs the connection.
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	done.ctx = ctx
+	AfterFunc(ctx, done.fire)
 	answered := make(chan dialled, 1)
 	go func(address string) {
 		// This is the result if the function panics or ends its goroutine.
 		answer := dialled{err: syscall.EIO}
-		defer func() { answered <- answer }()
+		defer func() {
+			answered <- answer
+			end()
+		}()
 		guard("the dial function", func() { answer = dialTo(ctx, dial, address) })
 	}(goString(address, length))
+	C.quorate_cancel_wait(done.native, nil)
 	select {
 	case answer := <-answered:
 		if answer.err != nil {
 			return -C.int32_t(errno(answer.err))
 		}
 		return C.int32_t(answer.fd)
-	case <-ctx.Done():
+	default:
 		go func() {
 			if late := <-answered; late.err == nil {
 				_ = syscall.Close(late.fd)
 			}
 		}()
+		end()
 		return -C.int32_t(errno(ctx.Err()))
 	}
 }

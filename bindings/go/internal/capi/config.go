@@ -18,6 +18,8 @@ type Config struct {
 	warn func(string)
 	// hasHook reports whether there is a statement hook.
 	hasHook bool
+	// beforeConnect is nil unless it was set.
+	beforeConnect BeforeConnectFunc
 }
 
 // NewConfig parses a connection string.
@@ -93,7 +95,7 @@ func (c *Config) Copy() (*Config, error) {
 		return nil, err
 	}
 	copied := newConfig(handle, c.warn)
-	copied.hasHook = c.hasHook
+	copied.hasHook, copied.beforeConnect = c.hasHook, c.beforeConnect
 	return copied, nil
 }
 

@@ -36,21 +36,45 @@ func (c *Config) SetBeforeConnect(f BeforeConnectFunc) error {
 	if f == nil {
 		return Errorf(KindConfig, "the BeforeConnect function is nil")
 	}
-	return c.setFunction(f, func(handle C.uintptr_t, native **C.quorate_error) C.quorate_status {
+	c.beforeConnect = f
+	return c.setLogins(logins{context.Background(), f})
+}
+
+// logins is a BeforeConnect function, and the context that those of its calls are derived from.
+type logins struct {
+	ctx    context.Context
+	supply BeforeConnectFunc
+}
+
+// withOwnLogins returns the configuration for one pool, and a function that ends the contexts of its BeforeConnect.
+func (c *Config) withOwnLogins() (own *Config, end func(), err error) {
+	if c.beforeConnect == nil {
+		return c, func() {}, nil
+	}
+	if own, err = c.Copy(); err != nil {
+		return nil, nil, err
+	}
+	ctx, end := context.WithCancel(context.Background())
+	return own, end, own.setLogins(logins{ctx, c.beforeConnect})
+}
+
+func (c *Config) setLogins(l logins) error {
+	return c.setFunction(l, func(handle C.uintptr_t, native **C.quorate_error) C.quorate_status {
 		return C.qg_config_set_credentials(c.handle, handle, native)
 	})
 }
 
 //export quorateGoCredentials
 func quorateGoCredentials(handle C.uintptr_t, credentials *C.quorate_credentials) C.int32_t {
-	ctx, cancel := context.Background(), func() {}
+	l := cgo.Handle(handle).Value().(logins)
+	ctx, cancel := l.ctx, func() {}
 	if credentials.timeout_ms != C.QUORATE_TIMEOUT_NONE {
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(credentials.timeout_ms)*time.Millisecond)
 	}
 	defer cancel()
 	config := ConnConfig{User: C.GoString(credentials.user)}
 	config.Host, config.Port = splitAddress(bytesText(credentials.address))
-	if err := beforeConnect(ctx, cgo.Handle(handle).Value().(BeforeConnectFunc), &config); err != nil {
+	if err := beforeConnect(ctx, l.supply, &config); err != nil {
 		putText(credentials.reason, credentials.reason_size, err.Error())
 		return 1
 	}

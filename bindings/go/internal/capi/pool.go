@@ -35,6 +35,8 @@ type Pool struct {
 	reporting reporting
 	// rowsInFlight is the size of a batch of many rows.
 	rowsInFlight int
+	// endLogins ends the contexts of the pool's BeforeConnect function.
+	endLogins func()
 }
 
 // poolHandle is the handle of a pool. It has no reference to the Pool: the queue, which is part of the Pool, refers to
@@ -57,6 +59,9 @@ func OpenPool(config *Config) (*Pool, error) {
 	}
 	p := &Pool{poolHandle: &poolHandle{}, warn: config.warn, rowsInFlight: config.rowsInFlight()}
 	if p.reporting, err = config.reporting(); err != nil {
+		return nil, err
+	}
+	if config, p.endLogins, err = config.withOwnLogins(); err != nil {
 		return nil, err
 	}
 	err = call(unbounded, config, func(native **C.quorate_error) C.quorate_status {
@@ -96,6 +101,7 @@ func (p *Pool) free() {
 	defer p.mu.Unlock()
 	C.quorate_pool_free(p.handle)
 	p.handle = nil
+	p.endLogins()
 	runtime.SetFinalizer(p, nil)
 }
 
@@ -363,6 +369,19 @@ func (p *Pool) Ping(ctx context.Context) error {
 	})
 }
 
+// Discover waits until the pool knows its servers; see quorate_pool_discover in quorate.h.
+func (p *Pool) Discover(ctx context.Context) error {
+	b, err := p.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.queue.leave()
+	defer b.release()
+	return p.call(ctx, func(handle *C.quorate_pool, native **C.quorate_error) C.quorate_status {
+		return C.qg_pool_discover(handle, b.timeout, b.handle(), native)
+	})
+}
+
 // WaitBalanced waits until a Picodata cluster has stopped moving rows between its instances.
 func (p *Pool) WaitBalanced(ctx context.Context) error {
 	b, err := p.begin(ctx)
@@ -402,6 +421,7 @@ func (p *Pool) Close(ctx context.Context) error {
 			return status
 		})
 	})
+	p.endLogins()
 	if closed || p.isFree() {
 		return nil
 	}

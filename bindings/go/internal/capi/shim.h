@@ -40,6 +40,9 @@ QG_WITHIN(pool_acquire_for,
           (const quorate_pool *pool, const char *sql, size_t sql_len, const quorate_value *params, size_t params_len,
            int64_t timeout_ms, const quorate_cancel *cancel, quorate_connection **out, quorate_error **error),
           (pool, sql, sql_len, params, params_len, timeout_ms, cancel, out, error))
+QG_WITHIN(pool_discover,
+          (const quorate_pool *pool, int64_t timeout_ms, const quorate_cancel *cancel, quorate_error **error),
+          (pool, timeout_ms, cancel, error))
 QG_WITHIN(pool_wait_balanced,
           (const quorate_pool *pool, int64_t timeout_ms, const quorate_cancel *cancel, quorate_error **error),
           (pool, timeout_ms, cancel, error))

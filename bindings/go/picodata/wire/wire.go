@@ -127,6 +127,9 @@ func (p Pool) Acquire(ctx context.Context) (Conn, error) {
 // Ping checks that each instance replies.
 func (p Pool) Ping(ctx context.Context) error { return p.native.Ping(ctx) }
 
+// Discover waits until a host has accepted the login and listed the instances. It waits for no other instance.
+func (p Pool) Discover(ctx context.Context) error { return p.native.Discover(ctx) }
+
 // Reset closes idle connections at once, and those in use when they are returned.
 func (p Pool) Reset() error { return p.native.Reset() }
 
