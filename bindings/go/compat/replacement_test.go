@@ -160,10 +160,14 @@ func TestTheOptionsOfTheReplacement(t *testing.T) {
 // picodata-go opens a pool if only the host of the configuration answers.
 func TestAPoolOpensWithItsFirstHostAlone(t *testing.T) {
 	config := configOf(t, server)
-	host, dial := config.ConnConfig.Host, config.ConnConfig.DialFunc
+	host := config.ConnConfig.Host
 	down := fmt.Sprintf("postgres://app@%s:%d", host, unusedPort(t, host))
 	is(t, only[int](t, opened(t, config, replacement.WithServiceConnString(down)), "SELECT 1"), 1)
+}
 
+func TestAPoolWorksBehindAMappedPort(t *testing.T) {
+	config := configOf(t, server)
+	host, dial := config.ConnConfig.Host, config.ConnConfig.DialFunc
 	inner := net.JoinHostPort(host, fmt.Sprint(config.ConnConfig.Port))
 	config.ConnConfig.Port = 7
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -155,20 +155,6 @@ func (d *dialer) beforeConnect(ctx context.Context, config *pgx.ConnConfig) erro
 	return errors.Join(errs...)
 }
 
-// reachesOnlySeeds reports whether a host of the configuration could be dialled, and an address from the topology could not.
-// That is so behind a mapped port or a load balancer.
-func (d *dialer) reachesOnlySeeds() bool {
-	var isReached, isMissed bool
-	d.failures.Range(func(address, err any) bool {
-		isSeed := slices.ContainsFunc(routesOf(d.config.ConnConfig), func(route *pgconn.FallbackConfig) bool {
-			return strings.EqualFold(joinAddress(route.Host, route.Port), address.(string))
-		})
-		isReached, isMissed = isReached || isSeed && err == nil, isMissed || !isSeed && err != nil
-		return true
-	})
-	return isReached && isMissed
-}
-
 // failure returns the error of the last dial of an address, or nil if that has succeeded.
 func (d *dialer) failure(address string) error {
 	err, _ := d.failures.Load(address)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/picodata/picodata-go/logger"
 	"github.com/picodata/picodata-go/strategies"
 	own "github.com/quorate/quorate/bindings/go/picodata/strategies"
@@ -22,8 +21,6 @@ type poolOpts struct {
 	maxConns int32
 	// isFixed reports whether the pool keeps the instances that it finds at its start.
 	isFixed bool
-	// hasOnlySeeds reports whether the pool uses no instances but the hosts of its configuration.
-	hasOnlySeeds bool
 	// hasTLSOfPgx reports whether the library's TLS has failed, so that pgx has to encrypt.
 	hasTLSOfPgx bool
 }
@@ -106,37 +103,10 @@ func (o *poolOpts) applyLogger() {
 	}
 }
 
-// fallBack changes the options after the first connection has failed with err, and reports whether another attempt may
-// succeed. picodata-go opens a pool if only the first host answers.
-func (o *poolOpts) fallBack(err error, d *dialer) bool {
-	if d.tls != nil && mayBeOfTLS(err) {
-		logger.Log(logger.LevelDebug, "falling back to pgx for TLS: %v", err)
-		o.hasTLSOfPgx = true
-		return true
-	}
-	if !errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(*pgconn.PgError)) || o.hasOnlySeeds {
-		// A login is not tried again: Picodata blocks a user after a few wrong passwords.
-		return false
-	}
-	switch {
-	case o.service != "" && !o.isFixed:
-		logger.Log(logger.LevelWarn, "the topology is read from the pool's own instances: %v", err)
-		o.service = ""
-	case d.reachesOnlySeeds():
-		logger.Log(logger.LevelWarn, "only the hosts of the configuration are used, not the addresses that the cluster lists: %v", err)
-		o.hasOnlySeeds = true
-	default:
-		return false
-	}
-	return true
-}
-
 // apply sets the options of a pool.
 func (o *poolOpts) apply(native wire.Config) error {
 	errs := []error{native.SetLog(log), o.applyStrategy(native)}
-	if o.hasOnlySeeds {
-		errs = append(errs, native.Set("topology", "off"))
-	} else if o.isFixed {
+	if o.isFixed {
 		// The places of rows would not be kept up to date either.
 		errs = append(errs, native.Set("topology_interval", never), native.Set("sharding", "off"))
 	} else if o.service != "" {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/picodata/picodata-go/logger"
 	"github.com/quorate/quorate/bindings/go/picodata/wire"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
 // Pool is a pool of connections to the instances of a cluster. It is safe for concurrent use.
@@ -44,21 +46,50 @@ func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOpti
 		}
 	}
 	options.applyLogger()
+	service, began := options.service, time.Now()
+	options.service = ""
+	p, err := discover(ctx, config, &options)
+	if err != nil {
+		return nil, fmt.Errorf("picodata: %w", err)
+	}
+	if service == "" || options.isFixed {
+		return p, nil
+	}
+	// picodata-go needs only the first host to open a pool, so the service gets little more time than that has taken.
+	ctx, cancel := context.WithTimeout(ctx, serviceGrace+2*time.Since(began))
+	defer cancel()
+	options.service = service
+	served, err := discover(ctx, config, &options)
+	if own := new(*quorate.Error); errors.As(err, own) && (*own).Kind == quorate.KindConfig {
+		p.Close()
+		return nil, fmt.Errorf("picodata: %w", err)
+	} else if err != nil {
+		logger.Log(logger.LevelWarn, "the topology is read from the pool's own instances, not from the service: %v", err)
+		return p, nil
+	}
+	p.Close()
+	return served, nil
+}
+
+// serviceGrace is the least time that the service instance has to answer at the start.
+const serviceGrace = 250 * time.Millisecond
+
+// discover returns a pool that knows the instances of its cluster.
+func discover(ctx context.Context, config *pgxpool.Config, options *poolOpts) (*Pool, error) {
 	for {
-		p, err := open(ctx, config, &options)
+		p, err := open(ctx, config, options)
 		if err != nil {
-			return nil, fmt.Errorf("picodata: %w", err)
+			return nil, err
 		}
-		first := call{pool: p}
-		if err = first.hold(ctx); err == nil {
-			// Nothing has run on it, so nothing can fail.
-			_ = first.conn.Release()
+		if err = p.pgxError(p.native.Discover(ctx)); err == nil {
 			return p, nil
 		}
 		p.Close()
-		if ctx.Err() != nil || !options.fallBack(err, p.dialer) {
-			return nil, fmt.Errorf("picodata: %w", err)
+		if ctx.Err() != nil || p.dialer.tls == nil || !mayBeOfTLS(err) {
+			return nil, err
 		}
+		logger.Log(logger.LevelDebug, "falling back to pgx for TLS: %v", err)
+		options.hasTLSOfPgx = true
 	}
 }
 
