@@ -52,11 +52,16 @@ func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOpti
 	if err != nil {
 		return nil, fmt.Errorf("picodata: %w", err)
 	}
+	// picodata-go needs only the first host to open a pool, so other servers get little more time than that has taken.
+	patience := leastPatience + 2*time.Since(began)
+	if err := p.validate(ctx, patience); err != nil {
+		p.Close()
+		return nil, fmt.Errorf("picodata: %w", err)
+	}
 	if service == "" || options.isFixed {
 		return p, nil
 	}
-	// picodata-go needs only the first host to open a pool, so the service gets little more time than that has taken.
-	ctx, cancel := context.WithTimeout(ctx, serviceGrace+2*time.Since(began))
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	options.service = service
 	served, err := discover(ctx, config, &options)
@@ -71,8 +76,26 @@ func NewWithConfig(ctx context.Context, config *pgxpool.Config, opts ...PoolOpti
 	return served, nil
 }
 
-// serviceGrace is the least time that the service instance has to answer at the start.
-const serviceGrace = 250 * time.Millisecond
+// leastPatience is the least time that a server other than the first host has to answer at the start.
+const leastPatience = 250 * time.Millisecond
+
+// validate reports a server that ValidateConnect refuses. Only a connection for statements is checked for that.
+func (p *Pool) validate(ctx context.Context, patience time.Duration) error {
+	if p.config.ConnConfig.ValidateConnect == nil {
+		return nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	first := call{pool: p}
+	switch err := first.hold(bounded); {
+	case err == nil:
+		// Nothing has run on it, so nothing can fail.
+		_ = first.conn.Release()
+	case !errors.Is(err, context.DeadlineExceeded):
+		return err
+	}
+	return nil
+}
 
 // discover returns a pool that knows the instances of its cluster.
 func discover(ctx context.Context, config *pgxpool.Config, options *poolOpts) (*Pool, error) {
