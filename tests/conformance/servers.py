@@ -16,6 +16,7 @@ sys.path.insert(0, str(ROOT / "bindings/testing"))
 
 import dqlite_nodes
 from cluster import STANDIN, loopback
+from pg_wire import query
 from picodata_servers import SETTINGS, PicodataServers
 from processes import wait_for
 from real_picodata import PASSWORD, RealPicodata
@@ -167,7 +168,30 @@ def make_certificate(directory: Path, name: str) -> None:
     subprocess.run([*command, "-keyout", f"{name}.key", "-out", f"{name}.crt"], cwd=directory, check=True, capture_output=True)
 
 
-class StandIn(Server):
+class Instances(Server):
+    """A server whose instances list their addresses."""
+
+    is_misadvertised = False
+
+    def advertise(self, addresses: list[str]) -> None:
+        for raft_id, address in enumerate(addresses, 1):
+            sql = f"UPDATE _pico_peer_address SET address = '{address}' WHERE raft_id = {raft_id} AND connection_type = 'pgproto'"
+            query(self.addresses[0], "admin", PASSWORD, sql, 30)
+        self.is_misadvertised = addresses != self.addresses
+
+    def fault(self, name: str) -> None:
+        if name == "misadvertise":
+            self.advertise([f"{HOST}:{port}" for port in range(1, len(self.addresses) + 1)])
+        else:
+            super().fault(name)
+
+    def restore(self) -> None:
+        super().restore()
+        if self.is_misadvertised:
+            self.advertise(self.addresses)
+
+
+class StandIn(Instances):
     """Two instances of the stand-in for Picodata."""
 
     def __init__(self) -> None:
@@ -193,7 +217,7 @@ class StandIn(Server):
         self.process.communicate()
 
 
-class Picodata(Server):
+class Picodata(Instances):
     """Two replicasets of the real server."""
 
     def __init__(self, directory: Path) -> None:

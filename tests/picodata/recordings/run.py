@@ -27,7 +27,7 @@ import quorate  # noqa: E402
 import transcript  # noqa: E402
 from cluster import STANDIN, loopback  # noqa: E402
 from listeners import Listener, Player, Recorder  # noqa: E402
-from real_picodata import DEADLINE, PASSWORD, RealPicodata, program  # noqa: E402
+from real_picodata import DEADLINE, PASSWORD, RealPicodata, parse_layout, program  # noqa: E402
 from transcript import STEP, Step  # noqa: E402
 
 HOST: str = loopback()
@@ -104,8 +104,9 @@ def differences(what: str, path: Path, recorded: list[Step], found: list[Step]) 
 @contextlib.contextmanager
 def stand_in(layout: str) -> Iterator[list[str]]:
     """Start the stand-in in the same layout, and return its addresses."""
-    replicasets, _, factor = layout.partition("x")
-    command = [str(STANDIN), str(int(replicasets) * int(factor or 1)), factor or "1", "26.2"]
+    first, *others = parse_layout(layout)
+    command = [str(STANDIN), str(first.replicasets * first.factor), str(first.factor), "26.2"]
+    command += [f"{tier.name}={tier.buckets}" for tier in others]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout
         yield process.stdout.readline().partition("@")[2].partition("/")[0].split(",")
@@ -189,8 +190,10 @@ def record(path: Path, folder: Path, port: int) -> int:
                 return rest.removeprefix("until ")
             if word == "until":
                 cluster.wait_for(rest, lambda: cluster.ask(cluster.alive()[0], rest) or None)
+            elif word == "expel":
+                cluster.expel([int(rest)])
             else:
-                getattr(cluster, word)(int(rest))
+                getattr(cluster, word)(*map(int, rest.split()))
             return None
 
         try:

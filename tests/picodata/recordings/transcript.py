@@ -83,7 +83,9 @@ def shown(tag: bytes, body: bytes, stage: str) -> str | None:
         notice = json.loads(fields(body)["M"])
         if notice["tier"] is None and notice["query"].startswith(("INSERT", "UPDATE", "DELETE")):
             return "key of a global table"
-        return f"key {json.dumps(notice['dk_meta'])} in {notice['tier']}" if notice["dk_meta"] else None
+        # The driver looks at the tier of a block that inserts.
+        is_used = notice["dk_meta"] or (notice["tier"] and re.match("DO .*INSERT", notice["query"]))
+        return f"key {json.dumps(notice['dk_meta'])} in {notice['tier']}" if is_used else None
     if tag == b"E":
         # The list of what the parser has expected is long, and the driver does not look at it.
         text = re.sub(r"(= expected \w+), .*", r"\1, …", fields(body)["M"])
