@@ -2230,7 +2230,7 @@ quorate_status quorate_config_new(const char *url,
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
- * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets before statements and `ShardingKey` use it; their maps lag by up to 10 s
+ * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets where [no proof](picodata.md#adding-and-removing-a-replicaset) can be had, before statements and `ShardingKey` use it; their maps lag by up to 10 s
  * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([bulk inserts](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
  * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`; the user must be allowed to read `_pico_replicaset`
  * - `tier`: the tiers whose instances are used, separated by commas; all by default
@@ -2238,7 +2238,7 @@ quorate_status quorate_config_new(const char *url,
  * - `failure_domain`: instances that share the most of `name=value,name=value` are preferred
  * - `topology` (default on): whether the instances are learned from the cluster; `off` uses only the given hosts
  * - `topology_interval` (default 500ms): how often the list of instances is read; after an error, it is read at once
- * - `service_url`: the connection string of the instance from which that list is read; by default any instance of the pool
+ * - `service_url`: the connection string of the instance from which that list is read while it knows a Raft leader; by default any instance of the pool
  * - `require_auth`: the authentication methods that the server may request: `scram-sha-256`, `md5`, `password`, `none`, separated by commas; with a `!` before each, those that it may not request
  * - `channel_binding` (default disable): whether authentication is bound to its TLS connection, so that an attacker in the middle cannot forward it: `disable`, `prefer`, `require`; Picodata does not support it
  * - `ssl_min_protocol_version`, `ssl_max_protocol_version` (default TLSv1.2, TLSv1.3): the oldest and the newest version of TLS that are used
@@ -2590,8 +2590,8 @@ quorate_status quorate_pool_discover(const struct quorate_pool *pool,
                                      struct quorate_error **out_error);
 
 /**
- * Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
- * bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
+ * Waits until a Picodata cluster has finished rebalancing: each replicaset has its share of the buckets, none is
+ * moving, and all instances know where they are. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
  *
  * While buckets move, after an instance has joined or left, a newly written row may be stored on an instance where a
  * lookup by its key does not find it. This can happen with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout

@@ -400,20 +400,20 @@ impl Pool {
         self.acquire_for_call(RoutingHint::Any)?.ping()
     }
 
-    /// Waits until a Picodata cluster has finished rebalancing: its instances have agreed for 15 s (the option
-    /// `sharding_delay`) on where each bucket is, and the buckets are evenly distributed. Returns at once with dqlite
-    /// and PostgreSQL.
+    /// Waits until a Picodata cluster has finished rebalancing: each replicaset has the share of the buckets that its weight
+    /// gives it, none is moving, and all instances know where they are. Only what the instances say during the call counts.
+    /// Returns at once with dqlite and PostgreSQL.
     ///
     /// While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by its
-    /// key does not find it, whichever driver writes it. A program that loads data into a new or a changed cluster
-    /// should wait until rebalancing has finished. If the buckets stay unevenly distributed, the instances must agree
-    /// for four times as long, a minute. The call therefore waits for up to ten minutes, unless it has a deadline or
-    /// the option `timeout` is set.
+    /// key does not find it, whichever driver writes it. So pause the writes to sharded tables for such a change, until this
+    /// call has returned. Before Picodata 26.2, or if the pool does not use all instances, they must also agree for 15 s (the
+    /// option `sharding_delay`), or for four times as long on shares that are unequal for no known reason. The call waits for
+    /// up to ten minutes, unless it has a deadline or the option `timeout` is set.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) says what the call was waiting for: the instances still report
-    /// different bucket maps, or cannot report them (before Picodata 25.5.1).
+    /// [`ErrorKind::Timeout`](crate::ErrorKind::Timeout) says what the call was waiting for: buckets are moving, or the
+    /// instances cannot report where they are (before Picodata 25.5.1).
     /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the option `topology` is off. Otherwise the same as
     /// [`acquire`](Pool::acquire).
     pub fn wait_balanced(&self) -> Result<()> {

@@ -79,8 +79,8 @@ impl ShardingKey {
 
     /// Checks out a connection to the master of the bucket of a row with these values in the columns of the key.
     ///
-    /// The connection goes to any instance if the instances have not agreed for long enough on where the bucket is
-    /// (the option `sharding_delay`), or if the master cannot be reached, is excluded by the pool's role and tier, or
+    /// The connection goes to any instance if the buckets are not known to be settled (see
+    /// [`Pool::wait_balanced`]), or if the master cannot be reached, is excluded by the pool's role and tier, or
     /// has no free connection.
     ///
     /// Blocks like [`Pool::acquire`], within the configured timeout or until the deadline of

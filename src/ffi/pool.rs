@@ -331,8 +331,8 @@ pub unsafe extern "C" fn quorate_pool_discover(
     })
 }
 
-/// Waits until a Picodata cluster has finished rebalancing: for 15 s its instances have agreed on the location of each
-/// bucket, and the buckets are distributed evenly. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
+/// Waits until a Picodata cluster has finished rebalancing: each replicaset has its share of the buckets, none is
+/// moving, and all instances know where they are. Returns at once with dqlite and PostgreSQL. `cancel` may be NULL.
 ///
 /// While buckets move, after an instance has joined or left, a newly written row may be stored on an instance where a
 /// lookup by its key does not find it. This can happen with any driver. Returns `QUORATE_STATUS_TIMEOUT` if the timeout

@@ -131,8 +131,8 @@ func (p *Pool) Settle(ctx context.Context, token string) (bool, error) {
 	return p.native.Settle(ctx, token)
 }
 
-// WaitBalanced waits until the cluster has finished rebalancing: its instances have agreed for 15 seconds on where each
-// bucket is, and the buckets are distributed evenly. With PostgreSQL it returns immediately.
+// WaitBalanced waits until the cluster has finished rebalancing: each replicaset has its share of the buckets, none is
+// moving, and all instances know where they are. With PostgreSQL it returns immediately.
 //
 // While buckets move, after an instance has joined or left, a row that is written may end up where a lookup by its
 // key does not find it, whichever driver writes it.

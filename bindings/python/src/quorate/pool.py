@@ -350,8 +350,8 @@ class Pool(Source, Closing):
         return applied.value
 
     def wait_balanced(self, *, timeout: float | None = None) -> None:
-        """Wait until a Picodata cluster has finished rebalancing, which means that its instances have agreed for 15 s
-        on where each row is stored. With any driver, a row that is written during rebalancing may not be found by its
+        """Wait until a Picodata cluster has finished rebalancing, which means that no bucket is moving or about to, and
+        all instances know where each is. With any driver, a row that is written during rebalancing may not be found by its
         key afterwards. Return immediately with dqlite and PostgreSQL. Without `timeout`, here or as an option of the
         pool, wait for up to ten minutes.
 
