@@ -24,7 +24,7 @@ fn in_every_way(pool: &Pool, sql: &str) {
     (6..12).for_each(|id| _ = pool.acquire().unwrap().exec(sql, [id]).unwrap());
     for first in [12, 14, 16] {
         let mut batch = Batch::new();
-        (first..first + 2).for_each(|id| _ = batch.queue(sql, [id]).unwrap());
+        (first..first + 2).for_each(|id| batch.queue(sql, [id]).unwrap());
         pool.send_batch(&batch).unwrap().close().unwrap();
     }
 }

@@ -85,6 +85,7 @@ fn settles_after(changed: &Tier) -> Option<u32> {
 #[test]
 fn time_stands_in_only_for_what_cannot_be_known() {
     type Edit = fn(&mut Tier);
+    type State = (&'static [u64], Edit, [Option<u32>; 4]);
     let old: Edit = |tier| tier.stored.clear();
     let unweighted: Edit = |tier| {
         tier.replicasets
@@ -92,7 +93,7 @@ fn time_stands_in_only_for_what_cannot_be_known() {
             .for_each(|one| one.weight = None)
     };
     let partial: Edit = |tier| tier.is_complete = false;
-    let states: [(&[u64], Edit, [Option<u32>; 4]); 11] = [
+    let states: [State; 11] = [
         // With all evidence; before 26.2; without the weights; without some instances.
         (
             &[1500, 1500],
