@@ -11,6 +11,7 @@ use crate::picodata::sharding::{Plan, Survey};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Memory, Watch};
 use crate::postgres::picodata::catch_up::BARRIER;
+use crate::postgres::picodata::outcome::is_not_planned;
 use crate::postgres::picodata::tiers::has_no_router;
 use crate::system;
 use crate::topology::{Instance, InstanceState};
@@ -119,7 +120,7 @@ impl Watch {
         let asked = self.ask(source, "raft's index", call, |visit, call| {
             let refused = visit.session.ask_optional(BARRIER, call)?.err();
             // A server that does not know the statement has no other way.
-            Ok(refused.is_none_or(|error| !error.message().to_lowercase().contains("time")))
+            Ok(refused.as_ref().is_none_or(is_not_planned))
         });
         let has_caught_up = asked.unwrap_or(false);
         if has_caught_up {

@@ -376,7 +376,7 @@ pub(crate) fn of_one_bucket(error: Error) -> Error {
 }
 
 /// Reports whether the server has failed to read or plan a text. PostgreSQL has the class 42 for that.
-pub(super) fn is_not_planned(error: &Error) -> bool {
+pub(crate) fn is_not_planned(error: &Error) -> bool {
     let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
     error.sqlstate().is_some_and(|code| code.starts_with("42")) || begins(&told.text, NOT_PLANNED)
 }
