@@ -199,3 +199,19 @@ fn a_cluster_that_is_made_anew_at_the_given_host_is_used() {
     .unwrap();
     pool.exec("SELECT id FROM setting", ()).unwrap();
 }
+
+#[test]
+fn the_check_reaches_each_instance_at_its_mapped_port() {
+    let cluster = newest(3).start();
+    (0..3).for_each(|index| cluster.advertise(index, &format!("127.0.0.1:{}", index + 1)));
+    let mut check = std::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let done = check
+        .args(["check", &url(USER, &cluster.addresses().join(","), "")])
+        .output()
+        .unwrap();
+    let report = String::from_utf8_lossy(&done.stdout);
+    assert!(
+        done.status.success() && !report.contains("not tried"),
+        "{report}"
+    );
+}

@@ -40,6 +40,27 @@ struct Server {
     version: String,
 }
 
+/// Returns a pool of all hosts if the cluster of `pool` lacks some of the `others`, which may be its instances' mapped ports.
+fn with_mapped_ports(pool: Pool, config: &Config, others: &[String]) -> Pool {
+    let instances = pool.instances();
+    let is_listed = |host: &String| instances.iter().any(|one| *one.address == **host);
+    if others.iter().all(is_listed) {
+        return pool;
+    }
+    let is_same = |all: &Pool| {
+        all.acquire().is_ok()
+            && all
+                .instances()
+                .iter()
+                .any(|one| instances.iter().any(|known| known.uuid == one.uuid))
+    };
+    // If that pool fails, the hosts are reported as not tried.
+    Pool::with_config(config.clone())
+        .ok()
+        .filter(is_same)
+        .unwrap_or(pool)
+}
+
 pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) {
     let mut config = config.clone();
     let warnings = Warnings::of(&mut config, |_| {});
@@ -68,8 +89,9 @@ pub(super) fn check(config: &Config, time_limit: Duration, report: &mut Report) 
                 continue;
             }
         };
-        let instances = pool.instances();
-        if !instances.is_empty() {
+        if !pool.instances().is_empty() {
+            let pool = with_mapped_ports(pool, &config, untried);
+            let instances = pool.instances();
             // Each instance is reported below, also those that have not responded so far.
             let is_instance = |address: &str| instances.iter().any(|one| &*one.address == address);
             report.forget(is_instance);
