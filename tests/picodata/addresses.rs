@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::common::picodata::{Method, PicodataCluster, USER};
+use crate::common::picodata::{Method, PASSWORD, PicodataCluster, USER};
 use crate::common::proxy::Proxy;
 use crate::common::{loopback, wait_for};
 use crate::helpers::{INSERT, ITEM, SOON, comes_to_use, newest, open, read_again, url, used};
@@ -214,4 +214,19 @@ fn the_check_reaches_each_instance_at_its_mapped_port() {
         done.status.success() && !report.contains("not tried"),
         "{report}"
     );
+}
+
+#[test]
+fn a_refusal_at_an_address_does_not_count_for_its_next_instance() {
+    let (first, second) = (newest(2).start(), newest(2).start());
+    second.put_user(USER, "0therPassword", Method::Md5);
+    first.advertise(1, &second.address(1));
+    for _ in 0..3 {
+        let (pool, _) = open(&url(USER, &first.address(0), ""));
+        assert_eq!(used(&first, &pool), [0].into());
+    }
+    assert_eq!(second.auth_failures(USER), 1);
+    second.put_user(USER, PASSWORD, Method::Md5);
+    let (pool, _) = open(&url(USER, &second.address(0), ""));
+    assert_eq!(used(&second, &pool), [0, 1].into());
 }

@@ -208,11 +208,22 @@ impl Members {
         }
         let is_seed = self.seeds.contains(address);
         let is_trusted = is_seed || state.reached.contains(address);
+        let is_meant =
+            |one: &&Instance| one.address == *address && one.state != InstanceState::Expelled;
+        let meant = state
+            .listed
+            .values()
+            .find(is_meant)
+            .map(|one| Arc::clone(&one.uuid));
         drop(state);
         let opened = match is_trusted {
             true => self.login.connect((&**address).into(), attempt, call),
-            false => (self.login.connect_unproven(address, attempt, call))
-                .map_err(|error| self.of_stranger(address, error)),
+            false => {
+                (self
+                    .login
+                    .connect_unproven((address, &meant.unwrap_or_default()), attempt, call))
+                .map_err(|error| self.of_stranger(address, error))
+            }
         };
         let visit = opened.and_then(|session| self.verify(address, session, call));
         let mut state = self.state.lock();

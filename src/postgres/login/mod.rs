@@ -29,7 +29,7 @@ use crate::net::dial::Dialer;
 use crate::pool::driver::{Attempt, Session};
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
-use crate::postgres::login::admission::{Admission, PasswordTurn};
+use crate::postgres::login::admission::{Admission, Fingerprint, PasswordTurn};
 use crate::postgres::login::connect::connect;
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
@@ -65,8 +65,8 @@ pub(crate) struct Login {
     /// The server at each address, if it had to be asked which one it is.
     asked: Mutex<HashMap<Box<str>, Server>>,
     admission: Arc<Admission>,
-    /// The same for each address that may lead to another cluster, while it refuses the user.
-    unproven: Mutex<HashMap<Box<str>, Arc<Admission>>>,
+    /// The same for each address that may lead to another cluster, and has refused the user.
+    unproven: Mutex<HashMap<Fingerprint, Arc<Admission>>>,
     /// When the pool was opened.
     opened: Instant,
 }
@@ -173,31 +173,29 @@ impl Login {
         self.connect_by(&self.admission, place, attempt, call)
     }
 
-    /// Like [`connect`](Login::connect), for an address that may lead to another cluster. If the user is refused there, only
-    /// that address is not tried again.
+    /// Like [`connect`](Login::connect), for an address that may lead to another cluster instead of the instance with the uuid
+    /// `meant`. If the user is refused there, only that address is not tried again, and only for that instance.
     pub(crate) fn connect_unproven(
         &self,
-        address: &str,
+        (address, meant): (&str, &str),
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
         if self.check_ever_refused().is_err() {
             return self.connect(address.into(), attempt, call);
         }
-        let of_address = || Admission::of((&self.options.user, self.source.fingerprint(), address));
-        let admission = Arc::clone(
-            self.unproven
-                .lock()
-                .entry(address.into())
-                .or_insert_with(of_address),
-        );
+        let credentials = self.source.fingerprint();
+        let place = Fingerprint::of((credentials, address, meant));
+        let admission = Admission::of(place);
         // With the three attempts at the pool's own hosts, a second one could lock the user out.
-        if !self.source.has_function() {
-            admission.check_any_refusal(|| Some(self.source.fingerprint()))?;
-        }
-        let connected = self.connect_by(&admission, address.into(), attempt, call);
-        if admission.check_any_refusal(|| None).is_ok() {
-            self.unproven.lock().remove(address);
+        let may_try = match self.source.has_function() {
+            true => Ok(()),
+            false => admission.check_any_refusal(|| Some(credentials)),
+        };
+        let connected =
+            may_try.and_then(|()| self.connect_by(&admission, address.into(), attempt, call));
+        if admission.check_any_refusal(|| None).is_err() {
+            self.unproven.lock().insert(place, admission);
         }
         connected
     }
