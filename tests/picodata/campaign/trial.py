@@ -177,7 +177,7 @@ class Trial:
         # No lower than needed, since a busy machine would take healthy instances offline.
         offline = OFFLINE if self.event in ("partition", "kill") else 30
         self.cluster.rows(f"ALTER SYSTEM SET governor_auto_offline_timeout = {offline}")
-        # A statement for a dead master keeps its place until that is back. With the default, an instance soon answers no client.
+        # A statement for a dead master keeps its place until that is back. By default, an instance soon answers no client.
         self.cluster.rows("ALTER SYSTEM SET sql_runtime_concurrency_max = 100000")
         with self.load.running(self.event):
             time.sleep(2)
