@@ -175,7 +175,8 @@ class Instances(Server):
 
     def advertise(self, addresses: list[str]) -> None:
         for raft_id, address in enumerate(addresses, 1):
-            sql = f"UPDATE _pico_peer_address SET address = '{address}' WHERE raft_id = {raft_id} AND connection_type = 'pgproto'"
+            row = f"raft_id = {raft_id} AND connection_type = 'pgproto'"
+            sql = f"UPDATE _pico_peer_address SET address = '{address}' WHERE {row}"
             query(self.addresses[0], "admin", PASSWORD, sql, 30)
         self.is_misadvertised = addresses != self.addresses
 
