@@ -8,6 +8,7 @@ struct valid {
     quorate_batch *batch;
     quorate_results *results;
     quorate_cancel *cancel;
+    quorate_cancel *fired;
     quorate_config *config;
     quorate_statement *statement;
     quorate_transaction *transaction;
@@ -152,6 +153,8 @@ int main(void)
     OK(quorate_batch_queue(valid.batch, TEXT("SELECT 1"), NULL, 0, &error));
     OK(quorate_pool_send_batch(valid.pool, valid.batch, DEFAULT, &valid.results, &error));
     OK(quorate_cancel_new(&valid.cancel, &error));
+    OK(quorate_cancel_new(&valid.fired, &error));
+    OK(quorate_cancel_fire(valid.fired, &error));
     OK(quorate_config_new(TEXT(url()), &valid.config, &error));
     OK(quorate_connection_prepare(valid.connection, TEXT("SELECT 1"), DEFAULT, &valid.statement, &error));
     OK(quorate_pool_begin(valid.pool, 0, DEFAULT, &valid.transaction, &error));
@@ -175,6 +178,7 @@ int main(void)
     quorate_batch_free(valid.batch);
     quorate_results_free(valid.results);
     quorate_cancel_free(valid.cancel);
+    quorate_cancel_free(valid.fired);
     quorate_config_free(valid.config);
     quorate_statement_free(valid.statement);
     quorate_transaction_free(valid.transaction);

@@ -67,7 +67,7 @@ for name in symbols:
             type_name, own = part.rsplit(" ", 1)
             parsed.append(("value", type_name, own))
 
-    def valid(kind, type_name, own):
+    def valid(kind, type_name, own, name=name):
         bare = type_name.replace("const", "").replace("struct", "").replace("*", "").strip()
         if kind == "value":
             if own.endswith("_len"):
@@ -86,6 +86,9 @@ for name in symbols:
         if own.startswith("out_"):
             made = type_name.replace("struct", "").replace("*", "").strip()
             return f"&made_{made}" if type_name.count("*") and made in [*HANDLES, *FREED_BY] else "(void *)valid->place"
+        if name == "quorate_cancel_wait":
+            # It returns when the handle is fired, and the other calls need one that is not.
+            return "valid->fired"
         if bare in HANDLES and type_name.count("*") == 0:
             return f"valid->{bare[len('quorate_'):]}"
         if bare == "char":
