@@ -183,8 +183,9 @@ for mode in $modes; do
             leaks=full
             [ "$program" = fork ] && leaks=no
             [ -e "$work/$program" ] || build "$program" "$work/$program"
+            # valgrind runs one thread at a time. By default a busy one can keep its turn until another's deadline has passed.
             on_databases "$program" ", valgrind" env QUORATE_TEST_VALGRIND=1 valgrind -q --error-exitcode=1 --leak-check=$leaks \
-                --show-leak-kinds=definite,indirect --errors-for-leak-kinds=definite,indirect \
+                --fair-sched=yes --show-leak-kinds=definite,indirect --errors-for-leak-kinds=definite,indirect \
                 --suppressions=ffi-tests/valgrind.supp "$work/$program"
         done
         ;;

@@ -22,7 +22,9 @@ static void *work(void *unused)
         bool more = false;
         int64_t read = -1;
         CHECK(quorate_pool_clone(pool, &own, &failure) == QUORATE_STATUS_OK);
-        CHECK(quorate_pool_query(own, TEXT("SELECT CAST(? AS BIGINT)"), &value, 1, DEFAULT, &rows, &failure) == QUORATE_STATUS_OK);
+        quorate_status status = quorate_pool_query(own, TEXT("SELECT CAST(? AS BIGINT)"), &value, 1, DEFAULT, &rows, &failure);
+        if (failure) fprintf(stderr, "%s\n", quorate_error_text(failure, NULL));
+        CHECK(status == QUORATE_STATUS_OK);
         quorate_pool_free(own);
         CHECK(quorate_rows_next(rows, &more, &failure) == QUORATE_STATUS_OK && more);
         CHECK(quorate_rows_get_int64(rows, 0, &read, &failure) == QUORATE_STATUS_OK && read == i);
