@@ -302,6 +302,7 @@ fn a_change_of_columns_is_noticed_even_without_a_response() {
         TcpStream::connect(address).map(OwnedFd::from)
     });
     let pool = Pool::with_config(config).unwrap();
+    let witness = Pool::open(&format!("dqlite://{}/late-answers", db.address())).unwrap();
     let mut other = pool.acquire().unwrap();
     other.exec("CREATE TABLE t (a)", ()).unwrap();
     is_slow.store(true, Ordering::Relaxed);
@@ -327,6 +328,12 @@ fn a_change_of_columns_is_noticed_even_without_a_response() {
             assert_eq!(columns(), expected - 1);
             thread::sleep(Duration::from_millis(1200));
         }
+        // The commit may take longer than the call had.
+        crate::common::wait_for("the server to apply it", Duration::from_secs(30), || {
+            let table = "SELECT sql FROM sqlite_master WHERE name = 't'";
+            let (sql,): (String,) = witness.query_row(table, ()).unwrap();
+            (sql.split(',').count() == expected).then_some(())
+        });
         assert_eq!(columns(), expected, "{last}");
         proxy.delay(direction, Duration::ZERO);
     };
