@@ -12,6 +12,8 @@ from scheduler import Kind
 from selection import ROOT
 from stages import LOGS, TIERS
 
+FAILURE_LINES = 20
+
 
 def engine() -> str:
     if named := os.environ.get("QUORATE_LIBDQLITE"):
@@ -47,6 +49,11 @@ def main() -> int:
     began = time.monotonic()
     results = scheduler.run(stages, dict.fromkeys(limits, arguments.jobs) if arguments.jobs else limits, LOGS)
 
+    for result in results:
+        if not result.is_ok:
+            # A service that keeps only the end of a long output then still shows why.
+            end = (LOGS / f"{result.name}.log").read_text("utf-8", "replace").splitlines()[-FAILURE_LINES:]
+            print("", f"The end of {result.name}, which has failed:", *end, sep="\n")
     print("", *results, sep="\n")
     ended = {result.name for result in results}
     left = [f"NOT RUN: {stage.name}: a stage that it needs has failed" for stage in stages if stage.name not in ended]
