@@ -135,13 +135,15 @@ def certainty(_: Path, __: bool) -> str:
 
 
 def failover(_: Path, quick: bool) -> str:
-    rounds = output(sys.executable, HERE / "failover.py", 1 if quick else 7, "--defaults")
-    found = [json.loads(line) for line in rounds.splitlines()]
     cells = []
-    for name, row in (("election_ms", "a new leader"), ("write_ms", "the next acknowledged write")):
-        times = [one[name] / 1e3 for one in found]
-        cells += [(row, "median", f"{statistics.median(times):.2f} s"), (row, "longest", f"{max(times):.2f} s")]
-    return table("time until", cells)
+    for way, row in (("kill", "`kill -9`"), ("stop", "SIGSTOP"), ("packets", "dropped packets")):
+        rounds = output(sys.executable, HERE / "failover.py", 1 if quick else 50, "--defaults", "--by", way)
+        found = [json.loads(line) for line in rounds.splitlines()]
+        for name, event in (("election_ms", "a new leader"), ("write_ms", "the next write")):
+            times = [one[name] / 1e3 for one in found]
+            cells.append((row, f"{event}: median", f"{statistics.median(times):.2f} s"))
+            cells.append((row, f"{event}: longest", f"{max(times):.2f} s"))
+    return table("lost by", cells)
 
 
 PARTS: dict[str, Callable[[Path, bool], str]] = {

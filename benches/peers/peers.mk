@@ -17,4 +17,5 @@ bench-many-rows: bindings-prefix
 bench-docs: engine
 	@scripts/install-deps.sh peers
 	@scripts/install-deps.sh ffi
+	@scripts/install-deps.sh faults
 	python3 benches/peers/document.py $(PARTS) $(ARGUMENTS)
