@@ -10,6 +10,7 @@ use crate::picodata::backend::PicodataBackend;
 use crate::pool::capabilities::Instances;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::lookout::Silence;
 use crate::sql::Texts;
 
 /// Passes the calls to the backend of PostgreSQL once the servers are known to have no topology.
@@ -49,6 +50,10 @@ impl Backend for Servers {
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
         self.chosen().report(endpoint, error)
+    }
+
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
+        self.chosen().await_loss(silence)
     }
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {

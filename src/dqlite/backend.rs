@@ -8,6 +8,7 @@ use crate::dqlite::channel::Channel;
 use crate::dqlite::leader::Lookup;
 use crate::dqlite::probe::Prober;
 use crate::dqlite::session::local_state::LocalReads;
+use crate::dqlite::succession::await_successor;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::logging::Event;
@@ -17,10 +18,15 @@ use crate::net::single_flight::{SingleFlight, Turn};
 use crate::node_store::{MemoryNodeStore, NodeInfo, NodeStore};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::lookout::Silence;
 use crate::sql::Texts;
+use crate::system;
 
 /// How long a leader's advertised address has to answer in the background, after it was too slow for a lookup.
 const SECOND_CHANCE: Duration = Duration::from_secs(1);
+
+/// For a caller that has no idle connections over which the leader could be asked.
+pub(super) const NO_POOL: AskIdle<'static> = &|_, _| None;
 
 /// A backend that remembers the leader, and looks it up again after losing it.
 pub(crate) struct DqliteBackend {
@@ -34,6 +40,8 @@ pub(crate) struct DqliteBackend {
     cluster: Arc<Cluster>,
     /// Lets one thread look up the leader while the others wait for it.
     looking: SingleFlight,
+    /// How long it took last time to connect to the leader, and have it say so.
+    reach_time: Mutex<Duration>,
     /// The use of a directory's node, if the configuration names a directory.
     local_node: Mutex<Option<Box<dyn LocalNode>>>,
 }
@@ -59,6 +67,7 @@ impl DqliteBackend {
                     None => config.hosts.clone(),
                 },
                 config.dqlite.lookup.clone(),
+                Arc::clone(&cluster.lookout),
             ),
             prober,
             store,
@@ -66,6 +75,7 @@ impl DqliteBackend {
             leader: Mutex::default(),
             cluster,
             looking: SingleFlight::default(),
+            reach_time: Mutex::default(),
             local_node: Mutex::default(),
         })
     }
@@ -114,15 +124,51 @@ impl DqliteBackend {
             _ => {}
         }
         let (leader, session) = self.lookup.find(hint, call)?;
-        let has_changed = self.cluster.set_leader(&leader);
-        *self.leader.lock() = Some(Arc::clone(&leader));
-        drop(guard);
+        self.follow(&leader, guard);
+        Ok(leader_route(leader, Some(session)))
+    }
+
+    /// Sends calls to a leader that was just found. `lookup` is dropped before the program's logger is called.
+    fn follow(&self, leader: &Arc<str>, lookup: impl Sized) {
+        let has_changed = self.cluster.set_leader(leader);
+        *self.leader.lock() = Some(Arc::clone(leader));
+        drop(lookup);
         if has_changed {
             let logger = self.prober.logger();
             logger.info(format_args!("the leader is now {leader}"));
-            logger.event(Event::Leader(&leader));
+            logger.event(Event::Leader(leader));
         }
-        Ok(leader_route(leader, Some(session)))
+    }
+
+    /// Opens a channel to `leader`, if it still leads. If it takes much longer than usual, its machine may be gone: the leader
+    /// is looked up again before it gets its full time.
+    fn reach(&self, leader: &str, call: &Call<'_>) -> Result<Channel> {
+        let timed = |call: &Call<'_>| {
+            let began = system::now();
+            let channel = self.prober.channel(leader, call)?;
+            *self.reach_time.lock() = system::elapsed(began);
+            Ok(channel)
+        };
+        if self.cluster.lookout.is_on() {
+            let usual = self.lookup.probe_delay().max(*self.reach_time.lock());
+            let patience = Deadline::after(usual.saturating_mul(2));
+            match timed(&call.at_most(patience)) {
+                Err(_) if patience.has_passed() && call.check().is_ok() => {}
+                reached => return reached,
+            }
+            self.doubt(leader);
+            let found = self.leader(NO_POOL, call)?.endpoint;
+            if *found != *leader {
+                return Err(Error::new(ErrorKind::NotLeader, replaced_by(&found)));
+            }
+        }
+        timed(call)
+    }
+
+    /// Has the next call look the leader up. Returns false if `endpoint` was not taken for the leader.
+    fn doubt(&self, endpoint: &str) -> bool {
+        let mut leader = self.leader.lock();
+        leader.take_if(|leader| **leader == *endpoint).is_some()
     }
 
     /// Opens a channel to the leader.
@@ -145,7 +191,7 @@ impl DqliteBackend {
     }
 
     fn channel_to(&self, leader: Arc<str>, call: &Call<'_>) -> Result<(Arc<str>, Channel)> {
-        match self.prober.channel(&leader, call) {
+        match self.reach(&leader, call) {
             Ok(channel) => Ok((leader, channel)),
             Err(error) => {
                 let error = error.with_node(&*leader);
@@ -184,7 +230,7 @@ impl Backend for DqliteBackend {
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         (attempt.begins)();
-        self.prober.connect(endpoint, call)
+        (self.prober).session(self.reach(endpoint, call)?, endpoint, call)
     }
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
@@ -200,12 +246,14 @@ impl Backend for DqliteBackend {
         {
             return false;
         }
-        let mut leader = self.leader.lock();
-        let doubtful = leader.as_deref() == Some(endpoint);
-        if doubtful {
-            *leader = None;
-        }
-        doubtful
+        self.doubt(endpoint)
+    }
+
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
+        let (leader, session) = await_successor(&self.prober, &self.lookup, silence)?;
+        session.close();
+        self.follow(&leader, ());
+        Some(replaced_by(&leader))
     }
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
@@ -214,6 +262,9 @@ impl Backend for DqliteBackend {
         }
         let (leader, mut channel) = self.leader_channel(ask, call)?;
         let nodes = (channel.nodes(call)).map_err(|error| error.with_node(&*leader))?;
+        if nodes.len() > 1 {
+            self.cluster.lookout.turn_on();
+        }
         // Behind a mapped port, the listed addresses would replace those that work, and may lead to another cluster.
         if channel.advertised.is_some()
             && self.prober.probe(&leader, SECOND_CHANCE, call)?.0 == leader
@@ -255,6 +306,10 @@ impl Backend for DqliteBackend {
         let node = self.local_node.lock().take();
         node.map_or(Ok(()), |mut node| node.leave(deadline))
     }
+}
+
+fn replaced_by(leader: &str) -> String {
+    format!("the node does not respond, and {leader} leads now")
 }
 
 /// Returns the route to the leader, with the session that a lookup opened on it, if any.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::{Config, Database};
-use crate::dqlite::backend::DqliteBackend;
+use crate::dqlite::backend::{DqliteBackend, NO_POOL};
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::probe::knows_no_leader;
 use crate::dqlite::wire::DESCRIBE_FORMAT;
@@ -20,7 +20,7 @@ use crate::net::socket::Idle;
 use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::{AskIdle, Backend};
+use crate::pool::driver::Backend;
 use crate::pool::inner::{is_transient, retry_backoff};
 use crate::process::Own;
 
@@ -50,9 +50,6 @@ struct OneNode {
 
 /// Makes the backend for a configuration.
 type NewBackend = fn(&Config, Arc<Cluster>) -> Result<DqliteBackend>;
-
-/// A client has no idle connections over which the leader could be asked.
-const NO_POOL: AskIdle<'static> = &|_, _| None;
 
 /// How long listing the nodes waits for a leader. It does not wait out an election.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);

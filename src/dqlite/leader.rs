@@ -20,6 +20,7 @@ use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeStore, order_for_lookup};
+use crate::pool::lookout::Lookout;
 use crate::thread;
 
 /// How long an election takes at most if the nodes are set to a low network latency, such as 30 ms.
@@ -38,6 +39,7 @@ pub(crate) struct Lookup {
     config: LookupConfig,
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
+    lookout: Arc<Lookout>,
 }
 
 impl Lookup {
@@ -46,6 +48,7 @@ impl Lookup {
         store: Arc<dyn NodeStore>,
         hosts: Vec<String>,
         config: LookupConfig,
+        lookout: Arc<Lookout>,
     ) -> Self {
         Lookup {
             prober,
@@ -54,6 +57,7 @@ impl Lookup {
             unsaved: Mutex::default(),
             config,
             failure: Mutex::default(),
+            lookout,
         }
     }
 
@@ -72,6 +76,10 @@ impl Lookup {
     /// Returns the deadline for the last known leader. After it, the other nodes are asked as well.
     pub(crate) fn delay(&self) -> Deadline {
         Deadline::after(self.config.probe_delay)
+    }
+
+    pub(super) fn probe_delay(&self) -> Duration {
+        self.config.probe_delay
     }
 
     /// Finds the leader, asking `hint` first.
@@ -139,7 +147,7 @@ impl Lookup {
     }
 
     /// Asks the hint alone, for a short time, and then all nodes.
-    fn round(
+    pub(super) fn round(
         &self,
         hint: Option<&str>,
         answer_timeout: Duration,
@@ -200,6 +208,9 @@ impl Lookup {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
+        }
+        if addresses.len() > 1 {
+            self.lookout.turn_on();
         }
         Ok(addresses)
     }

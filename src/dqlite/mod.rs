@@ -14,6 +14,7 @@ mod outcome;
 pub(crate) mod probe;
 mod program;
 pub(crate) mod session;
+mod succession;
 pub(crate) mod voters;
 pub(crate) mod wire;
 

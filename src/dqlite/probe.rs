@@ -228,10 +228,14 @@ impl Prober {
         self.mapped.lock().get(address).cloned()
     }
 
-    /// Opens a session on the node at `address`, if it is the leader.
-    pub(crate) fn connect(&self, address: &str, call: &Call<'_>) -> Result<Box<dyn Session>> {
+    /// Opens a session over a [channel](Prober::channel) to the leader at `address`.
+    pub(crate) fn session(
+        &self,
+        channel: Channel,
+        address: &str,
+        call: &Call<'_>,
+    ) -> Result<Box<dyn Session>> {
         within(self.attempt_timeout, call, |call| {
-            let channel = self.channel(address, call)?;
             self.open(channel, address, call)
         })
         .map(|(_, session)| session)

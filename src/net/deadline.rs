@@ -3,6 +3,7 @@
 //! The clock is also read in a way that is cheap, and accurate to one kernel tick ([`Moment::recent`]).
 
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::system;
@@ -192,6 +193,25 @@ impl Moment {
             Some(nanos) => exact.checked_add(Duration::from_nanos(nanos)),
             None => exact.checked_sub(Duration::from_nanos(BASE - self.0)),
         }
+    }
+}
+
+/// A moment that one thread sets and others read. It orders no other memory.
+pub(crate) struct AtomicMoment(AtomicU64);
+
+impl AtomicMoment {
+    pub(crate) fn new(moment: Moment) -> Self {
+        AtomicMoment(AtomicU64::new(moment.0))
+    }
+
+    #[inline]
+    pub(crate) fn get(&self) -> Moment {
+        Moment(self.0.load(Ordering::Relaxed))
+    }
+
+    #[inline]
+    pub(crate) fn set(&self, moment: Moment) {
+        self.0.store(moment.0, Ordering::Relaxed);
     }
 }
 

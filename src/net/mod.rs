@@ -18,4 +18,5 @@ pub(crate) mod single_flight;
 pub(crate) mod socket;
 pub(crate) mod stream;
 pub(crate) mod tls;
+pub(crate) mod traffic;
 pub(crate) mod waker;

@@ -4,7 +4,7 @@
 use std::any::Any;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rustix::event::PollFlags;
@@ -13,6 +13,7 @@ use rustix::net::{RecvFlags, sockopt};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::tls::{TlsConnector, TlsRead, TlsSession};
+use crate::net::traffic::Traffic;
 use crate::process::Own;
 use crate::{platform, system};
 
@@ -47,6 +48,8 @@ pub(crate) struct Socket {
     /// An object that the host program has attached to the socket. It is dropped after the socket.
     attachment: Option<Box<dyn Any + Send>>,
     watch: Option<Box<dyn NodeWatch>>,
+    /// `Some` for a connection of a pool.
+    traffic: Option<Arc<Traffic>>,
 }
 
 /// What is known of the node of a directory, beyond what its connection tells.
@@ -80,6 +83,21 @@ impl Raw {
 
     fn is_ours(&self) -> bool {
         self.0.0.is_ours()
+    }
+
+    pub(super) fn downgrade(&self) -> WeakRaw {
+        WeakRaw(Arc::downgrade(&self.0))
+    }
+}
+
+/// A way to end a connection from another thread, which does not keep it open.
+pub(super) struct WeakRaw(Weak<Descriptor>);
+
+impl WeakRaw {
+    pub(super) fn shut_down(&self) {
+        if let Some(raw) = self.0.upgrade().map(Raw).filter(Raw::is_ours) {
+            system::shutdown(&raw);
+        }
     }
 }
 
@@ -144,6 +162,7 @@ impl Socket {
             tls: None,
             attachment: None,
             watch: None,
+            traffic: None,
         })
     }
 
@@ -154,6 +173,20 @@ impl Socket {
 
     pub(crate) fn take_watch(&mut self) -> Option<Box<dyn NodeWatch>> {
         self.watch.take()
+    }
+
+    /// Sets where the waits of the connection are recorded, and returns where they were before.
+    pub(crate) fn replace_traffic(
+        &mut self,
+        traffic: Option<Arc<Traffic>>,
+    ) -> Option<Arc<Traffic>> {
+        std::mem::replace(&mut self.traffic, traffic)
+    }
+
+    /// Returns that record, if anybody reads it.
+    #[inline]
+    pub(super) fn traffic(&self) -> Option<&Traffic> {
+        self.traffic.as_deref().filter(|one| one.is_watched())
     }
 
     /// Returns the object that the host program has attached to the socket.

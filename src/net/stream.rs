@@ -17,6 +17,7 @@ use crate::net::call::{Call, next_ask};
 use crate::net::deadline::Deadline;
 use crate::net::early_reads::EarlyReads;
 use crate::net::socket::{Idle, READ_SLEEP_MARGIN, Socket, disconnected};
+use crate::net::traffic::Traffic;
 use crate::system;
 
 /// The most that the first read takes, in bytes. An idle connection that has received only short responses needs no more
@@ -152,6 +153,7 @@ impl Stream {
     pub(crate) fn submit(&mut self) -> Result<Submission> {
         let is_whole = self.flush_some()?;
         self.wait_first = false;
+        self.note(Traffic::begin_wait);
         Ok(match is_whole {
             false => Submission::Part,
             true if !self.early_reads.is_due() => Submission::Whole,
@@ -198,9 +200,38 @@ impl Stream {
     /// Sends all queued bytes.
     pub(crate) fn flush(&mut self, call: &Call<'_>) -> Result<()> {
         while !self.flush_some()? {
-            call.wait_fd(self.socket.as_fd(), PollFlags::OUT)?;
+            self.wait(PollFlags::OUT, call)?;
         }
         Ok(())
+    }
+
+    /// Waits until the socket is ready for one of `interest`.
+    pub(crate) fn wait(&self, interest: PollFlags, call: &Call<'_>) -> Result<()> {
+        self.note(Traffic::begin_wait);
+        let waited = call.wait_fd(self.socket.as_fd(), interest);
+        self.note(Traffic::end_wait);
+        waited.map(drop)
+    }
+
+    #[inline]
+    fn note(&self, event: fn(&Traffic)) {
+        if let Some(traffic) = self.socket.traffic() {
+            event(traffic);
+        }
+    }
+
+    /// Reports whether the server has sent the pool nothing for `time`, and has others that may have taken its place.
+    #[inline]
+    pub(crate) fn is_unheard_for(&self, time: Duration) -> bool {
+        (self.socket.traffic()).is_some_and(|traffic| traffic.unheard_for() >= time)
+    }
+
+    /// Returns the error of a connection that has ended.
+    #[cold]
+    fn ended(&self, error: &io::Error) -> Error {
+        self.note(Traffic::end_wait);
+        let verdict = self.socket.traffic().and_then(Traffic::verdict);
+        verdict.unwrap_or_else(|| disconnected(error))
     }
 
     /// Sends what the socket accepts without waiting. Returns true if nothing is left to send.
@@ -213,7 +244,7 @@ impl Stream {
                     self.part_reads = 0;
                 }
                 Err(error) if is_pause(&error) => return Ok(false),
-                Err(error) => return Err(disconnected(&error)),
+                Err(error) => return Err(self.ended(&error)),
             }
         }
         self.base += self.output.len() as u64;
@@ -226,7 +257,7 @@ impl Stream {
         match self.socket.try_flush() {
             Ok(()) => Ok(true),
             Err(error) if is_pause(&error) => Ok(false),
-            Err(error) => Err(disconnected(&error)),
+            Err(error) => Err(self.ended(&error)),
         }
     }
 
@@ -328,6 +359,12 @@ impl Stream {
         if let Some(error) = self.early_error.take() {
             return Err(error);
         }
+        self.note(Traffic::begin_wait);
+        self.await_bytes(call)
+            .inspect_err(|_| self.note(Traffic::end_wait))
+    }
+
+    fn await_bytes(&mut self, call: &Call<'_>) -> Result<()> {
         loop {
             let flushed = self.flush_some()?;
             let acknowledge = match self.answers {
@@ -410,15 +447,16 @@ impl Stream {
     /// Handles the result of a read. Returns false if the read found nothing.
     fn received(&mut self, read: io::Result<usize>) -> Result<bool> {
         match read {
-            Ok(0) => Err(disconnected(&io::ErrorKind::UnexpectedEof.into())),
+            Ok(0) => Err(self.ended(&io::ErrorKind::UnexpectedEof.into())),
             Ok(received) => {
+                self.note(Traffic::note_received);
                 self.is_silent = false;
                 self.reads += 1;
                 self.end += received;
                 Ok(true)
             }
             Err(error) if is_pause(&error) => Ok(false),
-            Err(error) => Err(disconnected(&error)),
+            Err(error) => Err(self.ended(&error)),
         }
     }
 

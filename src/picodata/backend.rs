@@ -17,6 +17,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{release, unknown_roles};
+use crate::picodata::loss::await_loss;
 use crate::picodata::masters::MasterSessions;
 use crate::picodata::members::Members;
 use crate::picodata::nearest::{nearest, no_master};
@@ -27,6 +28,7 @@ use crate::picodata::watch::{Found, Watch};
 use crate::pool::capabilities::{Gathered, InsertPlan, Instances, MasterRows, ShardingSource};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::lookout::Silence;
 use crate::pool::pages::Pages;
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::options::PrepareObserver;
@@ -153,6 +155,9 @@ impl PicodataBackend {
     /// Makes calls use the hosts as substitutes for each other.
     fn serve_substitutes(&self) {
         self.postgres.choose();
+        if self.seeds.len() > 1 {
+            self.cluster.lookout.turn_on();
+        }
         let name = self.postgres.hosts.name().to_string();
         self.cluster.apply(Cluster::of_hosts(&[name]));
     }
@@ -229,6 +234,10 @@ impl Backend for PicodataBackend {
             ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Protocol | ErrorKind::Timeout
         );
         speaks_against_it && self.topology
+    }
+
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
+        await_loss(&self.cluster, &self.members, &self.postgres.login, silence)
     }
 
     fn refresh(&self, _ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {

@@ -10,11 +10,13 @@
 //! | `masters` | waits until the masters have what the pool has written to global tables |
 //! | `nearest` | chooses the instance for the rows of a call |
 //! | `refusals` | tells which errors of connecting may pass |
+//! | `loss` | tells a lost instance from a busy one |
 //! | `scan` | reads a table page by page |
 //! | `sharding` | computes the bucket of a row, and finds the instance that has it |
 
 pub(crate) mod backend;
 pub(crate) mod discovery;
+mod loss;
 mod masters;
 mod members;
 mod nearest;

@@ -14,6 +14,7 @@ use crate::error::{Error, ErrorKind};
 use crate::lock::{Mutex, RwLock};
 use crate::logging::Logger;
 use crate::pool::driver::Target;
+use crate::pool::lookout::Lookout;
 use crate::system;
 use crate::topology::{
     BalanceStrategy, Candidate, Change, Filter, Health, Instance, InstanceState, Snapshot, choose,
@@ -39,6 +40,7 @@ pub(crate) struct Cluster {
     leader_changes: AtomicU64,
     /// The sessions count them.
     local_reads: Arc<AtomicU64>,
+    pub(crate) lookout: Arc<Lookout>,
 }
 
 /// A snapshot, and the data that every call needs from it.
@@ -70,6 +72,7 @@ impl Cluster {
             last_leader: Mutex::default(),
             leader_changes: AtomicU64::new(0),
             local_reads: Arc::default(),
+            lookout: Lookout::new(),
         }
     }
 
@@ -125,6 +128,9 @@ impl Cluster {
     /// Closes the breaker of an instance that the cluster vouches for again. Closes it also for an offline instance,
     /// which gets no calls anyway.
     pub(crate) fn apply(&self, new: Snapshot) -> Vec<Change> {
+        if new.instances().len() > 1 {
+            self.lookout.turn_on();
+        }
         let mut records = self.records.lock();
         let view = Arc::new(self.view_of(new, &mut records));
         let old = self.view.write().replace(Arc::clone(&view));
@@ -470,6 +476,11 @@ impl Cluster {
     /// address from now on.
     pub(crate) fn failed(&self, address: &str) -> bool {
         self.doubt(address, Health::failed)
+    }
+
+    /// Keeps calls away from `address` until it responds to a probe.
+    pub(crate) fn leave_out(&self, address: &str) {
+        self.doubt(address, Health::lost);
     }
 
     fn doubt(&self, address: &str, learn: fn(&Health, Instant) -> bool) -> bool {

@@ -12,6 +12,7 @@ use crate::pool::capabilities::{
     Asynchronous, Copying, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PicodataTexts,
     Pipeline, PostgresProtocol, SingleWriter, TypedParams,
 };
+use crate::pool::lookout::Silence;
 use crate::sql::{Facts, Text, Texts};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
@@ -41,6 +42,10 @@ pub(crate) trait Backend: Send + Sync + 'static {
 
     /// Records that a call on `endpoint` failed. Never blocks. Returns true if the topology should be read again.
     fn report(&self, endpoint: &str, error: &Error) -> bool;
+
+    /// Waits until it knows that a server which keeps calls waiting is lost, sends later calls elsewhere, and returns the
+    /// reason. Returns `None` once the silence has ended. Called on a thread of its own.
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String>;
 
     /// Reads the topology again. Called on the worker thread. Blocks until `call` ends at the latest.
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()>;

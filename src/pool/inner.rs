@@ -356,6 +356,7 @@ impl PoolInner {
     /// Stops all checkouts and closes the idle connections.
     pub(crate) fn begin_close(&self) {
         self.closing.cancel();
+        self.cluster.lookout.stop();
         for endpoint in self.all_endpoints() {
             endpoint.retire();
         }

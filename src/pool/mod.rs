@@ -21,6 +21,7 @@
 //! | `ticket`, `answer` | one statement between its caller and either of these, and its result in memory |
 //! | `announcer` | how a host program that waits by itself learns of such results |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
+//! | `lookout` | ends the waits for a silent server that another one has replaced |
 //! | `timer` | the one thread that waits for the workers of all pools |
 //! | `stats` | the statistics |
 
@@ -36,6 +37,7 @@ pub(crate) mod groups;
 pub(crate) mod inbox;
 pub(crate) mod inner;
 mod limit;
+pub(crate) mod lookout;
 pub(crate) mod multiplex;
 pub(crate) mod node_pool;
 pub(crate) mod opening;

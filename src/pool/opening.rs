@@ -309,6 +309,11 @@ impl PoolInner {
         mut session: Box<dyn Session>,
         call: &Call<'_>,
     ) -> Result<Lease> {
+        let server =
+            (session.node()).map_or_else(|| Arc::clone(&place.endpoint.address), Arc::from);
+        if let Some(socket) = session.socket() {
+            self.cluster.lookout.watch(server, socket);
+        }
         run_on_connect(&self.config.pool.on_connect, &mut *session, call)
             .inspect_err(|_| self.counters.connect_failures.add(1))?;
         self.counters.connects.add(1);

@@ -9,6 +9,7 @@ use crate::net::deadline::Deadline;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
 use crate::pool::inner::PoolInner;
+use crate::pool::timer::Timer;
 use crate::pool::worker::Worker;
 
 /// The longest that dropping a pool waits for its threads.
@@ -26,7 +27,9 @@ impl RunningPool {
         backend: Box<dyn Backend>,
     ) -> Result<Self> {
         let inner = Arc::new(PoolInner::new(config, cluster, backend));
-        let worker = Worker::start(Arc::clone(&inner))?;
+        let timer = Timer::shared()?;
+        let worker = Worker::start(Arc::clone(&inner), Arc::clone(&timer))?;
+        inner.cluster.lookout.start(&inner, timer);
         Ok(RunningPool { inner, worker })
     }
 

@@ -95,12 +95,12 @@ struct Open {
 
 impl Worker {
     /// Starts the worker, which ends when the pool closes.
-    pub(crate) fn start(inner: Arc<PoolInner>) -> Result<Arc<Self>> {
+    pub(crate) fn start(inner: Arc<PoolInner>, timer: Arc<Timer>) -> Result<Arc<Self>> {
         let open = Open {
             inner,
             // Created here, where the lack of a file descriptor can still be returned as an error.
             waker: Waker::for_thread()?,
-            timer: Timer::shared()?,
+            timer,
         };
         let worker = Arc::new(Worker {
             state: Mutex::new(State {

@@ -8,6 +8,7 @@ use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::lookout::Silence;
 use crate::postgres::hosts::Hosts;
 use crate::postgres::login::Login;
 use crate::postgres::options::PrepareObserver;
@@ -56,6 +57,10 @@ impl Backend for PostgresBackend {
 
     fn report(&self, _endpoint: &str, _error: &Error) -> bool {
         false
+    }
+
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
+        self.hosts.await_loss(&self.login, silence)
     }
 
     fn refresh(&self, _ask: AskIdle<'_>, _call: &Call<'_>) -> Result<()> {

@@ -7,6 +7,7 @@
 //! not match `target_session_attrs`, the next one is tried. A refused login is final (libpq's manual,
 //! "Specifying Multiple Hosts").
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,8 @@ use crate::net::call::Call;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::pool::driver::{Attempt, Session, read_rows};
+use crate::pool::lookout::Silence;
+use crate::postgres::liveness::{CONNECT_TIME, PAUSE, Pulse};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -42,6 +45,8 @@ pub(crate) struct Hosts {
     attrs: TargetSessionAttrs,
     /// The hosts that have wasted time, and when.
     slow: Mutex<Vec<(Arc<str>, Instant)>>,
+    /// The hosts that were standbys when they were last connected to.
+    standbys: Mutex<HashSet<Arc<str>>>,
     /// The connection that found out which server is there, and when it was kept.
     first: Mutex<Option<(PostgresSession, Instant)>>,
 }
@@ -58,6 +63,7 @@ impl Hosts {
             order: config.postgres.load_balance_hosts,
             attrs: config.postgres.target_session_attrs,
             slow: Mutex::default(),
+            standbys: Mutex::default(),
             first: Mutex::default(),
         }
     }
@@ -100,6 +106,57 @@ impl Hosts {
     /// The server's error if there is only one to try, or [`ErrorKind::Connect`] with the error of each server as its
     /// causes. An error that another server would return as well ends the search, and names its host.
     pub(crate) fn connect(&self, login: &Login, call: &Call<'_>) -> Result<PostgresSession> {
+        let session = self.search(login, call)?;
+        let host = session.node().unwrap_or_default();
+        match session.greeting.in_hot_standby {
+            Some(true) => self.standbys.lock().insert(host.into()),
+            _ => self.standbys.lock().remove(host),
+        };
+        Ok(session)
+    }
+
+    /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it answers no login, and
+    /// another host can do its work. Only a primary can do that of a primary.
+    pub(crate) fn await_loss(&self, login: &Login, silence: &Silence<'_>) -> Option<String> {
+        let (server, mut pulse) = (silence.server, Pulse::default());
+        let connect =
+            |host: &str, call: &Call<'_>| login.connect(host.into(), Attempt::ALONE, call);
+        let attrs = match self.attrs {
+            TargetSessionAttrs::PreferStandby => TargetSessionAttrs::Any,
+            attrs => attrs,
+        };
+        let role = match self.standbys.lock().contains(server) {
+            true => TargetSessionAttrs::Any,
+            false => TargetSessionAttrs::Primary,
+        };
+        let can_replace = |host: &&Arc<str>| {
+            let call = silence.within(CONNECT_TIME + login.allowance(false));
+            let checked = connect(host, &call).and_then(|mut session| {
+                check_attrs(&mut session, attrs, &call)?;
+                check_attrs(&mut session, role, &call)
+            });
+            checked.is_ok()
+        };
+        while silence.lasts(PAUSE) {
+            if pulse.beats(login, silence, |call| connect(server, call)) {
+                continue;
+            }
+            let hosts = self.in_order();
+            if let Some(other) = hosts
+                .iter()
+                .filter(|host| *host != server)
+                .find(can_replace)
+            {
+                self.slow.lock().push((Arc::clone(server), system::now()));
+                return Some(format!(
+                    "the server does not respond, and {other} can take its place"
+                ));
+            }
+        }
+        None
+    }
+
+    fn search(&self, login: &Login, call: &Call<'_>) -> Result<PostgresSession> {
         if let Some(session) = self.take_first() {
             return Ok(session);
         }

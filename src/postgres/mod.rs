@@ -4,7 +4,7 @@
 //!
 //! | module | purpose |
 //! | --- | --- |
-//! | `backend` | the backend of a pool whose servers have no topology; `hosts`: the choice among them |
+//! | `backend` | the backend of a pool whose servers have no topology; `hosts`: the choice among them; `liveness`: whether a silent one is there |
 //! | `login` | opens sessions: TLS and authentication; `options`, `encryption`, `reset_rule`: their options |
 //! | `session` | runs one statement at a time, or a batch; `cancellations`: the threads that stop one |
 //! | `kind` | how a text is sent |
@@ -28,6 +28,7 @@ pub(crate) mod encryption;
 pub(crate) mod error;
 mod hosts;
 pub(crate) mod kind;
+pub(crate) mod liveness;
 pub(crate) mod login;
 pub(crate) mod message;
 mod narrow_params;

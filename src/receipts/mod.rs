@@ -29,6 +29,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::Instances;
 use crate::pool::driver::{AskIdle, Attempt, Backend, Route, Session, Target};
+use crate::pool::lookout::Silence;
 use crate::receipts::blocks::session::BlockSession;
 use crate::receipts::session::ReceiptSession;
 use crate::receipts::store::Store;
@@ -84,6 +85,10 @@ impl Backend for ReceiptBackend {
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
         self.0.backend.report(endpoint, error)
+    }
+
+    fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
+        self.0.backend.await_loss(silence)
     }
 
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {

@@ -45,6 +45,11 @@ impl Health {
         timeouts >= MAX_TIMEOUTS && self.breaker.open(now)
     }
 
+    /// Records that the instance is known to be gone. Returns true if that opened the breaker.
+    pub(crate) fn lost(&self, now: Instant) -> bool {
+        self.breaker.open(now)
+    }
+
     /// Records a sign of life.
     pub(crate) fn responded(&self) {
         self.timeouts.store(0, Ordering::Relaxed);

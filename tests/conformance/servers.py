@@ -29,6 +29,8 @@ DOWNTIME = 0.3
 # In seconds; longer than the time after a statement in which a connection that the program holds is used without a look at its
 # socket. A server that is lost within that time seems to have gone down during the next statement.
 UNCHECKED = 0.1
+# Seconds: longer than a pool trusts a leader that it has not heard.
+UNHEARD = 1.1
 HOST: str = loopback()
 ACCESS = """host all guarded all scram-sha-256
 host all cleartext all password
@@ -109,14 +111,26 @@ class Dqlite(Server):
         self.nodes.first_port = first_port
         self.addresses = self.nodes.addresses()
         self.nodes.start()
+        self.silent: list[int] = []
 
     def command(self, word: str, index: int) -> None:
         getattr(self.nodes, word)(index)
+
+    def restore(self) -> None:
+        # Only a node that is killed is sure not to take itself for the leader for a moment.
+        self.stop(self.silent)
+        self.silent = []
+        super().restore()
 
     def leader(self) -> int:
         return int(self.nodes.leader())
 
     def fault(self, name: str) -> None:
+        if name == "silence-leader":
+            self.silent.append(self.leader())
+            self.nodes.freeze(self.silent[-1])
+            time.sleep(UNHEARD)
+            return
         if name != "kill-followers":
             super().fault(name)
             return

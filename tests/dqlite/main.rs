@@ -24,6 +24,7 @@ mod mapped;
 mod partial_writes;
 mod pool;
 mod repeated_transactions;
+mod silence;
 mod statements;
 mod transactions;
 mod values;

@@ -22,6 +22,7 @@ mod scan;
 mod servers;
 mod sharding;
 mod shell;
+mod silence;
 mod standin;
 mod tiers;
 mod topology;

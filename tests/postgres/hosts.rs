@@ -285,3 +285,48 @@ fn the_error_of_one_unreachable_server_names_it_once_and_no_cluster() {
         }
     }
 }
+
+#[test]
+fn a_call_stops_waiting_for_a_silent_primary_once_another_host_is_one() {
+    let pair = Pair::start();
+    let hosts = [pair.primary.address(), pair.standby.address()];
+    let pools = ["any", "primary", "read-write"].map(|attrs| {
+        let options = format!("timeout=0&target_session_attrs={attrs}");
+        open(&[&hosts[0], &hosts[1]], &options)
+    });
+    let calls = pools.clone().map(|pool| {
+        std::thread::spawn(move || pool.exec("INSERT INTO note SELECT 1 FROM pg_sleep(600)", ()))
+    });
+    wait_for("the statements to run", SOON, || {
+        let count = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        (pair.primary.sql(count) == "3").then_some(())
+    });
+    pair.primary.freeze();
+    // A standby cannot do the work of a primary.
+    std::thread::sleep(Duration::from_secs(5));
+    assert!(calls.iter().all(|call| !call.is_finished()));
+    pair.standby.promote();
+    for (call, pool) in calls.into_iter().zip(pools) {
+        wait_for("the call to end", SOON, || call.is_finished().then_some(()));
+        let error = call.join().unwrap().unwrap_err();
+        let found = (error.kind(), error.outcome());
+        assert_eq!(
+            found,
+            (ErrorKind::Disconnected, Outcome::Unknown),
+            "{error}"
+        );
+        assert!(error.message().contains(&hosts[1]), "{error}");
+        pool.exec("INSERT INTO note VALUES (2)", ()).unwrap();
+    }
+    assert_eq!(pair.standby.sql("SELECT sum(n) FROM note"), "6");
+    pair.primary.thaw();
+}
+
+#[test]
+fn a_slow_statement_is_not_disturbed_beside_another_primary() {
+    let pair = shared();
+    let other = Proxy::start(&pair.primary.address());
+    let pool = open(&[&pair.primary.address(), other.address()], "");
+    pool.exec("SELECT pg_sleep(4)", ()).unwrap();
+    assert_eq!(other.open_connections(), 0);
+}

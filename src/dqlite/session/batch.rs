@@ -138,6 +138,7 @@ impl DqliteSession {
             self.read_schema(call)?;
         }
         self.check_usable()?;
+        self.check_heard(call)?;
         if self.prepare_batch(&kinds, call)? {
             self.catch_up(call)?;
             self.prepare_batch(&kinds, call)?;

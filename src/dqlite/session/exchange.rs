@@ -21,6 +21,8 @@ use crate::value::params::ParamsRef;
 
 /// How long a query that is sent ahead may run on the caller's thread instead.
 const LOCAL_TIME: Duration = Duration::from_millis(10);
+/// A leader that the pool has not heard for this long may have been replaced: an election after a silence takes longer.
+const UNHEARD: Duration = Duration::from_secs(1);
 
 impl DqliteSession {
     /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
@@ -44,6 +46,9 @@ impl DqliteSession {
             return self.await_answer(end, call);
         }
         self.check_usable()?;
+        if !matches!(request, Request::Leader) {
+            self.check_heard(call)?;
+        }
         let dropped = self
             .statements
             .take_dropped(|prepared| Some(prepared.id) == used);
@@ -83,6 +88,17 @@ impl DqliteSession {
             let outcome = self.channel.outcome(end);
             error.with_outcome(outcome)
         })
+    }
+
+    /// Waits for a word from a node that has not been heard for a while. If its machine is gone, the statement is then `NotSent`
+    /// and is retried, instead of `Unknown`.
+    #[inline]
+    pub(super) fn check_heard(&mut self, call: &Call<'_>) -> Result<()> {
+        if self.channel.stream.is_unheard_for(UNHEARD) && !self.channel.has_unanswered() {
+            // A node that no longer leads refuses the statement, which is a proof as well.
+            self.channel.leader(call)?;
+        }
+        Ok(())
     }
 
     /// Fails, and breaks the session, if a request must not be sent now.
@@ -173,7 +189,7 @@ impl DqliteSession {
         if asks_first || self.was_closed(now) {
             return None;
         }
-        let queued = statement.bind(params, |params| {
+        let sent = statement.bind(params, |params| {
             let request = statement.request(kind.rows, params);
             // The deadline of the call is not known here.
             if self.read_locally(
@@ -181,17 +197,18 @@ impl DqliteSession {
                 &request,
                 &Call::until(Deadline::after(LOCAL_TIME)),
             ) {
+                return Ok(Some(Submission::Answered));
+            }
+            if self.channel.stream.is_unheard_for(UNHEARD) {
                 return Ok(None);
             }
-            (self.queue_within(savepoint, statement.without_end(), &request)).map(Some)
+            let end = self.queue_within(savepoint, statement.without_end(), &request)?;
+            self.used = now;
+            self.savepoints.expect(savepoint);
+            self.ahead.note_submitted(prepared.id, end);
+            Ok(Some(self.channel.submit()))
         });
         // The call itself reports an error in the parameters.
-        let Some(end) = queued.ok()? else {
-            return Some(Submission::Answered);
-        };
-        self.used = now;
-        self.savepoints.expect(savepoint);
-        self.ahead.note_submitted(prepared.id, end);
-        Some(self.channel.submit())
+        sent.ok()?
     }
 }

@@ -95,6 +95,10 @@ impl Backend for Server {
         unreachable!()
     }
 
+    fn await_loss(&self, _: &crate::pool::lookout::Silence<'_>) -> Option<String> {
+        None
+    }
+
     fn refresh(&self, _: AskIdle<'_>, _: &Call<'_>) -> Result<()> {
         unreachable!()
     }

@@ -26,6 +26,7 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
+use crate::net::socket::Socket;
 use crate::pool::driver::{Attempt, Session};
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
@@ -161,6 +162,11 @@ impl Login {
         self.options
             .dialer
             .for_each_address(address, &call.at_most(own))
+    }
+
+    /// Opens a connection to `address` on which nothing is said.
+    pub(crate) fn dial(&self, address: &str, call: &Call<'_>) -> Result<Socket> {
+        self.options.dialer.dial(address, call)
     }
 
     /// Opens a session, unless the server has refused the user before.

@@ -4,7 +4,6 @@
 //! after an end marker within the data (`commands/copyfromparse.c`), and a lost connection is an error. So until that
 //! message has left this process, no outcome is unknown.
 
-use std::os::fd::AsFd;
 use std::time::Duration;
 
 use postgres_types::Type;
@@ -155,8 +154,7 @@ impl PostgresSession {
             if flushed.map_err(Failure::broken)? {
                 return Ok(());
             }
-            let socket = self.channel.stream.socket();
-            let waited = call.wait_fd(socket.as_fd(), PollFlags::IN | PollFlags::OUT);
+            let waited = (self.channel.stream).wait(PollFlags::IN | PollFlags::OUT, call);
             waited.map_err(Failure::waiting)?;
         }
     }

@@ -70,7 +70,10 @@ impl Asynchronous for PostgresSession {
         if self.channel.is_broken {
             return Err(given_up());
         }
+        // A server that has no notification owes nothing, so its silence is no reason to ask about it.
+        let traffic = self.channel.stream.socket().replace_traffic(None);
         let filled = self.fill_inbox(inbox, call);
+        self.channel.stream.socket().replace_traffic(traffic);
         filled.map_err(|failure| self.not_sent(failure))
     }
 }

@@ -1,0 +1,222 @@
+//! Ends the waits for a server that has gone silent, once another one has taken its place.
+//!
+//! Silence alone proves nothing, since a statement may take hours. It only makes the lookout ask the backend, on a thread that
+//! lasts as long as calls wait. If the backend finds that the server is lost, all connections to it are cut. Their calls then
+//! end as if the server had reset them, with the same outcomes and retries.
+//!
+//! While calls are answered in time, this costs a look by the [`Timer`] eight times a second. An idle pool costs nothing, and
+//! neither does one that has a single server.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::net::socket::Socket;
+use crate::net::traffic::{Bell, Listener, Peer, Traffic};
+use crate::net::waker::Waker;
+use crate::pool::inner::PoolInner;
+use crate::pool::timer::{Alarm, Timer};
+use crate::thread;
+
+/// The silence after which the backend is asked.
+const PATIENCE: Duration = Duration::from_millis(250);
+/// The time between two looks while calls wait.
+const PERIOD: Duration = Duration::from_millis(125);
+
+pub(crate) struct Lookout {
+    bell: Arc<Bell>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    servers: BTreeMap<Arc<str>, Server>,
+    /// `Some` while the pool is open. The timer's thread must not be the last to hold the pool, which blocks when it is dropped.
+    duty: Option<(Weak<PoolInner>, Arc<Timer>)>,
+    alarm: Option<Alarm>,
+}
+
+struct Server {
+    peer: Arc<Peer>,
+    connections: Vec<Weak<Traffic>>,
+    is_asked_about: bool,
+}
+
+impl Server {
+    fn connections(&self) -> impl Iterator<Item = Arc<Traffic>> {
+        self.connections.iter().filter_map(Weak::upgrade)
+    }
+
+    /// Returns the longest [silence](Traffic::silence) of the connections.
+    fn silence(&self) -> Option<Duration> {
+        self.connections().filter_map(|one| one.silence()).max()
+    }
+}
+
+/// The calls that wait for a silent server, as its backend sees them.
+pub(crate) struct Silence<'a> {
+    pub(crate) server: &'a Arc<str>,
+    /// Ends when the pool closes.
+    call: Call<'a>,
+    lookout: &'a Lookout,
+}
+
+impl Silence<'_> {
+    /// Waits for `time`, and reports whether calls have been waiting without a word from the server all along. Returns
+    /// soon after they have stopped.
+    pub(crate) fn lasts(&self, time: Duration) -> bool {
+        let (end, waker) = (Deadline::after(time), Waker::current());
+        loop {
+            let state = self.lookout.state.lock();
+            let silence = state.servers.get(self.server).and_then(Server::silence);
+            drop(state);
+            if self.call.check().is_err() || silence.is_none_or(|silence| silence < PATIENCE) {
+                return false;
+            }
+            if end.has_passed() {
+                return true;
+            }
+            let step = self.call.at_most(end.min(Deadline::after(PERIOD)));
+            while step.wait(&waker).is_ok() {}
+        }
+    }
+
+    /// Returns the limits of one question to a server.
+    pub(crate) fn within(&self, time: Duration) -> Call<'_> {
+        self.call.at_most(Deadline::after(time))
+    }
+}
+
+impl Lookout {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new_cyclic(|lookout: &Weak<Lookout>| Lookout {
+            bell: Arc::new(Bell::new(lookout.clone())),
+            state: Mutex::default(),
+        })
+    }
+
+    /// Records that the pool has several servers, so that one may take another's place.
+    pub(crate) fn turn_on(&self) {
+        self.bell.turn_on();
+    }
+
+    pub(crate) fn is_on(&self) -> bool {
+        self.bell.is_on()
+    }
+
+    pub(super) fn start(&self, pool: &Arc<PoolInner>, timer: Arc<Timer>) {
+        self.state.lock().duty = Some((Arc::downgrade(pool), timer));
+    }
+
+    pub(super) fn stop(&self) {
+        let mut state = self.state.lock();
+        let ended = (state.alarm.take(), state.duty.take());
+        // Dropping the timer may wait for a look, which takes the lock.
+        drop(state);
+        drop(ended);
+    }
+
+    /// Watches a new connection to the server at `address`.
+    pub(super) fn watch(&self, address: Arc<str>, socket: &mut Socket) {
+        let mut state = self.state.lock();
+        state.servers.retain(|_, server| {
+            server.connections.retain(|one| one.strong_count() > 0);
+            server.is_asked_about || !server.connections.is_empty()
+        });
+        let server = state.servers.entry(address).or_insert_with(|| Server {
+            peer: Arc::new(Peer::new(Arc::clone(&self.bell))),
+            connections: Vec::new(),
+            is_asked_about: false,
+        });
+        let traffic = Arc::new(Traffic::new(Arc::clone(&server.peer), socket.raw()));
+        server.connections.push(Arc::downgrade(&traffic));
+        socket.replace_traffic(Some(traffic));
+    }
+
+    /// Starts a thread for each server that has been silent for too long. Runs on the timer's thread.
+    fn look(self: &Arc<Self>) {
+        self.bell.reset();
+        let mut state = self.state.lock();
+        let State { servers, duty, .. } = &mut *state;
+        let Some((pool, _)) = duty else {
+            return;
+        };
+        let mut is_awaited = false;
+        for (address, server) in servers {
+            let Some(silence) = server.silence() else {
+                continue;
+            };
+            is_awaited = true;
+            if silence >= PATIENCE && !server.is_asked_about {
+                let asking = Asking(Arc::clone(self), Arc::clone(address));
+                let pool = Weak::clone(pool);
+                // Without a thread, the next look tries again.
+                let started = thread::start("quorate-lookout", move || asking.run(&pool));
+                server.is_asked_about = started.is_ok();
+            }
+        }
+        drop(state);
+        if is_awaited {
+            self.bell.ring();
+        }
+    }
+}
+
+impl Listener for Lookout {
+    fn look_soon(self: Arc<Self>) {
+        let mut state = self.state.lock();
+        let lookout = Arc::downgrade(&self);
+        let look = move || {
+            if let Some(lookout) = lookout.upgrade() {
+                lookout.look();
+            }
+            true
+        };
+        state.alarm = (state.duty.as_ref()).map(|(_, timer)| timer.set(PERIOD.into(), look));
+    }
+}
+
+/// The question about the server at an address.
+struct Asking(Arc<Lookout>, Arc<str>);
+
+impl Asking {
+    fn run(&self, pool: &Weak<PoolInner>) {
+        let Asking(lookout, server) = self;
+        if let Some(pool) = pool.upgrade() {
+            let running = pool.enter_thread();
+            let silence = Silence {
+                server,
+                call: Call {
+                    closing: Some(&pool.closing),
+                    ..Call::until(Deadline::NONE)
+                },
+                lookout,
+            };
+            // A function of the user may panic, which the panic hook reports.
+            let ask = std::panic::AssertUnwindSafe(|| pool.backend.await_loss(&silence));
+            if let Ok(Some(verdict)) = std::panic::catch_unwind(ask)
+                && silence.lasts(Duration::ZERO)
+            {
+                self.cut(&verdict);
+                (pool.config.logger).warn(format_args!("{server}: {verdict}"));
+                pool.signal.wake();
+            }
+            // The close of the pool waits until this thread has released the user's objects in it.
+            drop(pool);
+            drop(running);
+        }
+        if let Some(server) = lookout.state.lock().servers.get_mut(server) {
+            server.is_asked_about = false;
+        }
+    }
+
+    fn cut(&self, verdict: &str) {
+        let Asking(lookout, server) = self;
+        if let Some(server) = lookout.state.lock().servers.get(server) {
+            server.connections().for_each(|one| one.cut(verdict));
+        }
+    }
+}
