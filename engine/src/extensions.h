@@ -50,8 +50,29 @@
 #define COPY_LOAD 4
 /* Only with HAS_TURNS. The two numbers are the connection's last_insert_rowid() and changes() from now on. */
 #define COPY_COUNTERS 5
+/* Earlier releases answer these two with SQLITE_MISUSE (sessions.c). The first answers with a zero, and then for each connection that has
+ * a database open: its id, its state, the milliseconds of that state, of its transaction and of its write lock, the client, the
+ * database, and the first SESSION_TEXT bytes of its current or last statement. */
+#define COPY_SESSIONS 6
+/* Ends the session whose id is the first number. The answer lists it as it was, or nothing if there is none. */
+#define COPY_END_SESSION 7
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
+
+/* The states of a session. */
+#define SESSION_IDLE 0
+#define SESSION_IN_TRANSACTION 1
+#define SESSION_ACTIVE 2
+#define SESSION_WAITING 3
+#define SESSION_SENDING 4
+#define SESSION_COMMITTING 5
+#define SESSION_ENDING 6
+/* In place of the age of a transaction or of a lock. */
+#define SESSION_HAS_NONE 0xffffffffffffffff
+#define SESSION_TEXT 1024
+/* If the node's own process connects for another client, its abstract socket has a name that begins so, and ends with a slash and that
+ * client (src/embedded/node/transport/origin.rs). */
+#define RELAYED_CLIENT "quorate-client/"
 
 /* If a query begins with this comment, the name of each column is followed by the separator and its declared type (rows.c). Other
  * servers ignore it. The client is quorate/django/_values.py. */

@@ -56,6 +56,13 @@ void quorate_before_close(struct gateway *gateway);
 /* Ends a connection whose database is to be closed, if its query waits for the client to read. */
 void quorate_end_blocked_query(struct conn *connection);
 
+/* sessions.c. The first is for a connection that has opened its database. The second is called when a request begins or ends, with NULL,
+ * and for each statement of it. The others are called before a connection gets the write lock, and when it finds it taken. */
+void quorate_begin_session(struct gateway *gateway);
+void quorate_note_statement(struct leader *leader, struct sqlite3_stmt *statement);
+void quorate_note_lock(struct leader *leader);
+void quorate_note_wait(struct leader *leader);
+
 /* rows.c. For query__batch and tuple_encoder__next. */
 int quorate_encode_rows(struct sqlite3_stmt *statement, struct buffer *buffer);
 int quorate_encode_value(struct tuple_encoder *encoder, struct value *value);

@@ -36,6 +36,8 @@ struct patches {
 	bool is_staging;
 	/* The connections that have a database open. */
 	atomic_uint client_count;
+	/* sessions.c: the times that a statement has found the write lock taken. */
+	uint64_t lock_waits;
 	/* chores.c */
 	raft_index trimmed_snapshot;
 	uint64_t next_trim;

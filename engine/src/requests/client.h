@@ -3,6 +3,7 @@
 #define QUORATE_CLIENT_H
 
 #include "common.h"
+#include "requests/sessions.h"
 
 /* The name under which a connection of SQLite has its client. */
 #define CLIENT_DATA "quorate"
@@ -84,6 +85,7 @@ struct client {
 	uv_after_work_cb after;
 	struct client *next;
 	struct callbacks callbacks;
+	struct session session;
 };
 
 #endif

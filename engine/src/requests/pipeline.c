@@ -124,6 +124,9 @@ static void begin_statement(struct run *run, sqlite3_stmt *statement)
 {
 	run->exec->stmt = run->client->statement = statement;
 	run->connection->handle.parameters_bound = false;
+	if (statement != NULL) {
+		quorate_note_statement(run->exec->leader, statement);
+	}
 	quorate_turn_into(run->exec, run->connection->handle.type);
 }
 

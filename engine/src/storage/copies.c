@@ -60,8 +60,8 @@ static void drop_pins(struct patches *patches, const struct gateway *gateway, ui
 	}
 }
 
-/* Appends whole words, which are zeros if `bytes` is NULL. This and the following functions return a code of SQLite. */
-static int put(struct buffer *answer, const void *bytes, size_t size)
+/* This and the following functions return a code of SQLite. */
+int quorate_put(struct buffer *answer, const void *bytes, size_t size)
 {
 	size_t padded = (size + 7) / 8 * 8;
 	char *place = buffer__advance(answer, padded);
@@ -74,23 +74,23 @@ static int put(struct buffer *answer, const void *bytes, size_t size)
 	return SQLITE_OK;
 }
 
-static int put_word(struct buffer *answer, uint64_t word)
+int quorate_put_word(struct buffer *answer, uint64_t word)
 {
 	word = ByteFlipLe64(word);
-	return put(answer, &word, sizeof word);
+	return quorate_put(answer, &word, sizeof word);
 }
 
 static int put_words(struct buffer *answer, uint64_t first, uint64_t second)
 {
-	int code = put_word(answer, first);
-	return code != SQLITE_OK ? code : put_word(answer, second);
+	int code = quorate_put_word(answer, first);
+	return code != SQLITE_OK ? code : quorate_put_word(answer, second);
 }
 
 /* The last entry that is applied, the last one on disk, the term, and the names. */
 static int put_state(struct gateway *gateway, struct buffer *answer)
 {
 	int code = put_words(answer, gateway->raft->last_applied, gateway->raft->last_stored);
-	code = code != SQLITE_OK ? code : put_word(answer, gateway->raft->current_term);
+	code = code != SQLITE_OK ? code : quorate_put_word(answer, gateway->raft->current_term);
 	queue *item;
 	QUEUE_FOREACH(item, &gateway->registry->dbs)
 	{
@@ -99,7 +99,7 @@ static int put_state(struct gateway *gateway, struct buffer *answer)
 		/* dqlite takes such a name for a file of another database. */
 		if (code == SQLITE_OK && !quorate_is_absent(db) &&
 		    sqlite3_strglob("*-wal", name) != 0 && sqlite3_strglob("*-journal", name) != 0) {
-			code = put(answer, name, strlen(name) + 1);
+			code = quorate_put(answer, name, strlen(name) + 1);
 		}
 	}
 	return code;
@@ -164,8 +164,8 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 		code = quorate_hold(&pin->later, pin->db);
 	}
 	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
-		code = action == COPY_DIGESTS ? put_word(answer, digest_of(pin, index))
-					      : put(answer, quorate_page_of(&pin->pinned, index), snapshot->page_size);
+		code = action == COPY_DIGESTS ? quorate_put_word(answer, digest_of(pin, index))
+					      : quorate_put(answer, quorate_page_of(&pin->pinned, index), snapshot->page_size);
 	}
 	return code;
 }
@@ -197,7 +197,7 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		return put_pages(patches, gateway, action, first, count, answer);
 	case COPY_LOAD: {
 		int code = count == 0 ? SQLITE_OK : load_pages(gateway, count, request);
-		return code != SQLITE_OK ? code : put_word(answer, count);
+		return code != SQLITE_OK ? code : quorate_put_word(answer, count);
 	}
 	case COPY_COUNTERS:
 		/* As dqlite answers after the loss of the leadership has closed the database. */
@@ -206,7 +206,11 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		}
 		sqlite3_set_last_insert_rowid(gateway->leader->conn, (int64_t)first);
 		quorate_set_changes(gateway->leader->conn, (int64_t)count);
-		return put_word(answer, 0);
+		return quorate_put_word(answer, 0);
+	case COPY_SESSIONS:
+		return quorate_list_sessions(patches->node, answer);
+	case COPY_END_SESSION:
+		return quorate_end_session(gateway, first, answer);
 	default:
 		return SQLITE_MISUSE;
 	}

@@ -13,6 +13,9 @@ bool quorate_is_loading(sqlite3 *db);
 
 /* copies.c. The first returns false unless it has answered the request. */
 bool quorate_copies_handle(const struct request_call *call);
+/* These append whole words, which are zeros if `bytes` is NULL, and return a code of SQLite. */
+int quorate_put(struct buffer *answer, const void *bytes, size_t size);
+int quorate_put_word(struct buffer *answer, uint64_t word);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);

@@ -1,0 +1,216 @@
+/* Records what each session does, lists the sessions, and ends one. src/dqlite/sessions is the client.
+ *
+ * The loop cannot ask SQLite about a connection whose statement runs, so each statement leaves its text and its time here. */
+#include "requests/sessions.h"
+#include "node.h"
+#include "requests/requests.h"
+#include "storage/storage.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "src/db.h"
+
+void quorate_begin_session(struct gateway *gateway)
+{
+	struct client *client = quorate_client_of(gateway);
+	if (client != NULL) {
+		pthread_mutex_init(&client->session.lock, NULL);
+		client->session.changed_at = quorate_now();
+		gateway->leader->session = &client->session;
+	}
+}
+
+void quorate_note_statement(struct leader *leader, sqlite3_stmt *statement)
+{
+	struct session *session = leader->session;
+	if (session == NULL) {
+		return;
+	}
+	/* A text that SQLite has refused is never kept: with a quote missing, nobody can tell its values from its names. */
+	const char *text = sqlite3_sql(statement);
+	pthread_mutex_lock(&session->lock);
+	session->changed_at = quorate_now();
+	if (sqlite3_get_autocommit(leader->conn)) {
+		session->transaction_at = session->changed_at;
+	}
+	session->has_statement = text != NULL;
+	if (text != NULL) {
+		*(char *)mempcpy(session->text, text, strnlen(text, SESSION_TEXT)) = '\0';
+	}
+	pthread_mutex_unlock(&session->lock);
+}
+
+void quorate_note_lock(struct leader *leader)
+{
+	if (leader->db->active_leader != leader) {
+		leader->db->locked_at = quorate_now();
+	}
+}
+
+void quorate_note_wait(struct leader *leader)
+{
+	if (leader->raft->patches != NULL) {
+		leader->raft->patches->lock_waits++;
+	}
+}
+
+static struct session *session_of(const struct conn *connection)
+{
+	return connection->gateway.leader == NULL ? NULL : connection->gateway.leader->session;
+}
+
+static bool is_waiting(const struct leader *leader)
+{
+	/* A later statement of a text is in the queue before it becomes that of its connection. */
+	return leader != NULL && leader->pending > 0 && (leader->exec == NULL || !queue_empty(&leader->exec->queue));
+}
+
+static uint64_t state_of(const struct conn *connection)
+{
+	const struct leader *leader = connection->gateway.leader;
+	if (connection->closed || leader->close_cb != NULL) {
+		return SESSION_ENDING;
+	}
+	if (leader->pending == 0) {
+		return sqlite3_get_autocommit(leader->conn) ? SESSION_IDLE : SESSION_IN_TRANSACTION;
+	}
+	if (is_waiting(leader)) {
+		return SESSION_WAITING;
+	}
+	if (leader->exec->apply.cb != NULL) {
+		return SESSION_COMMITTING;
+	}
+	return uv_stream_get_write_queue_size(connection->transport.stream) > 0 ? SESSION_SENDING : SESSION_ACTIVE;
+}
+
+void count_sessions(struct dqlite_node *node, struct session_totals *totals)
+{
+	*totals = (struct session_totals){ .waits = node->raft.patches == NULL ? 0 : node->raft.patches->lock_waits };
+	uint64_t now = quorate_now();
+	queue *item;
+	QUEUE_FOREACH (item, &node->conns) {
+		totals->connections++;
+		totals->waiting += is_waiting(QUEUE_DATA(item, struct conn, queue)->gateway.leader);
+	}
+	QUEUE_FOREACH (item, &node->registry.dbs) {
+		const struct db *db = QUEUE_DATA(item, struct db, queue);
+		if (db->active_leader != NULL && now - db->locked_at > totals->longest_lock_ms) {
+			totals->longest_lock_ms = now - db->locked_at;
+		}
+	}
+}
+
+/* Leaves `name` empty for a client that has gone. */
+static void name_client(struct conn *connection, char *name, size_t size)
+{
+	/* The zeros end the name of an abstract socket. */
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+		struct sockaddr_un local;
+		char bytes[sizeof(struct sockaddr_un) + 1];
+	} peer;
+	memset(&peer, 0, sizeof peer);
+	socklen_t length = sizeof peer.local;
+	char host[INET6_ADDRSTRLEN];
+	name[0] = '\0';
+	if (getpeername(quorate_socket_of(&connection->gateway), &peer.any, &length) != 0) {
+		return;
+	}
+	const char *abstract = peer.bytes + offsetof(struct sockaddr_un, sun_path) + 1;
+	if (peer.any.sa_family == AF_INET) {
+		snprintf(name, size, "%s:%u", inet_ntop(AF_INET, &peer.v4.sin_addr, host, sizeof host), ntohs(peer.v4.sin_port));
+	} else if (peer.any.sa_family == AF_INET6) {
+		snprintf(name, size, "[%s]:%u", inet_ntop(AF_INET6, &peer.v6.sin6_addr, host, sizeof host), ntohs(peer.v6.sin6_port));
+	} else if (strncmp(abstract, RELAYED_CLIENT, strlen(RELAYED_CLIENT)) == 0) {
+		snprintf(name, size, "%s", strrchr(abstract, '/') + 1);
+	} else {
+		/* dqlite accepts no other process at a Unix socket. */
+		snprintf(name, size, "pid %d", (int)getpid());
+	}
+}
+
+static int put_session(struct conn *connection, struct buffer *answer)
+{
+	struct session *session = session_of(connection);
+	/* Unlike a counter, a random id names no other session after a restart, on another node, or with a digit mistyped. */
+	if (session->id == 0 && uv_random(NULL, NULL, &session->id, sizeof session->id, 0, NULL) != 0) {
+		return SQLITE_IOERR;
+	}
+	const struct leader *leader = connection->gateway.leader;
+	uint64_t state = state_of(connection);
+	char client[sizeof(struct sockaddr_un)], text[sizeof session->text];
+	name_client(connection, client, sizeof client);
+	pthread_mutex_lock(&session->lock);
+	uint64_t now = quorate_now();
+	const uint64_t words[] = {
+		session->id,
+		state,
+		now - session->changed_at,
+		state == SESSION_IDLE ? SESSION_HAS_NONE : now - session->transaction_at,
+		leader->db->active_leader == leader ? now - leader->db->locked_at : SESSION_HAS_NONE,
+	};
+	strcpy(text, leader->pending == 0 || session->has_statement ? session->text : "");
+	pthread_mutex_unlock(&session->lock);
+	const char *const texts[] = { client, leader->db->filename, text };
+	int code = SQLITE_OK;
+	for (size_t i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
+		code = quorate_put_word(answer, words[i]);
+	}
+	for (size_t i = 0; code == SQLITE_OK && i < sizeof texts / sizeof *texts; i++) {
+		code = quorate_put(answer, texts[i], strlen(texts[i]) + 1);
+	}
+	return code;
+}
+
+int quorate_list_sessions(struct dqlite_node *node, struct buffer *answer)
+{
+	/* A body may not be empty. */
+	int code = quorate_put_word(answer, 0);
+	queue *item;
+	QUEUE_FOREACH (item, &node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		if (code == SQLITE_OK && session_of(connection) != NULL) {
+			code = put_session(connection, answer);
+		}
+	}
+	return code;
+}
+
+static struct conn *find(struct dqlite_node *node, uint64_t id)
+{
+	queue *item;
+	QUEUE_FOREACH (item, &node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		if (id != 0 && session_of(connection) != NULL && session_of(connection)->id == id) {
+			return connection;
+		}
+	}
+	return NULL;
+}
+
+int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answer)
+{
+	struct conn *connection = find(caller->raft->patches->node, id);
+	if (connection != NULL && &connection->gateway == caller) {
+		return SQLITE_MISUSE;
+	}
+	int code = quorate_put_word(answer, 0);
+	if (code != SQLITE_OK || connection == NULL || (code = put_session(connection, answer)) != SQLITE_OK) {
+		return code;
+	}
+	if (connection->gateway.req != NULL && connection->gateway.leader->pending == 0) {
+		/* Amid a change of the cluster, dqlite would not close the database. It does when the answer cannot be sent. */
+		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
+	} else {
+		/* No further request is read, so a COMMIT that is on its way is not run. */
+		conn__stop(connection);
+	}
+	return SQLITE_OK;
+}
