@@ -106,7 +106,7 @@ mod calls {
     }
 
     /// Returns the process that listened at the other end of a socket, unless it is in another container.
-    pub(crate) fn peer_process(socket: &UnixStream) -> Option<Pid> {
+    pub(crate) fn peer_process(socket: impl AsFd) -> Option<Pid> {
         Pid::from_raw(peer(socket.as_fd())?.pid)
     }
 
@@ -205,7 +205,7 @@ mod calls {
         None
     }
 
-    pub(crate) fn peer_process(_: &UnixStream) -> Option<Pid> {
+    pub(crate) fn peer_process(_: impl std::os::fd::AsFd) -> Option<Pid> {
         None
     }
 

@@ -18,7 +18,7 @@ use crate::embedded::host::message::{MAGIC, Message, NO_SOCKET, Settings, receiv
 use crate::embedded::linux;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::lifecycle::daemon;
-use crate::embedded::node::{Carrier, SOCKET, is_socket, listen_in};
+use crate::embedded::node::{Carrier, SOCKET, is_socket, listen_in, name_after};
 use crate::embedded::private::{Anchor, is_private, stop};
 use crate::embedded::throwaway::remove_if_throwaway;
 use crate::error::{Error, ErrorKind, Result};
@@ -271,6 +271,7 @@ impl Host {
                 };
                 match self.app.dial() {
                     Ok(connection) => {
+                        name_after(&connection, &socket);
                         send(
                             &socket,
                             &Message::Connected,

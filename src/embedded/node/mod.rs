@@ -114,6 +114,7 @@ pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
 pub(crate) use crate::embedded::node::transport::address::{
     Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
 };
+pub(crate) use crate::embedded::node::transport::origin::name_after;
 pub(crate) use crate::embedded::node::transport::relay::Carrier;
 pub(crate) use crate::embedded::node::transport::socket::{SOCKET, dial_shared, listen_in};
 

@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod address;
+pub(crate) mod origin;
 pub(crate) mod relay;
 pub(crate) mod socket;
 

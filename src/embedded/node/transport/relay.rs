@@ -18,6 +18,7 @@ use rustix::net::{AddressFamily, SocketType, socketpair};
 use crate::embedded::linux::{self, Poller};
 use crate::embedded::node::transport::address::Bindable;
 use crate::embedded::node::transport::limit_silence;
+use crate::embedded::node::transport::origin::name_after;
 use crate::embedded::node::transport::socket::is_of_own_user;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -160,6 +161,7 @@ impl Carrier {
 
     /// Relays between a client and its connection to the node, until one of them ends.
     pub(crate) fn carry(&self, client: OwnedFd, node: OwnedFd) -> Result<()> {
+        name_after(&node, &client);
         let link = Link::new(Socket::new(client)?, node.into());
         self.0.shared.state.lock().new.push(link);
         self.0.shared.wake();
@@ -335,6 +337,7 @@ fn accept(entrance: &Entrance, node: &Bindable) -> Result<Option<Link>> {
         )
         .with_source(error)
     })?;
+    name_after(&local, &remote);
     Ok(Some(Link::new(remote, local.into())))
 }
 
