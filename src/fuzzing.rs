@@ -55,6 +55,7 @@ pub fn response(data: &[u8]) {
     };
     let header = Header::decode(header);
     let _ = crate::dqlite::copies::pages::read_dump(&mut &*body, &mut |_, _| Ok(()));
+    let _ = crate::dqlite::activity::decode(body);
     for (version, cluster_format) in [(VERSION, 0), (VERSION, 1), (VERSION_LEGACY, 2)] {
         let context = Context {
             version,

@@ -1,5 +1,8 @@
 //! dqlite: SQLite replicated by raft, with a binary protocol of its own.
 
+// For the program `quorate` alone.
+#[doc(hidden)]
+pub mod activity;
 pub(crate) mod backend;
 pub(crate) mod channel;
 mod cluster;

@@ -27,7 +27,7 @@
 //! | `table_query` | can its rows be read page by page? |
 //! | `block_write` | does a write do the same in a block of Picodata, and how are its rows counted there? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
-//! | `redact` | what can be shown of it without its values? |
+//! | `redact`, `conceal` | what can be shown of it without its values? |
 //! | `sharing` | does a write do the same in a transaction that it shares with others? |
 //!
 //! Every question is pure, takes time linear in the length of the text, and never panics. Offsets are in
@@ -38,6 +38,7 @@
 mod block_read;
 mod block_write;
 mod commits;
+mod conceal;
 mod copy;
 mod dialect;
 mod facts;
@@ -76,6 +77,7 @@ pub(crate) mod against_sqlite;
 pub(crate) use crate::sql::block_read::BlockRead;
 pub(crate) use crate::sql::block_write::BlockWrite;
 pub(crate) use crate::sql::commits::Commits;
+pub(crate) use crate::sql::conceal::without_values;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;

@@ -1,4 +1,4 @@
-/* Records what each session does, lists the sessions, and ends one. src/dqlite/sessions is the client.
+/* Records what each session does, lists the sessions, and ends one. src/dqlite/activity.rs is the client.
  *
  * The loop cannot ask SQLite about a connection whose statement runs, so each statement leaves its text and its time here. */
 #include "requests/sessions.h"
