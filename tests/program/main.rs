@@ -11,6 +11,7 @@ mod generated;
 mod operations;
 mod quickstart;
 mod services;
+mod sessions;
 mod shell;
 mod shell_cluster;
 mod shell_commands;

@@ -28,8 +28,9 @@ replication lag, version mismatches, clock skew, certificates that have expired
 or soon will, a wrong password, a password file that is ignored, missing
 privileges, and Picodata instances that are not online. For dqlite, it also
 reports replicas that differ, nodes split into two clusters, ports without TLS,
-nodes that have not joined and, for nodes on this machine, corrupt files and
-full disks. Checks that cannot be run from this machine are listed as skipped.
+nodes that have not joined, a write lock that is held for long and, for nodes on
+this machine, corrupt files and full disks. Checks that cannot be run from this
+machine are listed as skipped.
 
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
 arguments are wrong. Warnings do not count as problems.";
@@ -54,7 +55,8 @@ pub(crate) struct Options {
     /// How long to wait for each node, such as 500ms or 5s
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = duration)]
     timeout: Duration,
-    /// Also try a write to the dqlite database quorate-check, which detects a full disk on another machine
+    /// Also take the write lock of the dqlite database for a moment, and try a write to the database quorate-check, which
+    /// detects a full disk on another machine
     #[arg(long)]
     write: bool,
     /// Do not compare the replicas of dqlite databases. The comparison makes each node read all its data

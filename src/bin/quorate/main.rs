@@ -9,6 +9,7 @@ mod demo;
 mod dump;
 mod generate;
 mod host;
+mod locks;
 mod node;
 mod recover;
 mod sql;

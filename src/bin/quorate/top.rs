@@ -28,7 +28,9 @@ A dash (-) marks a value that the server does not report. dqlite does not count
 transactions, and its connections are shown only for nodes on this machine.
 Picodata reports neither count to its users. Errors are counted since quorate
 top started. They are the queries that a node did not respond to and, on
-PostgreSQL, the transactions that were rolled back.";
+PostgreSQL, the transactions that were rolled back.
+
+Below the nodes is each session that has held a write lock of dqlite for 5 s.";
 
 /// The time limit for a node to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,8 +1,9 @@
-//! Checks of a dqlite cluster: its members, what its leader tells, its copies, its ports and its directories.
+//! Checks of a dqlite cluster: its members, what its leader tells, its copies, its locks, its ports and its directories.
 
 mod copies;
 mod members;
 mod nodes;
+mod writes;
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -12,7 +13,6 @@ use quorate::dqlite::store::NodeRole;
 use quorate::{Config, ErrorKind, Pool};
 
 use super::{Options, Report, certificate, check_clock, directory, now};
-use crate::common::CHECK_DATABASE;
 use nodes::{Node, is_same, resolve};
 
 pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
@@ -78,9 +78,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
                 report,
             );
             report_roles(&client, &leader.address, time_limit, report);
-            if options.write {
-                report_write(config, &leader.address, report);
-            }
+            writes::check(&client, config, &leader.address, options, report);
         }
         None => report.skipped(
             "data",
@@ -122,9 +120,7 @@ fn check_mapped(
     if report_leader(config, leader, report) {
         copies::check(client, config.name(), address, &[], options, report);
         report_roles(client, address, time_limit, report);
-        if options.write {
-            report_write(config, address, report);
-        }
+        writes::check(client, config, address, options, report);
     }
     report_old_versions(client, &[address], time_limit, report);
     match certificate::with_tls(config, &[address], time_limit) {
@@ -217,24 +213,6 @@ fn report_open_ports(answering: &[&str], report: &mut Report) {
             "generate certificates with quorate certificates, and give them to all nodes and clients; if a node needs no \
              port, close it with quorate recover DIR --no-port",
         );
-    }
-}
-
-/// Writes to a database of the check's own.
-fn report_write(config: &Config, leader: &str, report: &mut Report) {
-    let write = || {
-        let pool = Pool::with_config(config.with_host(leader).with_name(CHECK_DATABASE))?;
-        pool.exec("CREATE TABLE IF NOT EXISTS checked (at)", ())?;
-        pool.exec("REPLACE INTO checked (rowid, at) VALUES (1, ?)", (now(),))
-    };
-    match write() {
-        Ok(_) => report.ok(leader, "accepts writes"),
-        Err(error) => report.problem(
-            "write",
-            leader,
-            format!("it is the leader, but cannot write: {}", error.message()),
-            "check the free disk space on the voters",
-        ),
     }
 }
 

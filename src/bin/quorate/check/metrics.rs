@@ -31,6 +31,10 @@ pub(super) const DIFFERING: Metric = (
     "The pages of the node's copy that differ from the leader's.",
 );
 pub(super) const SIZE: Metric = ("database_size_bytes", "The size of the database.");
+pub(super) const LOCK: Metric = (
+    "database_lock_seconds",
+    "For how long one session has held the write lock of the database.",
+);
 pub(super) const FREE: Metric = (
     "disk_free_bytes",
     "The free space on the disk of the data directory.",

@@ -1,15 +1,19 @@
-//! Shell commands that show or change the cluster: its leader, and its nodes or instances.
+//! Shell commands that show or change the cluster: its leader, its nodes or instances, and its sessions.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
+use std::time::Duration;
 
 use quorate::dqlite::ClusterClient;
+use quorate::dqlite::activity::{self, Session, State};
 use quorate::dqlite::store::{NodeInfo, NodeRole};
 use quorate::{CancelHandle, Database, Instance, ValueRef};
 
 use super::fault::Fault;
+use super::output::text::escape;
 use super::shell::Shell;
+use crate::locks;
 
 pub(super) fn leader(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
     let leader = match shell.database() {
@@ -157,6 +161,70 @@ pub(super) fn weight(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let address = address(shell, words[0])?;
     let done = format!("the weight of {address} is now {weight}");
     change(shell, &done, |client| client.set_weight(&address, weight))
+}
+
+pub(super) fn sessions(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
+    let mut all = ask(shell, activity::sessions)?;
+    all.sort_by_key(|one| std::cmp::Reverse((one.lock_age, one.transaction_age)));
+    // Other clients have chosen these texts, so they are escaped for a pipe too.
+    let texts = |one: &Session| {
+        [&locks::id(one), &one.client, &one.database, &one.statement].map(|text| escape(text))
+    };
+    let texts: Vec<_> = all.iter().map(texts).collect();
+    let seconds = |time: Duration| ValueRef::Float(time.as_millis() as f64 / 1000.0);
+    let rows = all
+        .iter()
+        .zip(&texts)
+        .map(|(one, [id, client, database, statement])| {
+            [
+                ValueRef::Text(id),
+                ValueRef::Text(client),
+                ValueRef::Text(database),
+                ValueRef::Text(one.state.as_str()),
+                seconds(one.age),
+                one.transaction_age.map_or(ValueRef::Null, seconds),
+                one.lock_age.map_or(ValueRef::Null, seconds),
+                ValueRef::Text(statement),
+            ]
+        });
+    let names = [
+        "id",
+        "client",
+        "database",
+        "state",
+        "age",
+        "transaction_age",
+        "lock_age",
+        "statement",
+    ];
+    shell.output.write(&names, rows)?;
+    Ok(())
+}
+
+pub(super) fn kill(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
+    let word = words[0];
+    let id = u64::from_str_radix(word, 16).map_err(|_| {
+        Fault::Command(format!(
+            "bad session {word:?}: give an id that .sessions shows"
+        ))
+    })?;
+    let ended = ask(shell, |client| activity::end(client, id))?.ok_or_else(|| {
+        Fault::Command(format!(
+            "the leader has no session {word}, which may have ended; see .sessions"
+        ))
+    })?;
+    let result = match ended.state {
+        State::Idle => "it had no transaction",
+        State::IdleInTransaction => "its transaction is rolled back",
+        State::Committing => "its commit had begun, and is not undone",
+        _ => {
+            "its statement is stopped and its transaction rolled back, unless it was about to commit"
+        }
+    };
+    shell
+        .output
+        .done(&format!("ended session {word}: {result}"))?;
+    Ok(())
 }
 
 pub(super) fn dump(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {

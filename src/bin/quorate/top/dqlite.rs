@@ -6,13 +6,14 @@ use std::fs;
 use std::net::{IpAddr, TcpListener, ToSocketAddrs};
 use std::time::Instant;
 
-use quorate::dqlite::ClusterClient;
 use quorate::dqlite::store::NodeRole;
-use quorate::{Config, Result};
+use quorate::dqlite::{ClusterClient, activity};
+use quorate::{Config, ErrorKind, Result};
 
 use super::picture::{Node, Picture};
 use super::{REPLY_TIMEOUT, Watch};
 use crate::common::{ask_all, check_directory_exists, known_nodes};
+use crate::locks;
 
 /// The state of an open connection (include/net/tcp_states.h of Linux).
 const ESTABLISHED: &str = "01";
@@ -42,6 +43,18 @@ impl Nodes {
             leader: None,
             changes: 0,
         })
+    }
+
+    /// Returns a line for each write lock that is held for long.
+    fn long_locks(&self, leader: &str) -> Vec<String> {
+        match activity::sessions(&self.client.only(leader).within(REPLY_TIMEOUT)) {
+            Ok(sessions) => {
+                let holders = sessions.iter().filter(|one| locks::holds_long(one));
+                holders.map(locks::describe).collect()
+            }
+            Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
+            Err(error) => vec![format!("the locks are not known: {}", error.message())],
+        }
     }
 }
 
@@ -78,6 +91,7 @@ impl Watch for Nodes {
         }
         let named = match leader {
             Some((address, _)) => {
+                picture.problems = self.long_locks(address);
                 let last = self.leader.replace(address.clone());
                 self.changes += u64::from(last.is_some_and(|last| last != *address));
                 format!("{address} leads")

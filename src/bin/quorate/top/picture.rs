@@ -29,6 +29,8 @@ pub(super) struct Picture {
     /// The kind of cluster, and its leader.
     pub(super) title: String,
     pub(super) nodes: Vec<Node>,
+    /// The problems that are not those of one node.
+    pub(super) problems: Vec<String>,
 }
 
 /// A node, a server or an instance. Unknown values are `None`.
@@ -90,7 +92,7 @@ impl Picture {
         for (node, row) in self.nodes.iter().zip(&rows) {
             lines.push((line(row), node.time.is_none()));
         }
-        if self.nodes.iter().any(|node| node.error.is_some()) {
+        if self.nodes.iter().any(|node| node.error.is_some()) || !self.problems.is_empty() {
             lines.push((String::new(), false));
         }
         for node in &self.nodes {
@@ -98,6 +100,7 @@ impl Picture {
                 lines.push((escape(&format!("{}: {error}", node.name)), true));
             }
         }
+        lines.extend(self.problems.iter().map(|text| (escape(text), true)));
         lines
     }
 }
@@ -217,6 +220,7 @@ mod tests {
         let picture = Picture {
             title: "dqlite".into(),
             nodes: vec![node, silent],
+            problems: Vec::new(),
         };
         assert!(!picture.has_no_reply());
         assert_eq!(

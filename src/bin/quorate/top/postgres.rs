@@ -65,6 +65,7 @@ impl Watch for Servers {
                 all => format!("PostgreSQL, primary: {}", all.join(" and ")),
             },
             nodes,
+            problems: Vec::new(),
         }
     }
 }
