@@ -156,7 +156,7 @@ static int put_session(struct conn *connection, struct buffer *answer)
 		state == SESSION_IDLE ? SESSION_HAS_NONE : now - session->transaction_at,
 		leader->db->active_leader == leader ? now - leader->db->locked_at : SESSION_HAS_NONE,
 	};
-	strcpy(text, leader->pending == 0 || session->has_statement ? session->text : "");
+	snprintf(text, sizeof text, "%s", leader->pending == 0 || session->has_statement ? session->text : "");
 	pthread_mutex_unlock(&session->lock);
 	const char *const texts[] = { client, leader->db->filename, text };
 	int code = SQLITE_OK;
