@@ -1,6 +1,6 @@
 //! `.sessions` and `.kill`, and the locks that `quorate check` and `quorate top` name.
 
-use std::io::Write;
+use std::io::{self, Write};
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -170,7 +170,8 @@ fn a_session_is_ended_while_it_waits_runs_or_sends_and_no_other_is() {
             assert_eq!(session["lock_age"].is_null(), state != "active");
             kill(&url, &session).good();
             let ended = running.join().unwrap();
-            assert!(matches!(ended, Err(RawError::Io(_))), "{ended:?}");
+            let is_closed = matches!(&ended, Err(RawError::Io(error)) if error.kind() != io::ErrorKind::WouldBlock);
+            assert!(is_closed, "{ended:?}");
         });
     };
 
