@@ -17,6 +17,7 @@ struct patches;
 struct raft;
 struct raft_append_entries;
 struct raft_append_entries_result;
+struct raft_apply;
 struct raft_buffer;
 struct raft_entry;
 struct raft_io;
@@ -44,6 +45,12 @@ void quorate_before_end(struct raft *raft);
 void quorate_after_end(struct raft *raft);
 /* Whether any client has a database open. */
 bool quorate_has_clients(const struct raft *raft);
+
+/* watch.c. The first reports the node. The last is called with the size of a write to the log when it begins, and with 0 when it ends. */
+void quorate_watch_tick(struct raft *raft);
+void quorate_watch_proposal(struct raft *raft, struct raft_apply *request);
+void quorate_watch_commit(struct raft *raft, const struct raft_apply *request);
+void quorate_watch_write(struct raft_io *io, size_t size);
 
 /* chores.c. Like free, but a large block is freed later. */
 void quorate_free(void *block);
@@ -101,6 +108,11 @@ int quorate_hold_pages(struct db *db, struct sqlite3_file **held, struct vfsSnap
 void quorate_release_pages(struct sqlite3_file *held, struct vfsSnapshot *pages);
 /* Whether a database that is open is known to be deleted, or never written. */
 bool quorate_is_absent(struct db *db);
+/* For the loop. The sizes are bytes. */
+struct page_totals {
+	uint64_t databases, data_size, wal_size;
+};
+void quorate_count_pages(struct sqlite3_vfs *vfs, struct page_totals *totals);
 /* For a node that has ended. */
 void quorate_free_databases(struct sqlite3_vfs *vfs);
 

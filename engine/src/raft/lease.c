@@ -380,6 +380,7 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 	struct lease *lease = &raft->patches->lease;
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';
+	quorate_watch_message(raft->patches, message);
 	if (message->type == RAFT_IO_APPEND_ENTRIES) {
 		quorate_note_heard(raft);
 	} else if (message->type == RAFT_IO_REQUEST_VOTE) {
@@ -394,6 +395,7 @@ void quorate_after_message(struct raft *raft)
 	if (raft->patches != NULL) {
 		quorate_announce_applied(raft->patches);
 		release(&raft->patches->lease, raft, false);
+		quorate_watch_changes(raft->patches);
 	}
 }
 
@@ -413,6 +415,7 @@ void quorate_after_tick(struct raft *raft)
 		quorate_lease_publish(raft->patches);
 		release(&raft->patches->lease, raft, true);
 		quorate_tidy_up(raft->patches);
+		quorate_watch_tick(raft);
 	}
 }
 

@@ -102,6 +102,16 @@ void quorate_release_pages(sqlite3_file *held, struct vfsSnapshot *pages)
 	free(held);
 }
 
+void quorate_count_pages(sqlite3_vfs *vfs, struct page_totals *totals)
+{
+	const struct vfs *all = vfs->pAppData;
+	*totals = (struct page_totals){ .databases = all->n_databases };
+	for (unsigned i = 0; i < all->n_databases; i++) {
+		totals->data_size += (uint64_t)vfsDatabaseNumPages(all->databases[i], true) * all->config->page_size;
+		totals->wal_size += (uint64_t)all->databases[i]->wal.n_frames * all->config->page_size;
+	}
+}
+
 void quorate_free_databases(sqlite3_vfs *vfs)
 {
 	struct vfs *all = vfs->pAppData;
