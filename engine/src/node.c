@@ -95,6 +95,7 @@ void quorate_engine_detach(struct patches *patches)
 	OWNS(&patches->node->loop);
 	quorate_threads_end(patches);
 	quorate_lease_end(patches);
+	quorate_watch_end(patches);
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);

@@ -4,6 +4,7 @@
 
 #include "raft/raft.h"
 #include "requests/threads.h"
+#include "watch.h"
 
 /* What is added to a node. Its raft, its VFS and its loop point to it. */
 struct patches {
@@ -21,6 +22,7 @@ struct patches {
 	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
+	struct watch watch;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */
