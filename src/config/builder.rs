@@ -110,6 +110,7 @@ setters! {
     backoff_cap: Duration,
     retry_limit: u32,
     bind_address: &str,
+    monitor: &str,
     network_latency: Duration,
     fast_election: bool,
     snapshot_params: (u32, u32),

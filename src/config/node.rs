@@ -20,6 +20,7 @@ macro_rules! of_node {
 
 pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("bind_address", name),
+    of_node!("monitor", name),
     of_node!("network_latency", positive),
     of_node!("fast_election", switch),
     of_node!("snapshot_params", two_numbers),

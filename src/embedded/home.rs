@@ -145,7 +145,12 @@ impl DirectoryUser {
             });
             Arc::clone(home)
         };
-        let linger = config.dqlite.linger;
+        // A node that lingers would keep the port from the node of another directory.
+        let has_port = (config.dqlite.node.for_node()).any(|(name, _)| name == "monitor");
+        let linger = match has_port {
+            true => Duration::ZERO,
+            false => config.dqlite.linger,
+        };
         let mut state = home.state.lock();
         if state
             .node

@@ -14,6 +14,7 @@ use crate::embedded::node::directory::Directory;
 use crate::embedded::node::engine::library::{Library, Optional, Setter};
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::lifecycle::bounded::start_within;
+use crate::embedded::node::monitor;
 use crate::embedded::node::transport::address::{Address, check_text};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
@@ -39,6 +40,7 @@ pub struct NodeBuilder {
     pub(super) moved: bool,
     pub(super) stop_timeout: Duration,
     pub(super) bind_address: Option<String>,
+    pub(super) monitor: Option<String>,
     pub(super) tls: TlsConfig,
     pub(super) dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
@@ -77,6 +79,7 @@ impl NodeBuilder {
             moved: false,
             stop_timeout: DEFAULT_STOP_TIMEOUT,
             bind_address: None,
+            monitor: None,
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
@@ -110,6 +113,13 @@ impl NodeBuilder {
     /// that resolves it.
     pub fn bind_address(mut self, address: &str) -> Self {
         self.bind_address = Some(address.into());
+        self
+    }
+
+    /// Serves `/livez`, `/readyz` and Prometheus's `/metrics` over HTTP at `address`, which is `host:port`; see
+    /// `docs/monitoring.md`. That port has no TLS and no login, and shows no SQL text or data. It needs quorate's engine.
+    pub fn monitor(mut self, address: &str) -> Self {
+        self.monitor = Some(address.into());
         self
     }
 
@@ -322,6 +332,13 @@ impl NodeBuilder {
         self.check_ranges()?;
         let library = Library::open(self.library.as_deref())?;
         self.configure(library, None)?;
+        if self.monitor.is_some() && !library.patches.can_watch() {
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "the option monitor needs the engine of this version of quorate, with its patches: with another libdqlite, use \
+                 `quorate check --prometheus`",
+            ));
+        }
         Ok(library)
     }
 
@@ -344,6 +361,9 @@ impl NodeBuilder {
         }
         if let Some(text) = &self.bind_address {
             Address::parse(text)?;
+        }
+        if let Some(text) = &self.monitor {
+            monitor::parse_address(text)?;
         }
         Ok(())
     }

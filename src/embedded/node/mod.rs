@@ -33,9 +33,9 @@
 //!
 //! - Each node has its own thread, which runs libdqlite. It also uses libuv's thread pool, which all nodes of a process
 //!   share. A process may run several nodes, each with its own data directory and address.
-//! - Two more threads limit the size of the node's log and monitor its leader. These threads, the cancellation of a
-//!   statement whose client has disconnected, and other fixes are patches to libdqlite; `QUORATE_PATCHES=off` disables
-//!   them. Other users of SQLite and libuv are not affected.
+//! - Three more threads limit the size of the node's log, monitor its leader, and log its changes. These threads, the
+//!   cancellation of a statement whose client has disconnected, and other fixes are patches to libdqlite;
+//!   `QUORATE_PATCHES=off` disables them. Other users of SQLite and libuv are not affected.
 //! - libdqlite installs no signal handler and changes no signal disposition. But it writes through libuv, which does
 //!   not suppress SIGPIPE: a client that closes its side and resets the connection can terminate a process that has the
 //!   default disposition for SIGPIPE (libdqlite 1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these
@@ -68,6 +68,7 @@ pub(crate) mod directory;
 pub(crate) mod engine;
 mod functions;
 pub(crate) mod lifecycle;
+mod monitor;
 mod options;
 mod patches;
 pub(crate) mod reader;
@@ -107,6 +108,7 @@ pub(crate) use crate::embedded::node::engine::library::PATH_VARIABLE;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::functions::call_each;
 pub(crate) use crate::embedded::node::lifecycle::bounded::start_within;
+pub(crate) use crate::embedded::node::monitor::confirm_spare;
 pub(crate) use crate::embedded::node::options::OptionValue;
 pub(crate) use crate::embedded::node::patches::PATCHES_VARIABLE;
 #[cfg(any(test, fuzzing))]
@@ -119,11 +121,13 @@ pub(crate) use crate::embedded::node::transport::socket::{SOCKET, dial_shared, l
 
 use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::lifecycle::running::Running;
+use crate::embedded::node::monitor::Monitor;
 use crate::embedded::node::storage::listing::record_end;
 use crate::embedded::node::transport::socket::remove_socket;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
+use crate::process::Own;
 
 /// A dqlite node that runs in this process. It stops when it is dropped.
 ///
@@ -135,6 +139,7 @@ pub struct Node {
     address: String,
     bind_address: String,
     local_address: String,
+    monitor: Option<Own<Monitor>>,
     // Dropped after `running`, so that the directory is released only when the node no longer writes there.
     directory: Directory,
 }
@@ -226,6 +231,8 @@ impl Node {
     }
 
     fn halt(&mut self) -> Result<()> {
+        // A node that stops is neither ready nor stalled.
+        self.monitor.take();
         match self.running.stop(|| remove_socket(self.directory.path())) {
             None => Ok(()),
             Some(Ok(())) => {

@@ -45,6 +45,7 @@ impl NodeBuilder {
         let written = OptionValue { option, value };
         Ok(match option {
             "bind_address" => self.bind_address(value),
+            "monitor" => self.monitor(value),
             "moved" => self.moved(written.boolean()?),
             "stop_timeout" => self.stop_timeout(written.duration()?),
             "failure_domain" => self.failure_domain(written.number()?),

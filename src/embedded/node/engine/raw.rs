@@ -30,6 +30,7 @@ use crate::embedded::node::engine::library::{
 use crate::embedded::node::engine::{exit, sqlite};
 use crate::embedded::node::lifecycle::periodic::Periodic;
 use crate::embedded::node::patches::messages::Filter;
+use crate::embedded::node::patches::watch::Watcher;
 use crate::embedded::node::patches::{NodePatches, SnapshotParams};
 use crate::embedded::node::transport;
 use crate::embedded::node::transport::address::Bindable;
@@ -62,6 +63,8 @@ pub(crate) struct RawNode {
     dial: Option<Box<Arc<DialFn>>>,
     /// What sees the messages of raft, if anything does. libdqlite may have a pointer to it.
     filter: Option<Box<Arc<dyn Filter>>>,
+    /// The same for what receives the node's reports.
+    watcher: Option<Own<Box<Arc<dyn Watcher>>>>,
     stop_timeout: Duration,
     /// The process that created the node. A forked child has a copy of the object but not its thread.
     process: u32,
@@ -133,6 +136,7 @@ impl RawNode {
             address: None,
             dial: dial.map(Box::new),
             filter: None,
+            watcher: None,
             stop_timeout,
             process: process::id(),
             file_system,
@@ -340,6 +344,13 @@ impl RawNode {
         unsafe { self.patches.set_filter(filter) };
     }
 
+    /// Sets the watcher of a node that is patched and not started. `wants_totals` asks for the figures that only metrics need.
+    pub(crate) fn set_watcher(&mut self, watcher: Arc<dyn Watcher>, wants_totals: bool) {
+        let watcher = self.watcher.insert(Own::new(Box::new(watcher)));
+        // SAFETY: as for the filter.
+        unsafe { self.patches.set_watcher(watcher, wants_totals) };
+    }
+
     /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).
     pub(crate) fn patches(&self) -> &NodePatches {
         &self.patches
@@ -371,7 +382,7 @@ impl Drop for RawNode {
         let halted = self.halt();
         if self.state == State::Abandoned {
             // libdqlite's threads may still call them.
-            std::mem::forget((self.dial.take(), self.filter.take()));
+            std::mem::forget((self.dial.take(), self.filter.take(), self.watcher.take()));
         }
         if self.is_ours() && matches!(self.state, State::Created | State::Stopped) {
             self.threads.clear();

@@ -10,11 +10,13 @@ use crate::embedded::node::engine::raw::{RawNode, text};
 use crate::embedded::node::engine::version::check_sqlite;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::lifecycle::startup::Startup;
+use crate::embedded::node::monitor::{Starting, Subject};
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::transport::address::Address;
 use crate::embedded::node::{Node, NodeBuilder};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
+use crate::process::Own;
 use crate::thread::with_signals_blocked;
 
 impl NodeBuilder {
@@ -35,6 +37,13 @@ impl NodeBuilder {
             files::check_disk_mode(directory.path())?;
         }
         identity::check(&directory, self.id, &self.address, self.moved)?;
+        let subject = Subject {
+            id: self.id,
+            address: self.address.clone(),
+            directory: directory.path().to_owned(),
+            tls: self.tls.clone(),
+        };
+        let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
         downgrade::check(directory.path(), library.version())?;
         let mut startup = Startup::begin(
@@ -84,6 +93,7 @@ impl NodeBuilder {
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(transport.inner())?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
+            raw.set_watcher(monitor.watcher(), self.monitor.is_some());
             startup.watch(raw.patches().failure());
             let params = match follows_data {
                 true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
@@ -104,18 +114,20 @@ impl NodeBuilder {
         .map_err(|error| error.with_node(&self.address))?;
         let outer = transport.outer();
         let running = Arc::new(Running::new(raw, transport.start(bound)?));
-        let node = Node {
+        let mut node = Node {
             messages: startup.finish(&bind_address, &running),
             running,
             id: self.id,
             address: self.address,
             bind_address: outer.unwrap_or_else(|| bind_address.clone()),
             local_address: bind_address,
+            monitor: None,
             directory,
         };
         for (level, message) in node.messages() {
             self.logger.pass_on(*level, message);
         }
+        node.monitor = Some(Own::new(monitor.finish(self.logger)?));
         // This comes last, because a directory in which no node has run yet has no owner.
         identity::note(&node.directory, node.id, &node.address)?;
         Ok(node)

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
+use crate::embedded::node::patches::watch::{self, Watcher};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
 
@@ -62,6 +63,8 @@ pub(crate) struct Functions {
     is_asked_to_vote: Option<unsafe extern "C" fn(*mut c_void) -> bool>,
     /// Nor this.
     pages: Option<unsafe extern "C" fn(*mut c_void) -> c_int>,
+    /// Nor this.
+    watch: Option<unsafe extern "C" fn(*mut c_void, &'static watch::Calls, watch::Context, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -96,6 +99,7 @@ impl Functions {
                     .ok()
                     .map(|found| *found),
                 pages: (library.get(b"quorate_engine_pages\0").ok()).map(|found| *found),
+                watch: (library.get(b"quorate_engine_watch\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -103,6 +107,10 @@ impl Functions {
                 version: CString::new(format!("{major}.{minor}.{release}")).ok()?,
             })
         }
+    }
+
+    pub(super) fn can_watch(&self) -> bool {
+        self.watch.is_some()
     }
 
     /// # Safety
@@ -152,6 +160,16 @@ impl Node {
         if let Some(set) = self.functions.set_filter {
             // SAFETY: guaranteed by the caller.
             unsafe { set(self.patches.as_ptr(), &CALLS, filter) };
+        }
+    }
+
+    /// # Safety
+    ///
+    /// As for [`set_filter`](Self::set_filter).
+    pub(super) unsafe fn set_watcher(self, watcher: &Arc<dyn Watcher>, wants_totals: bool) {
+        if let Some(set) = self.functions.watch {
+            // SAFETY: guaranteed by the caller.
+            unsafe { set(self.patches.as_ptr(), &watch::CALLS, watcher, wants_totals) };
         }
     }
 

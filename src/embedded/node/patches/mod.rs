@@ -8,6 +8,7 @@ mod failure;
 mod linked;
 pub(super) mod messages;
 pub(super) mod system;
+pub(super) mod watch;
 
 use std::env;
 use std::ffi::c_void;
@@ -24,6 +25,7 @@ use crate::config::parse_switch;
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::{clock, memory};
+use crate::embedded::node::patches::watch::Watcher;
 use crate::error::{Error, ErrorKind, Result};
 
 /// The environment variable that turns all patches off.
@@ -50,6 +52,11 @@ impl Patches {
             Some(functions) => Patches::Linked(functions),
             None => Patches::System(system::Installed::new(library, name, version)),
         })
+    }
+
+    /// Reports whether [`NodePatches::set_watcher`] has an effect.
+    pub(super) fn can_watch(&self) -> bool {
+        matches!(self, Patches::Linked(functions) if functions.can_watch())
     }
 
     /// Runs `create`, which creates a node, and returns the patches for that node.
@@ -143,6 +150,16 @@ impl NodePatches {
                 NodePatches::System(node) => node.set_filter(filter),
                 NodePatches::None | NodePatches::Unattached(_) => {}
             }
+        }
+    }
+
+    /// # Safety
+    ///
+    /// As for [`set_filter`](Self::set_filter).
+    pub(super) unsafe fn set_watcher(&mut self, watcher: &Arc<dyn Watcher>, wants_totals: bool) {
+        if let NodePatches::Linked(node, _) = self {
+            // SAFETY: guaranteed by the caller.
+            unsafe { node.set_watcher(watcher, wants_totals) };
         }
     }
 
