@@ -4,8 +4,9 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use chrono::{DateTime, Utc};
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
@@ -69,6 +70,9 @@ pub(crate) struct Options {
     /// Listen at HOST:PORT or @NAME instead of --address
     #[arg(long, value_name = "ADDRESS")]
     bind: Option<String>,
+    /// Serve /livez, /readyz and Prometheus's /metrics over HTTP at this address, without TLS
+    #[arg(long, value_name = "HOST:PORT")]
+    monitor: Option<String>,
     /// Accept an address other than the one recorded in --dir, because the node has moved
     #[arg(long)]
     moved: bool,
@@ -137,7 +141,7 @@ enum Event {
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
     if log::set_logger(&Library).is_ok() {
-        log::set_max_level(log::LevelFilter::Warn);
+        log::set_max_level(log::LevelFilter::Info);
     }
     report_crashes();
     let work = options.work()?;
@@ -184,11 +188,6 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         }
         Work::Node(builder, cluster) => {
             let node = builder.start()?;
-            // The warnings among them have gone through `Library`.
-            let notes = node.messages().iter();
-            for (level, message) in notes.filter(|(level, _)| *level > LogLevel::Warn) {
-                log(*level, message);
-            }
             let (id, address) = (node.id(), node.address().to_owned());
             match cluster {
                 None => announce(id, &address)?,
@@ -210,11 +209,12 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
 
 fn log(level: LogLevel, message: &str) {
     if level < LogLevel::Debug {
-        tell(&format!("quorate: {}: {message}", level.as_str()));
+        let time = DateTime::<Utc>::from(SystemTime::now()).format("%FT%T%.3fZ");
+        tell(&format!("{time} quorate: {}: {message}", level.as_str()));
     }
 }
 
-/// Prints the warnings and errors that the library gives to the `log` facade.
+/// Prints the messages that the library gives to the `log` facade.
 struct Library;
 
 impl log::Log for Library {
@@ -225,7 +225,8 @@ impl log::Log for Library {
     fn log(&self, record: &log::Record<'_>) {
         let level = match record.level() {
             log::Level::Error => LogLevel::Error,
-            _ => LogLevel::Warn,
+            log::Level::Warn => LogLevel::Warn,
+            _ => LogLevel::Info,
         };
         if self.enabled(record.metadata()) {
             log(level, &record.args().to_string());
@@ -361,6 +362,7 @@ impl Options {
     /// Applies the options that both kinds of node have.
     fn configure(&self, mut node: NodeBuilder) -> NodeBuilder {
         node = set(node, self.bind.as_deref(), NodeBuilder::bind_address);
+        node = set(node, self.monitor.as_deref(), NodeBuilder::monitor);
         node = set(node, millis(self.stop_timeout), NodeBuilder::stop_timeout);
         node = set(node, self.failure_domain, NodeBuilder::failure_domain);
         node = set(
