@@ -342,6 +342,7 @@ impl Run {
         }
         if nodes.iter().any(|node| node.id == self.task.id) {
             YamlNodeStore::open(store_path(&self.task.directory))?.set(&nodes)?;
+            crate::embedded::node::confirm_spare(&self.task.directory, self.task.id, &nodes);
         } else if stage == Stage::Start {
             return Err(Error::new(
                 ErrorKind::Config,
