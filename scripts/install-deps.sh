@@ -100,22 +100,28 @@ need_judges() {
     has promtool || has apt-get || need promtool prometheus
 }
 
-# Debian's package is only unpacked, into target/promtool: to install it would start a server.
 make_promtool() {
-    folder=$(cd "$(dirname "$0")/.." && pwd)/target/promtool
-    has promtool || test -x "$folder/promtool" && return
-    echo "unpacking with apt-get, into target/promtool: promtool"
+    unpack_prometheus promtool
+    unpack_prometheus prometheus
+}
+
+# unpack_prometheus PROGRAM. Debian's package is only unpacked, into target/PROGRAM: to install it would start a server.
+unpack_prometheus() {
+    tool=$1
+    folder=$(cd "$(dirname "$0")/.." && pwd)/target/$tool
+    has "$tool" || test -x "$folder/$tool" && return
+    echo "unpacking with apt-get, into target/$tool: $tool"
     rm -rf "$folder"
     mkdir -p "$folder"
-    # Later releases than Debian 12 have a package of its own for it.
+    # Later releases than Debian 12 have a package of its own for promtool.
     download() {
-        (cd "$folder" && { apt-get -qq download promtool || apt-get -qq download prometheus; }) >"$folder/log" 2>&1
+        (cd "$folder" && { apt-get -qq download "$tool" || apt-get -qq download prometheus; }) >"$folder/log" 2>&1
     }
     if ! download; then
         if test "$(id -u)" = 0; then apt-get -qq update; else sudo apt-get -qq update; fi
         download || { cat "$folder/log" >&2; exit 1; }
     fi
-    dpkg-deb --fsys-tarfile "$folder"/*.deb | tar -x -C "$folder" --strip-components 3 ./usr/bin/promtool
+    dpkg-deb --fsys-tarfile "$folder"/*.deb | tar -x -C "$folder" --strip-components 3 "./usr/bin/$tool"
     rm "$folder"/*.deb "$folder/log"
 }
 
