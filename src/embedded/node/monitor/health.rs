@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::embedded::node::patches::watch::Report;
+use crate::node_store::NodeRole;
 
 /// How long the loop may give no report, unless its heartbeats are rarer.
 const STALL: Duration = Duration::from_secs(5);
@@ -67,12 +68,12 @@ pub(super) fn ready(
     live(status, now)?;
     let status = status.ok_or("starting: the node reads its log")?;
     let standing = &status.report.standing;
-    match (standing.leader.is_some(), standing.is_replica()) {
+    match (standing.leader.is_some(), standing.role()) {
         // Nobody sends to a spare, so it cannot know more.
-        (false, _) if is_spare => Ok(()),
-        (false, false) => Err("joining: the node waits to be given a role in a cluster"),
-        (false, true) => Err("no leader: an election is under way, or there is no quorum"),
-        (true, is_replica) if status.is_behind || !is_replica => {
+        (false, role) if is_spare || role == Some(NodeRole::Spare) => Ok(()),
+        (false, None) => Err("joining: the node waits to be given a role in a cluster"),
+        (false, Some(_)) => Err("no leader: an election is under way, or there is no quorum"),
+        (true, role) if status.is_behind || role.is_none() => {
             Err("behind: the node has not caught up with its leader")
         }
         (true, _) => Ok(()),

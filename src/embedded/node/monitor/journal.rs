@@ -28,7 +28,8 @@ pub(super) struct Journal {
     standing: Standing,
     leaderless_since: Option<Instant>,
     lacks_quorum: bool,
-    is_spare: bool,
+    /// The one that was told last. A spare may have another in its log.
+    role: Option<NodeRole>,
     slow_disk: Option<SlowDisk>,
     stalled_since: Option<Instant>,
 }
@@ -57,14 +58,9 @@ impl Journal {
 
     pub(super) fn note_standing(&mut self, new: Standing, at: Instant) {
         let old = std::mem::take(&mut self.standing);
-        let was_spare = new.leader.is_some() && std::mem::take(&mut self.is_spare);
-        let role = match was_spare {
-            true => Some(NodeRole::Spare),
-            false => old.role(),
-        };
-        // A node that joins has the old configurations of the log first, which do not name it.
-        if new.role() != role && (new.role().is_some() || !was_spare) {
-            self.info(format!("is {}", name(new.role())));
+        let has_found_leader = old.leader.is_none() && new.leader.is_some();
+        if new.role() != old.role() || has_found_leader && new.role().is_some() {
+            self.note_role(new.role());
         }
         let term = new.term;
         match (&old.leader, &new.leader) {
@@ -74,8 +70,10 @@ impl Journal {
                 self.info(format!("follows the leader {leader} in term {term}"));
             }
             (Some(_), None) if old.leads() => self.info("is no longer the leader".into()),
-            (Some((_, leader)), None) => self.info(format!("has lost its leader {leader}")),
-            (None, None) => {}
+            (Some((_, leader)), None) if new.role() != Some(NodeRole::Spare) => {
+                self.info(format!("has lost its leader {leader}"));
+            }
+            (_, None) => {}
         }
         if old.leads() && new.leads() {
             self.note_members(&old, &new);
@@ -89,6 +87,12 @@ impl Journal {
             self.info(format!("has a quorum again, after {time}"));
         }
         self.standing = new;
+    }
+
+    fn note_role(&mut self, role: Option<NodeRole>) {
+        if std::mem::replace(&mut self.role, role) != role {
+            self.info(format!("is {}", name(role)));
+        }
     }
 
     /// Only the leader can tell of all members: one that is removed, or made a spare, does not learn of it.
@@ -126,11 +130,7 @@ impl Journal {
     pub(super) fn note_no_leader(&mut self, is_spare: bool) {
         if is_spare {
             self.lacks_quorum = false;
-            if !std::mem::replace(&mut self.is_spare, true)
-                && self.standing.role() != Some(NodeRole::Spare)
-            {
-                self.info("is a spare".into());
-            }
+            self.note_role(Some(NodeRole::Spare));
         } else if self.standing.is_replica() && !std::mem::replace(&mut self.lacks_quorum, true) {
             let voters: Vec<_> = self.standing.voters().map(|one| &*one.address).collect();
             self.warn(format!(
@@ -263,8 +263,12 @@ mod tests {
         for is_spare in [false, true, true] {
             journal.note_no_leader(is_spare);
         }
-        journal.note_standing(standing(Some(2), 1), start);
-        let lines = ["is a spare", "is a voter", "follows the leader b in term 1"];
+        let mut promoted = standing(Some(2), 1);
+        for role in [NodeRole::Spare, NodeRole::Voter] {
+            promoted.members[0].role = role;
+            journal.note_standing(promoted.clone(), start);
+        }
+        let lines = ["is a spare", "follows the leader b in term 1", "is a voter"];
         assert_eq!(take(&mut journal), lines);
     }
 

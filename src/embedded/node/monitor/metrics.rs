@@ -134,7 +134,6 @@ fn raft(text: &mut Text, status: &Status, is_spare: bool) {
             standing.voters().count() as u64,
             "The voters of the cluster.",
         ),
-        ("term", standing.term, "The current term."),
         (
             "elections_total",
             log.elections,

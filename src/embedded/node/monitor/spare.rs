@@ -4,7 +4,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
 use crate::embedded::node::directory::identity::{CLUSTER, JOIN};
 use crate::embedded::node::patches::watch::Standing;
@@ -28,12 +28,10 @@ pub(crate) fn confirm_spare(directory: &Path, id: u64, nodes: &[NodeInfo]) {
 /// If the node's log gives it another role, the list counts only if it is of the time since the leader fell silent.
 pub(super) fn is_spare(directory: &Path, standing: &Standing, silent_since: Instant) -> bool {
     let path = directory.join(CLUSTER);
-    let Ok(written) = fs::metadata(&path).and_then(|file| file.modified()) else {
-        return standing.role() == Some(NodeRole::Spare);
-    };
-    let age = written.elapsed().unwrap_or(Duration::MAX);
+    let written = fs::metadata(&path).and_then(|file| file.modified()).ok();
+    let age = written.and_then(|time| time.elapsed().ok());
     let nodes = || YamlNodeStore::open(&path)?.get();
-    (!standing.is_replica() || age < silent_since.elapsed())
+    (!standing.is_replica() || age.is_some_and(|age| age < silent_since.elapsed()))
         && !directory.join(JOIN).exists()
         && nodes().is_ok_and(|nodes| is_listed(standing.id, &nodes))
 }
