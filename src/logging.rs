@@ -196,6 +196,16 @@ impl Logger {
         }
     }
 
+    /// Returns the same logger, with its info as debug.
+    pub(crate) fn without_info(&self) -> Logger {
+        let (inner, mut quiet) = (self.clone(), self.clone());
+        quiet.set_log(move |level, message| match level {
+            LogLevel::Info => inner.debug(format_args!("{message}")),
+            _ => inner.write(level, format_args!("{message}")),
+        });
+        quiet
+    }
+
     pub(crate) fn warn(&self, message: fmt::Arguments<'_>) {
         self.write(LogLevel::Warn, message);
     }

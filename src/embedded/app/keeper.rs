@@ -102,9 +102,11 @@ impl Keeper {
     pub(super) fn start(task: Task) -> Result<Keeper> {
         let (progress, stop) = (Arc::<Progress>::default(), CancelHandle::new());
         let (ends, ended) = mpsc::channel();
+        // The node itself logs each change of the leader.
+        let mut client = task.client.clone();
+        client.logger = client.logger.without_info();
         let mut run = Run {
-            cluster: ClusterClient::start(task.client.clone(), DqliteBackend::new)?
-                .cancel_with(&stop),
+            cluster: ClusterClient::start(client, DqliteBackend::new)?.cancel_with(&stop),
             logger: task.client.logger.clone(),
             task: task.clone(),
             progress: Arc::clone(&progress),
