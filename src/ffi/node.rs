@@ -81,6 +81,7 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
 ///
 /// - `bind_address`: where the node listens, if that is not its address
+/// - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP (quorate's engine)
 /// - `moved`: allow an address that differs from the one recorded in the data directory
 /// - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
 /// - `failure_domain`: the number of the failure domain that the node reports

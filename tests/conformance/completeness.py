@@ -17,11 +17,12 @@ NOT_PROVOKED = {
 }
 
 # The options of a node that libdqlite 1.11 refuses, and the one that names another libdqlite.
-# tests/dqlite/directory.rs gives them to each engine.
+# tests/dqlite/directory.rs gives them to each engine, and tests/program/monitor.rs has `monitor`.
 NEED_NEWER_ENGINE = {
     "auto_recovery",
     "block_size",
     "library",
+    "monitor",
     "node_busy_timeout",
     "pool_threads",
     "snapshot_compression",

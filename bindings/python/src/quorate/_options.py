@@ -58,6 +58,7 @@ class Options(TypedDict, total=False):
     max_protocol_version: Value
     max_staleness: Duration
     min_protocol_version: Value
+    monitor: Value
     multiplexing: Value
     network_latency: Duration
     node_busy_timeout: Duration
@@ -147,6 +148,7 @@ class NodeOptions(TypedDict, total=False):
     failure_domain: int | str
     fast_election: bool | str
     library: Value
+    monitor: Value
     moved: bool | str
     network_latency: Duration
     pool_threads: int | str
@@ -175,6 +177,7 @@ class AppOptions(TypedDict, total=False):
     early_standby: bool | str
     fast_election: bool | str
     library: Value
+    monitor: Value
     moved: Value
     network_latency: Duration
     pool_threads: int | str
