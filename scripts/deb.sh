@@ -24,6 +24,7 @@ gzip -9n "$root/usr/share/man/man1/quorate.1"
 # Where Debian's zsh looks.
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
 install -D -m 644 -t "$root/usr/lib/systemd/system" scripts/debian/*.service scripts/debian/*.timer
+install -D -m 644 -t "$root/usr/share/quorate" scripts/prometheus/alerts.yml
 install -D -m 644 scripts/debian/default "$root/etc/default/quorate"
 install -m 755 scripts/debian/postinst scripts/debian/prerm scripts/debian/postrm "$root/DEBIAN"
 echo /etc/default/quorate >"$root/DEBIAN/conffiles"

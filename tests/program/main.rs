@@ -8,7 +8,11 @@ mod csv;
 mod demo;
 mod dump_restore;
 mod generated;
+#[cfg(target_os = "linux")]
+mod monitor;
 mod operations;
+#[cfg(target_os = "linux")]
+mod prometheus;
 mod quickstart;
 mod services;
 mod shell;

@@ -1,0 +1,73 @@
+# Prometheus's alerting rules for nodes that have the option `monitor`. They expect the nodes of a cluster in the job `quorate`.
+groups:
+  - name: quorate
+    rules:
+      - alert: QuorateNodeDown
+        expr: up{job="quorate"} == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus. Start its node, or replace its machine."
+      - alert: QuorateNoNodes
+        expr: absent(up{job="quorate"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus has no target in the job quorate.
+      - alert: QuorateNodeStalled
+        expr: quorate_live == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} does not run. Check its disk and memory, and restart it."
+      - alert: QuorateNoLeader
+        expr: quorate_raft_has_leader == 0 and ignoring (role) quorate_raft_role{role!="spare"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader: the cluster lacks a quorum, or this node is cut off. Run quorate check."
+      - alert: QuoratePeerUnreachable
+        expr: quorate_peer_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader gets no answer from {{ $labels.peer }}."
+      - alert: QuorateNodeNotReady
+        expr: quorate_ready == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready. Its /readyz says why."
+      - alert: QuorateLeaderChangesOften
+        expr: increase(quorate_raft_leader_changes_total[15m]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen many leaders. Check the network and the disks."
+      - alert: QuorateLockHeld
+        expr: quorate_lock_held_seconds > 10
+        labels: {severity: critical}
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} blocks all writes to its database. quorate check names it."
+      - alert: QuorateDiskSlow
+        expr: histogram_quantile(0.99, rate(quorate_fsync_duration_seconds_bucket[5m])) > 0.5 or quorate_fsync_pending_seconds > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow."
+      - alert: QuorateDiskNearlyFull
+        expr: quorate_disk_available_bytes < 2e9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than 2 GB free."
+      - alert: QuorateDatabasesAreLarge
+        expr: quorate_data_size_bytes + quorate_wal_size_bytes > 1.5e9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The databases of {{ $labels.instance }} take more than 1.5 GB of its memory."
+      - alert: QuorateCertificateExpires
+        expr: quorate_tls_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within 30 days."
