@@ -271,6 +271,11 @@ fn the_expiry_of_the_certificate_is_a_metric() {
     wait_metric(&port, name, |time| time == 67_090_118_400.0);
 }
 
+/// Frees the port also if a child of another test has a copy of the socket just now.
+fn release(listener: TcpListener) {
+    rustix::net::shutdown(listener, rustix::net::Shutdown::Both).unwrap();
+}
+
 #[test]
 fn an_embedded_node_serves_its_port_in_either_process() {
     if !has_engine() {
@@ -285,7 +290,7 @@ fn an_embedded_node_serves_its_port_in_either_process() {
         let error = Pool::open(&url).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Node);
         assert!(error.message().contains("a free port"), "{error}");
-        drop(taken);
+        release(taken);
         assert!(!fs::exists(directory.path().join("metadata1")).unwrap());
 
         let warnings = Arc::new(Mutex::new(Vec::new()));
@@ -302,9 +307,7 @@ fn an_embedded_node_serves_its_port_in_either_process() {
             pool.close().unwrap();
         }
         assert_eq!(*warnings.lock().unwrap(), [""; 0]);
-        wait_for("the port is free", DEADLINE, || {
-            TcpListener::bind(&port).ok()
-        });
+        release(TcpListener::bind(&port).unwrap());
     }
 }
 
