@@ -66,6 +66,9 @@ void quorate_take_load(struct sqlite3 *db, struct vfsTransaction *written);
 /* checksum.c. It calls byteCrc32 for at most eight bytes. */
 unsigned quorate_checksum(const void *data, size_t size, unsigned sum);
 
+/* marks.c. Marks the batch that lies from `start` to `end` in the blocks of a write. */
+void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries, bool continues_write);
+
 /* prepare.c. Prepares the first statement of a request, and sets `is_prepared` and the status. Returns true if that happens later,
  * and calls `resume` on the loop then. */
 bool quorate_prepare(struct exec *request, void (*resume)(struct exec *));
