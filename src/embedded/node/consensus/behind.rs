@@ -23,7 +23,7 @@ pub(crate) const UNKNOWN: Position = (u64::MAX, u64::MAX);
 pub(crate) struct Behind {
     /// A log that reaches this far has every committed entry that the node has lost.
     pub(crate) bound: Position,
-    /// Whether the log was damaged. Otherwise it is empty, a copy, or has had a torn write.
+    /// Whether the log was damaged. Otherwise it is empty, a copy, or has had a write that may be torn.
     pub(crate) is_certain: bool,
     /// The voters at the time of the loss, which the rest of the log may not have.
     pub(crate) voters: Vec<u64>,
@@ -55,15 +55,19 @@ impl Behind {
 
     /// Returns what a log without damage may have lost.
     pub(crate) fn suspected(survey: &Survey) -> Option<Behind> {
-        let torn = survey.tails.iter().find(|tail| !tail.torn.is_empty());
-        let bound = match (survey.record, torn) {
+        let torn = survey.tails.iter().filter(|tail| !tail.torn.is_empty());
+        let bound = match (survey.record, &torn.collect::<Vec<_>>()[..]) {
             _ if survey.is_copy() => UNKNOWN,
-            // The record shows that the torn write was not acknowledged.
+            (_, []) => return None,
+            // The record shows that the torn write was not acknowledged, or the write itself does.
             (Some(record), _) if record.is_exact => return None,
-            (_, torn) => match torn?.batch {
+            (_, [tail]) if tail.is_unfinished => return None,
+            (_, [tail]) => match tail.batch {
                 Some((term, entries)) => (term, survey.last_entry().1 + entries),
                 None => (survey.metadata.term, u64::MAX),
             },
+            // A write begins only when the one before it is complete.
+            _ => (survey.metadata.term, u64::MAX),
         };
         Some(Behind::possibly(bound))
     }

@@ -49,7 +49,7 @@ extern "C" fn start(before: Option<&Process>, last_term: u64, last_index: u64) -
         nowhere,
         Gate::new(nowhere, 0, Vec::new()),
         Logger::default(),
-        Recorder::open(nowhere, None, progress),
+        Recorder::open(nowhere, progress),
         abstention,
     ));
     Box::new(Process {

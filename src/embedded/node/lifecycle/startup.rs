@@ -164,7 +164,7 @@ impl Startup {
             other_voters: voters(&survey.members).filter(|id| *id != own.id).count() as u64,
             ..before.unwrap_or_default()
         };
-        let recorder = Recorder::open(directory, survey.record, progress);
+        let recorder = Recorder::open(directory, progress);
         let gate = Arc::clone(&self.gate);
         let abstention = behind.map(|behind| Abstention::new(behind, survey.last_entry()));
         node.set_filter(Arc::new(Guard::new(

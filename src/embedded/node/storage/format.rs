@@ -18,15 +18,17 @@ pub(crate) const FORMAT: [u8; 8] = 1u64.to_le_bytes();
 pub(crate) const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// The type of an entry that changes the members. Commands are 1, and barriers 2.
 const CHANGE: u8 = 3;
-/// The size of the head of an entry: the term, the type, three unused bytes, and the size.
+/// The size of the head of an entry: the term, the type, three bytes for [a mark](super::torn), and the size.
 pub(super) const HEAD: usize = 16;
 /// The roles, by raft's numbers for them.
 const ROLES: [NodeRole; 3] = [NodeRole::StandBy, NodeRole::Voter, NodeRole::Spare];
 
+/// The polynomial of the checksum.
+pub(super) const POLYNOMIAL: u32 = 0x04c1_1db7;
 /// raft's checksum: the usual polynomial, but not reflected and not inverted.
 static CHECKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&Algorithm {
     width: 32,
-    poly: 0x04c1_1db7,
+    poly: POLYNOMIAL,
     init: 0,
     refin: false,
     refout: false,
@@ -68,6 +70,15 @@ pub(crate) fn runs(segment: &[u8]) -> Vec<Run> {
     runs
 }
 
+/// Returns the number of bytes with which a segment begins as it should.
+pub(super) fn whole_end(segment: &[u8], runs: &[Run]) -> usize {
+    match runs.first() {
+        _ if !segment.starts_with(&FORMAT) => 0,
+        Some(run) if run.bytes.start == FORMAT.len() => run.bytes.end,
+        _ => FORMAT.len(),
+    }
+}
+
 /// Returns the length of a segment without the zeros at its end, with which an open one is filled.
 pub(crate) fn used(segment: &[u8]) -> usize {
     const ZEROS: [u8; 4096] = [0; 4096];
@@ -80,7 +91,7 @@ pub(crate) fn used(segment: &[u8]) -> usize {
 }
 
 /// Takes the header of a batch, if that is whole. Returns the heads of the entries, and the checksum of their data.
-fn take_header<'a>(rest: &mut &'a [u8]) -> Option<(&'a [[u8; HEAD]], u32)> {
+pub(super) fn take_header<'a>(rest: &mut &'a [u8]) -> Option<(&'a [[u8; HEAD]], u32)> {
     let (of_heads, of_data) = (take_u32(rest)?, take_u32(rest)?);
     let header = *rest;
     let count = usize::try_from(take_u64(rest)?).ok()?;
@@ -275,6 +286,7 @@ pub(crate) fn read_as_any_file(file: &[u8]) {
         end = run.bytes.end;
     }
     last_batch(file, end);
+    super::torn::is_unfinished(file, end);
     let _ = (snapshot_members(file), Metadata::decode(file));
     assert!(is_whole_snapshot(file).is_ok());
 }

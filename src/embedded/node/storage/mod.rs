@@ -9,6 +9,7 @@
 //! | `listing` | the files of a directory, by their names |
 //! | `terms` | the terms that tell clusters apart |
 //! | `progress` | the record of how far the node has got |
+//! | `torn` | the proof that a write was never completed |
 //! | `survey` | what is damaged, and what is whole |
 //! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
@@ -20,3 +21,4 @@ pub(super) mod repair;
 pub(crate) mod replay;
 pub(super) mod survey;
 pub(super) mod terms;
+mod torn;

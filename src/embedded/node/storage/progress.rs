@@ -1,8 +1,8 @@
 //! The record of how far a node has got, which shows at its next start whether the log has lost something.
 //!
 //! The files of a log cannot show that: an open segment has no index, and nothing follows the last one. So the node
-//! records each entry that is on disk before it acknowledges it. The record is synced only when it goes down. It is
-//! exact after the end of a process. After the end of the machine it may be older, which is true as well.
+//! records each entry that is on disk before it acknowledges it. The record is synced only at a start, and when it
+//! goes down. It is exact after the end of a process. After the end of the machine it may be older, which is true as well.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -85,7 +85,7 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// Opens the record. A node runs without one if it cannot be written, as on a full disk.
-    pub(crate) fn open(directory: &Path, before: Option<Record>, progress: Progress) -> Recorder {
+    pub(crate) fn open(directory: &Path, progress: Progress) -> Recorder {
         let path = directory.join(PROGRESS);
         let mut options = File::options();
         let file = options.write(true).create(true).mode(0o600).open(&path);
@@ -93,16 +93,18 @@ impl Recorder {
             path,
             origin: [file.as_ref().map_or(0, place_of), boot_id()],
             file: None,
-            last: before.map(|record| record.progress).unwrap_or_default(),
+            last: progress,
         };
-        match file {
-            Ok(file) => {
-                recorder.file = Some(file);
-                recorder.write(progress);
-            }
+        // Without a record, a start after a loss of power takes no write for torn.
+        let begin = |file: File| {
+            file.write_all_at(&encode(recorder.origin, progress), 0)?;
+            file.sync_data()?;
+            File::open(directory)?.sync_all().map(|()| file)
+        };
+        match file.and_then(begin) {
+            Ok(file) => recorder.file = Some(file),
             Err(error) => recorder.give_up(&error),
         }
-        recorder.last = progress;
         recorder
     }
 
@@ -186,7 +188,7 @@ mod tests {
             stored: 9,
             ..Progress::default()
         };
-        Recorder::open(own.path(), None, Progress::default()).record(progress);
+        Recorder::open(own.path(), Progress::default()).record(progress);
         let found = Record::read(own.path()).unwrap();
         assert_eq!((found.progress, found.is_copy), (progress, false));
         let bytes = fs::read(own.path().join(PROGRESS)).unwrap();

@@ -1,19 +1,20 @@
 //! The examination of a log: which files are damaged, and which entries can be applied nevertheless.
 //!
 //! What a crash or a loss of power leaves is no damage. That is a last write that is torn: it lies in an open segment
-//! of full size, and nothing whole follows it. Any other fault may hide an acknowledged change. So does a log that ends
-//! before the entry in the node's [record](super::progress).
+//! of full size, and nothing whole follows it, unless that is [provably](super::torn) of the same write. Any other fault
+//! may hide an acknowledged change. So does a log that ends before the entry in the node's [record](super::progress).
 
 use std::fmt;
 use std::path::Path;
 
 use crate::embedded::node::directory::files::{unreadable, unrecognised};
-use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run};
+use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run, whole_end};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
 };
 use crate::embedded::node::storage::progress::{PROGRESS, Record};
 use crate::embedded::node::storage::terms::are_foreign;
+use crate::embedded::node::storage::torn;
 use crate::error::Result;
 use crate::node_store::{NodeInfo, NodeRole};
 
@@ -64,6 +65,8 @@ pub(crate) struct Tail {
     pub(crate) torn: Vec<u8>,
     /// The last term and the number of its entries, if they can be read.
     pub(crate) batch: Option<(u64, u64)>,
+    /// Whether the write is known not to have been completed, so that it was not acknowledged.
+    pub(crate) is_unfinished: bool,
 }
 
 /// The state of a log.
@@ -256,7 +259,8 @@ impl Survey {
         for closed in self.listing.closed.clone() {
             let file = closed.name();
             let segment = read(directory, &file)?;
-            let runs = self.runs_of(&segment);
+            let runs = format::runs(&segment);
+            self.note(&runs);
             self.known_end = self.known_end.max(closed.last);
             let count = (closed.last + 1).saturating_sub(closed.first);
             let whole_end = whole_end(&segment, &runs);
@@ -287,9 +291,18 @@ impl Survey {
         let names = self.listing.open.clone();
         for (position, file) in names.iter().enumerate() {
             let segment = read(directory, file)?;
-            let runs = self.runs_of(&segment);
+            let mut runs = format::runs(&segment);
             let (whole_end, used) = (whole_end(&segment, &runs), format::used(&segment));
             let is_short = segment.len() < OPEN_SIZE;
+            let before = runs.first().filter(|run| run.bytes.end == whole_end);
+            let is_unfinished = used > whole_end
+                && !is_short
+                && self.has_recorded_at_most(end + before.map_or(0, |run| run.entries))
+                && torn::is_unfinished(&segment, whole_end);
+            if is_unfinished {
+                runs.retain(|run| run.bytes.end <= whole_end);
+            }
+            self.note(&runs);
             let damage = |fault: &str| Damage::new(file, format!("{fault} at byte {whole_end}"));
             if !runs.is_empty() {
                 has_gap |= !suspects.is_empty();
@@ -321,6 +334,7 @@ impl Survey {
                         start: whole_end,
                         torn: segment.get(whole_end..used).unwrap_or_default().to_vec(),
                         batch: format::last_batch(&segment, whole_end.max(FORMAT.len())),
+                        is_unfinished,
                     });
                 }
                 continue;
@@ -332,15 +346,19 @@ impl Survey {
         Ok(pieces)
     }
 
-    fn runs_of(&mut self, segment: &[u8]) -> Vec<Run> {
-        let runs = format::runs(segment);
+    /// Reports whether the node has a record of its own, and that has no entry behind `index`.
+    fn has_recorded_at_most(&self, index: u64) -> bool {
+        (self.record).is_some_and(|record| !record.is_copy && record.progress.stored <= index)
+    }
+
+    /// Notes the terms and the members that `runs` have.
+    fn note(&mut self, runs: &[Run]) {
         self.known_term = runs
             .iter()
             .fold(self.known_term, |term, run| term.max(run.term));
         if let Some(members) = runs.iter().rev().find_map(|run| run.members.clone()) {
             self.newest_members = members;
         }
-        runs
     }
 
     /// Makes the chain of the pieces that continue the snapshot.
@@ -438,15 +456,6 @@ impl Piece {
             entries: Closed { first, last },
             run,
         }
-    }
-}
-
-/// Returns the number of bytes with which a segment begins as it should.
-fn whole_end(segment: &[u8], runs: &[Run]) -> usize {
-    match runs.first() {
-        _ if !segment.starts_with(&FORMAT) => 0,
-        Some(run) if run.bytes.start == FORMAT.len() => run.bytes.end,
-        _ => FORMAT.len(),
     }
 }
 

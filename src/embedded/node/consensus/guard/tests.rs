@@ -14,7 +14,7 @@ fn guard(directory: &TempDir, progress: Progress, bound: Option<Position>) -> Gu
     }
     let mut logger = Logger::default();
     logger.set_log(|_, _| {});
-    let recorder = Recorder::open(path, None, progress);
+    let recorder = Recorder::open(path, progress);
     Guard::new(
         path,
         Gate::new(path, 1, Vec::new()),
