@@ -18,6 +18,8 @@ enum {
 	HEAD_SIZE = 16,
 	MARK = HEADS + 9,
 	MARK_SIZE = 3,
+	/* The checksum of zeros is zero, and zeros must not pass for a mark. */
+	SALT = 0xa5,
 };
 
 void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries, bool continues_write)
@@ -34,7 +36,7 @@ void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries
 		from = to;
 	}
 	for (unsigned byte = 0; byte < MARK_SIZE; byte++) {
-		batch[MARK + byte] = (uint8_t)(mark >> 8 * byte) ^ batch[DATA_CHECKSUM + byte];
+		batch[MARK + byte] = (uint8_t)(mark >> 8 * byte) ^ batch[DATA_CHECKSUM + byte] ^ SALT;
 	}
 	void *checksum = batch;
 	bytePut32(&checksum, byteCrc32(batch + COUNT, HEADS - COUNT + (size_t)entries * HEAD_SIZE, 0));

@@ -31,6 +31,8 @@ use crate::embedded::node::storage::format::{self, FORMAT, POLYNOMIAL};
 const SECTOR: usize = 512;
 /// The size of the four words with which each batch begins.
 const NEVER_ZERO: usize = 32;
+/// A mark is mixed with this too, because the checksum of zeros is zero.
+const SALT: u32 = 0xa5_a5a5;
 
 /// A batch whose header is whole.
 struct Batch {
@@ -53,7 +55,7 @@ impl Batch {
         let data = rest.get(..usize::try_from(size).ok()?)?;
         let bytes = start..segment.len() - rest.len() + data.len();
         let [.., low, middle, high, _, _, _, _] = *heads.first()?;
-        let mark = (u32::from_le_bytes([low, middle, high, 0]) ^ of_data) & 0xff_ffff;
+        let mark = (u32::from_le_bytes([low, middle, high, 0]) ^ of_data ^ SALT) & 0xff_ffff;
         Some(Batch {
             difference: format::checksum(data) ^ of_data,
             marked: mark as usize >> 1,

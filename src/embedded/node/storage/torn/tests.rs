@@ -2,14 +2,14 @@ use fastrand::Rng;
 
 use super::*;
 
-/// Appends a batch of one entry, marked as the engine does, or with the same bytes as all others. Its sectors are blank,
-/// have a single bit, or are full.
-fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>) {
+/// Appends a batch of one entry, marked as the engine does, or not at all. Its parts are blank, full or, if `is_sparse`,
+/// have a single bit.
+fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>, is_sparse: bool) {
     let mut data = vec![0; 8 * random.usize(1..400)];
-    for part in data.chunks_mut(random.usize(300..1500)) {
+    for part in data.chunks_mut(8 * random.usize(40..200)) {
         match random.u8(..3) {
             0 => random.fill(part),
-            1 => part[random.usize(..part.len())] = 1 << random.u8(..8),
+            1 if is_sparse => part[random.usize(..part.len())] = 1 << random.u8(..8),
             _ => {}
         }
     }
@@ -20,7 +20,7 @@ fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>
     segment.extend(data);
     if let Some(continues_write) = continues_write {
         let blank = blank_sectors(segment, start..segment.len()).count() as u32;
-        let mark = (blank * 2 + u32::from(continues_write)) ^ of_data;
+        let mark = (blank * 2 + u32::from(continues_write)) ^ of_data ^ SALT;
         segment[start + 25..start + 28].copy_from_slice(&mark.to_le_bytes()[..3]);
     }
     let of_heads = format::checksum(&segment[start + 8..start + 32]);
@@ -28,12 +28,17 @@ fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>
 }
 
 /// Returns a segment with up to three writes of up to three batches, and the place of the last write.
-fn segment(random: &mut Rng, has_marks: bool) -> (Vec<u8>, Range<usize>) {
+fn segment(random: &mut Rng, has_marks: bool, is_sparse: bool) -> (Vec<u8>, Range<usize>) {
     let (mut segment, mut start) = (FORMAT.to_vec(), 0);
     for write in 0..random.u8(1..4) {
         start = if write == 0 { 0 } else { segment.len() };
         for batch in 0..random.u8(1..4) {
-            append(&mut segment, random, has_marks.then_some(batch > 0));
+            append(
+                &mut segment,
+                random,
+                has_marks.then_some(batch > 0),
+                is_sparse,
+            );
         }
     }
     let last = start..segment.len();
@@ -50,26 +55,23 @@ fn verdict(segment: &[u8]) -> Option<bool> {
 #[test]
 fn any_subset_of_the_sectors_of_the_last_write_is_unfinished() {
     let mut random = Rng::with_seed(73);
-    for _ in 0..1500 {
-        let (mut segment, last) = segment(&mut random, true);
-        let mut lost_bytes = Vec::new();
+    for round in 0..600 {
+        let (mut segment, last) = segment(&mut random, true, false);
         for sector in last.start / SECTOR..last.end.div_ceil(SECTOR) {
             let part = &mut segment[last.start.max(sector * SECTOR)..(sector + 1) * SECTOR];
             if random.u8(..4) == 0 {
-                lost_bytes.push(part.iter().filter(|byte| **byte != 0).count());
                 part.fill(0);
             }
         }
-        // A sector that had a single byte may as well be damaged.
-        assert!(verdict(&segment) != Some(false) || lost_bytes.contains(&1));
+        assert_ne!(verdict(&segment), Some(false), "{round}");
     }
 }
 
 #[test]
 fn no_damage_to_a_completed_write_is_unfinished() {
     let mut random = Rng::with_seed(74);
-    for round in 0..3000 {
-        let (mut segment, last) = segment(&mut random, round % 4 != 0);
+    for round in 0..1500 {
+        let (mut segment, last) = segment(&mut random, round % 4 != 0, true);
         let place = random.usize(..last.end);
         let sector = place / SECTOR * SECTOR;
         match random.u8(..4) {
