@@ -82,10 +82,7 @@ pub(crate) fn note(directory: &Directory, id: u64, address: &str) -> Result<()> 
 pub(crate) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
     let own = |recorded: NodeInfo| nodes.iter().find(|node| node.id == recorded.id);
     let path = directory.path();
-    match recorded(path)?.and_then(own) {
-        Some(own) if nodes.len() == 1 => note(directory, own.id, &own.address)?,
-        _ => repair::remove(path, OWN)?,
-    }
+    let recorded = recorded(path)?;
     let cluster = path.join(CLUSTER);
     // A file that has text but no nodes is not a list of an app.
     let store = YamlNodeStore::open(&cluster)?;
@@ -93,9 +90,13 @@ pub(crate) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
         store.set(nodes)?;
     }
     let theirs = path.join(GO_DQLITE);
-    match one_node(&theirs)?.and_then(own) {
-        Some(own) => set_one_node(&theirs, own),
-        None => Ok(()),
+    if let Some(own) = one_node(&theirs)?.and_then(own) {
+        set_one_node(&theirs, own)?;
+    }
+    // This comes last: after an interruption, only this record may have an older address than the other.
+    match recorded.and_then(own) {
+        Some(own) if nodes.len() == 1 => note(directory, own.id, &own.address),
+        _ => repair::remove(path, OWN),
     }
 }
 
