@@ -8,8 +8,7 @@
 //! for the end of its lease (`engine/src/raft/lease.c`). Of a leader that has no lease, it needs a sign that the process has
 //! ended. A leader that finds itself cut off steps down before the timeout of its followers ends.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind as IoKind, Write};
+use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -29,6 +28,7 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::net::tls::TlsConfig;
+use crate::node_store::yaml::replace_file;
 
 /// The file that marks a directory whose node does this by default, and its content.
 pub(crate) const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: true\n");
@@ -53,13 +53,13 @@ pub(crate) fn is_marked(directory: &Path) -> bool {
 /// Marks a new directory, unless it has a file of that name.
 pub(crate) fn mark(directory: &Path) -> Result<()> {
     let path = directory.join(MARK.0);
-    match File::create_new(&path).and_then(|mut file| file.write_all(MARK.1.as_bytes())) {
-        Err(error) if error.kind() != IoKind::AlreadyExists => {
-            let message = format!("cannot write {}: {error}", path.display());
-            Err(Error::new(ErrorKind::Node, message).with_source(error))
-        }
-        _ => Ok(()),
+    if fs::symlink_metadata(&path).is_ok() {
+        return Ok(());
     }
+    replace_file(&path, MARK.1.as_bytes()).map_err(|error| {
+        let message = format!("cannot write {}: {error}", path.display());
+        Error::new(ErrorKind::Node, message).with_source(error)
+    })
 }
 
 /// The node that watches its leader.
