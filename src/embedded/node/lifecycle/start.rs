@@ -46,7 +46,7 @@ impl NodeBuilder {
         let outer =
             Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
 
-        let is_new = !files::has_log(directory.path())?;
+        let is_new = startup.is_first_start()?;
         let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
 
         let _one_at_a_time = library.setup.lock();

@@ -7,14 +7,14 @@ use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
 use crate::embedded::node::consensus::outdated::Peers;
-use crate::embedded::node::directory::{identity, salvage};
+use crate::embedded::node::directory::{files, identity, salvage};
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::engine::search;
 use crate::embedded::node::engine::version::{self, Version};
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::patches::Failure;
-use crate::embedded::node::storage::listing::{END, record_end};
-use crate::embedded::node::storage::progress::{PROGRESS, Progress, Recorder};
+use crate::embedded::node::storage::listing::{END, METADATA, record_end};
+use crate::embedded::node::storage::progress::{PROGRESS, Progress, Record, Recorder};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
 use crate::embedded::node::transport;
@@ -49,6 +49,13 @@ impl Startup {
     ) -> Result<Startup> {
         history::check(directory)?;
         let mut survey = Survey::of(directory)?;
+        if survey.listing.is_empty() {
+            repair::sync_parents(directory)?;
+            if has_only_first_term(directory, &survey, own.id)? {
+                repair::remove(directory, METADATA[0])?;
+                survey = Survey::of(directory)?;
+            }
+        }
         let mut warnings = Vec::new();
         if !survey.damage.is_empty() {
             if !auto_recovery.unwrap_or_else(|| survey.had_other_voters(own.id)) {
@@ -106,6 +113,14 @@ impl Startup {
                 .collect(),
             has_founded: false,
         })
+    }
+
+    /// Reports whether no node has run in the directory. A start that was interrupted may have founded its cluster.
+    pub(crate) fn is_first_start(&self) -> Result<bool> {
+        let directory = &self.directory;
+        Ok(!files::has_log(directory)?
+            || directory.join(history::FOUNDED).exists()
+                && identity::recorded(directory)?.is_none())
     }
 
     /// Begins the log of a first node, unless it has one.
@@ -286,6 +301,15 @@ fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
         // The node refuses every write nevertheless.
         log::error!(target: "quorate", "{error}");
     }
+}
+
+/// Reports whether libdqlite was interrupted while it began the log of the first node `id`, which is empty. It writes the
+/// term first, and with that would wait for a leader for ever.
+fn has_only_first_term(directory: &Path, survey: &Survey, id: u64) -> Result<bool> {
+    Ok(identity::is_first(id)
+        && (survey.metadata.version, survey.metadata.term) == (1, 1)
+        && Record::read(directory).is_some_and(|record| record.progress == Progress::default())
+        && identity::recorded(directory)?.is_none())
 }
 
 fn is_lone_voter(survey: &Survey, id: u64) -> bool {

@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -180,6 +180,26 @@ pub(crate) fn remove(directory: &Path, name: &str) -> Result<()> {
             .and_then(|()| File::open(directory)?.sync_all())
             .map_err(unwritable(&path)),
     }
+}
+
+/// Makes the path of a directory durable, which may just have been created with its parents.
+pub(crate) fn sync_parents(directory: &Path) -> Result<()> {
+    let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
+    let parents = directory.ancestors().skip(1);
+    for parent in parents.take_while(|parent| device(parent) == device(directory)) {
+        match File::open(parent).and_then(|folder| folder.sync_all()) {
+            // No node has created a folder that it cannot read, or one on a file system without this call.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::PermissionDenied
+                        | io::ErrorKind::InvalidInput
+                        | io::ErrorKind::ReadOnlyFilesystem
+                ) => {}
+            synced => synced.map_err(unwritable(parent))?,
+        }
+    }
+    Ok(())
 }
 
 /// Returns a name that begins with `prefix`, ends with the time, and is not in the directory.
