@@ -149,6 +149,11 @@ need_networks() {
     has lz4 || need lz4 lz4
 }
 
+need_disks() {
+    has losetup || need "mount and losetup" mount
+    has mkfs.ext4 || need mkfs.ext4 e2fsprogs
+}
+
 # The tests need Go 1.27, which Go fetches by itself from 1.21 on.
 has_go() {
     minor=$(go version 2>/dev/null | sed 's/^go version go1\.\([0-9]*\).*/\1/')
@@ -442,6 +447,14 @@ faults)
     need_test_servers
     need_networks
     ;;
+power | power-all)
+    need_compiler
+    need_networks
+    need_disks
+    has python3 || need python3 python3
+    [ "$purpose" = power ] || has mkfs.xfs || need mkfs.xfs xfsprogs
+    [ "$purpose" = power ] || has mkfs.btrfs || need mkfs.btrfs btrfs-progs
+    ;;
 libraries)
     need_go
     need_venv
@@ -463,6 +476,7 @@ all)
     need_judges
     need_go
     need_networks
+    need_disks
     need_libdqlite
     need_c_programs
     need_test_servers
@@ -472,7 +486,7 @@ all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
     exit 2
     ;;
 esac

@@ -27,7 +27,7 @@ test-online:
 
 # The long runs. Each is a target of its own, and a failure does not stop the others.
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
-	equivalence test-old-engine test-portable test-damage \
+	equivalence test-old-engine test-portable test-damage test-power \
 	test-logins libraries suites suite-xorm matrix-go check-released test-released test-upgrades \
 	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders
 test-nightly:
@@ -83,6 +83,23 @@ test-damage: export QUORATE_DAMAGE_ROUNDS ?= 15
 test-damage: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --test nodes -- --nocapture damage::each_file
+
+# Power cuts at each flush: tests/power/README.md.
+.PHONY: test-power test-power-quick
+POWER := python3 tests/power/run.py
+test-power: engine
+	@scripts/install-deps.sh power-all
+	$(DEBUG_BUILD)
+	$(POWER) --seed $(SEED)
+	$(POWER) --seed $(SEED) --file-system xfs --cuts 30
+	$(POWER) --seed $(SEED) --file-system btrfs --cuts 30
+	$(POWER) --lives alone --operations write --no-sync '*/open-*'
+	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
+
+test-power-quick:
+	@scripts/install-deps.sh power
+	$(DEBUG_BUILD)
+	$(POWER) --lives alone cluster rot restore --cuts 1
 
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
