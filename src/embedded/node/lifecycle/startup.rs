@@ -13,7 +13,7 @@ use crate::embedded::node::engine::search;
 use crate::embedded::node::engine::version::{self, Version};
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::patches::Failure;
-use crate::embedded::node::storage::listing::{END, METADATA, record_end};
+use crate::embedded::node::storage::listing::{Closed, END, METADATA, record_end};
 use crate::embedded::node::storage::progress::{PROGRESS, Progress, Record, Recorder};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
@@ -52,6 +52,9 @@ impl Startup {
         if survey.listing.is_empty() {
             repair::sync_parents(directory)?;
             if has_only_first_term(directory, &survey, own.id)? {
+                // Without the term beside it, a part of the first segment would pass for a file of the user.
+                let segment = Closed { first: 1, last: 1 }.name();
+                repair::remove(directory, &format!("tmp-{segment}"))?;
                 repair::remove(directory, METADATA[0])?;
                 survey = Survey::of(directory)?;
             }
