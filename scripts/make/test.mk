@@ -96,10 +96,11 @@ test-power: engine
 	$(POWER) --lives alone --operations write --no-sync '*/open-*'
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
 
+# The lives mostly wait, so they run at the same time.
 test-power-quick:
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
-	$(POWER) --lives alone cluster rot restore --cuts 1
+	printf '%s\n' cluster alone 'rot restore' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader

@@ -7,7 +7,6 @@ import os
 import random
 import subprocess
 import sys
-import tempfile
 from collections import Counter, defaultdict
 from pathlib import Path
 
@@ -107,8 +106,10 @@ def try_life(name: str, options: argparse.Namespace, counts: Counter[str]) -> No
 def try_all(options: argparse.Namespace) -> int:
     mounts.run("ip", "link", "set", "lo", "up")
     counts = Counter({"cuts": 0, "with a torn write": 0, "failed": 0})
+    top = ROOT / "target/power"
+    top.mkdir(parents=True, exist_ok=True)
     for name in options.lives:
-        with tempfile.TemporaryDirectory() as top, mounts.mounted("tmpfs", Path(top), "-t", "tmpfs"):
+        with mounts.mounted("tmpfs", top, "-t", "tmpfs"):
             os.chdir(top)
             if options.no_sync:
                 mounts.run("cc", "-shared", "-fPIC", "-o", "no_sync.so", ROOT / "tests/power/no_sync.c")
