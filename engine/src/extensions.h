@@ -72,4 +72,16 @@
 /* It goes on saying IS_BUSY while the questions of the lease reach it on a second connection. */
 #define TAKES_SIDE_CHANNEL 0x1000000000000000
 
+/* "PEERNAME". In CONNECT, it may follow the caller's address, with a number that tells the caller's starts apart, its term, and the id
+ * and the address of the node that it means (peers.c). Other servers ignore these. The engine answers with VERDICT_SIZE bytes: this word,
+ * one of the verdicts below, and its own number, id and address, padded with zeros. */
+#define NAMES_PEER 0x454d414e52454550
+#define VERDICT_SIZE 256
+#define PEER_IS_MEANT 1
+/* It has the address, and another id. It reads the messages, but takes no part in the place of its predecessor. */
+#define PEER_IS_SUCCESSOR 2
+/* It has another id and address, or the same id in another cluster. It discards what follows. */
+#define PEER_IS_ANOTHER 3
+#define PEER_IS_FOREIGN 4
+
 #endif
