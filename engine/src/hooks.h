@@ -33,7 +33,9 @@ struct sqlite3_vfs;
 struct transport;
 struct tuple_encoder;
 struct uv_buf_t;
+struct uv_loop_s;
 struct uv_stream_s;
+struct uv_work_s;
 struct value;
 struct vfsSnapshot;
 struct vfsTransaction;
@@ -142,6 +144,54 @@ void quorate_before_tick(struct raft *raft);
 void quorate_after_tick(struct raft *raft);
 /* `stream` is the usual connection to the node, or NULL. */
 bool quorate_takes_side_channel(struct raft_io *io, const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
+
+/* peers.c. What the greeting of a connection has shown. */
+struct caller {
+	/* The number of the caller's start, or 0 if it gives no verdicts. */
+	uint64_t start;
+	bool means_predecessor;
+};
+/* Returns the size of what follows the caller's address in CONNECT, and writes it unless `cursor` is NULL. */
+size_t quorate_greeting(struct uv_loop_s *loop, uint64_t id, const char *address, char *cursor);
+/* Reads that, and reports whether it has taken over the connection. If not, the second returns what the third is to be told with each
+ * of its messages. */
+bool quorate_refuse_caller(struct conn *connection, uint64_t id, const char *address);
+struct caller quorate_accepted_caller(struct raft_io *io);
+void quorate_note_caller(struct raft_io *io, const struct raft_message *message, struct caller caller);
+/* Reports whether a message is meant for another node. */
+bool quorate_is_stray(struct raft *raft, const struct raft_message *message);
+/* Has raft look at its timers now, if its clock has been advanced. */
+void quorate_tick_if_due(struct raft *raft);
+
+/* links.c. What is known of the connection to a peer. The `data` of its stream points here. Times are those of the loop. */
+struct link {
+	struct raft_io *io;
+	uint64_t id;
+	const char *address;
+	void (*disconnect)(struct link *);
+	uint64_t opened, used;
+	/* The requests since the peer has last answered, and the time of the first. */
+	size_t unanswered;
+	uint64_t asked;
+	uint64_t verdict[32];
+	size_t received;
+	/* What the operator was last told. */
+	uint64_t told_fault, told_id;
+	/* The `start` of the peer's last message since the connection was opened. */
+	uint64_t heard_start;
+	/* Whether the next dial has to wait, and whether faults are not reported. */
+	bool must_pause, is_quiet;
+};
+/* For uv_queue_work. `run` is left out if there is no thread. */
+int quorate_queue_dial(struct uv_loop_s *loop, struct uv_work_s *work, void (*run)(struct uv_work_s *),
+		       void (*done)(struct uv_work_s *, int));
+void quorate_link_open(struct link *link, struct uv_stream_s *stream);
+/* Notes a message, and reports whether it needs a new connection. `stream` may be NULL. */
+bool quorate_link_is_dead(struct link *link, const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
+/* Reports whether the peer has left the cluster. */
+bool quorate_link_is_needless(const struct link *link);
+/* engine/changes/peers.change. A message of the peer has arrived. */
+void quorate_tell_links(struct raft_io *io, uint64_t id, bool is_answer, uint64_t start);
 
 /* elections.c. The first returns false if the node may not become a candidate now. */
 bool quorate_begin_term_alone(struct raft *raft);

@@ -21,6 +21,7 @@ struct patches {
 	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
+	struct peers peers;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */
