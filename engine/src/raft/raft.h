@@ -43,6 +43,22 @@ struct lease {
 	__typeof__(((struct raft_fsm *)0)->apply) apply;
 };
 
+/* The state of peers.c. */
+struct peers {
+	/* What is known of the connection that is being accepted, or read. */
+	struct caller caller;
+	/* The last node whose messages were reported. */
+	bool has_told_of_stray;
+	raft_id stray;
+	/* The lead of raft's clock at the last look. */
+	uint64_t lead;
+};
+
+/* links.c. False for a node that is not attached, which treats its peers as dqlite does. */
+bool quorate_verifies_peers(const struct raft_io *io);
+/* resources.c. Gives the program a warning. */
+__attribute__((format(printf, 1, 2))) void quorate_tell(const char *format, ...);
+
 /* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
 enum hold { RUN, HELD, NO_MEMORY };
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);

@@ -1,8 +1,9 @@
 /* What a node does when it runs out of descriptors, or cannot keep the files of its log in order. */
-#include "common.h"
+#include "raft/raft.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -49,6 +50,22 @@ static void (*_Atomic on_warning)(const char *);
 void quorate_engine_on_warning(void (*tell)(const char *))
 {
 	on_warning = tell;
+}
+
+void quorate_tell(const char *format, ...)
+{
+	char text[2048];
+	va_list values;
+	va_start(values, format);
+	vsnprintf(text, sizeof text, format, values);
+	va_end(values);
+	/* A part of the text may be a peer's. */
+	for (char *next = text; *next != '\0'; next++) {
+		*next = (unsigned char)*next < ' ' ? '?' : *next;
+	}
+	if (on_warning != NULL) {
+		on_warning(text);
+	}
 }
 
 void quorate_warn(struct raft_io *io, const char *what, int code)
