@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use crate::embedded::node::consensus::history::Stoppable;
 use crate::embedded::node::engine::raw::RawNode;
-use crate::embedded::node::transport::relay::Relay;
+use crate::embedded::node::transport::Connections;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::process::Own;
@@ -17,17 +17,16 @@ pub(crate) struct Running {
 }
 
 enum State {
-    /// The relay carries the connections that libdqlite cannot handle itself, if there may be any.
-    Runs(Box<RawNode>, Option<Relay>),
+    Runs(Box<RawNode>, Connections),
     /// The node has stopped by itself, with this result, which its owner has not seen yet.
     Stopped(Result<()>),
     Ended,
 }
 
 impl Running {
-    pub(crate) fn new(raw: RawNode, relay: Option<Relay>) -> Running {
+    pub(crate) fn new(raw: RawNode, connections: Connections) -> Running {
         Running {
-            state: Own::new(Mutex::new(State::Runs(Box::new(raw), relay))),
+            state: Own::new(Mutex::new(State::Runs(Box::new(raw), connections))),
             failure: OnceLock::new(),
         }
     }
@@ -78,9 +77,9 @@ impl Running {
 impl State {
     fn end(&mut self, unlisted: impl FnOnce()) -> Option<Result<()>> {
         match std::mem::replace(self, State::Ended) {
-            State::Runs(raw, relay) => {
+            State::Runs(raw, connections) => {
                 // This comes first, so that clients see the end of their connections and no new ones are accepted.
-                drop(relay);
+                drop(connections);
                 unlisted();
                 Some(raw.stop())
             }

@@ -5,24 +5,29 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod address;
+mod dial;
 pub(crate) mod relay;
 pub(crate) mod socket;
 
+use std::collections::HashMap;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io;
-use std::net::{TcpListener, TcpStream, ToSocketAddrs};
-use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
+use std::net::TcpListener;
+use std::os::fd::{IntoRawFd, OwnedFd};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::transport::address::{Address, Bindable};
+use crate::embedded::node::transport::address::Bindable;
+use crate::embedded::node::transport::dial::{CONNECT_TIMEOUT, limit_silence};
 use crate::embedded::node::transport::relay::{Entrance, Relay, Shared};
 use crate::embedded::node::transport::socket::{listen_in, listen_outside, remove_socket};
 use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Dialer};
+use crate::net::resolve::Resolver;
 use crate::net::tls::{TlsAcceptor, TlsConfig, TlsMode};
 
 /// The sockets and functions that are prepared before the node exists.
@@ -32,6 +37,7 @@ pub(super) struct Transport {
     relay: Option<Arc<Shared>>,
     entrances: Vec<Entrance>,
     has_tls: bool,
+    closing: CancelHandle,
 }
 
 impl Transport {
@@ -48,6 +54,7 @@ impl Transport {
             relay: None,
             entrances: Vec::new(),
             has_tls: false,
+            closing: CancelHandle::for_pool(),
         };
         // This process has locked the directory, so the socket was left behind by a process that was killed.
         remove_socket(directory.path());
@@ -71,15 +78,11 @@ impl Transport {
         })?;
         let relay = Shared::new()?;
         let carrier = Arc::clone(&relay);
+        let refusals = Refusals::default();
         transport.dial = Some(Arc::new(move |address, deadline| {
             let dialled = carrier.dial(&dialer, address, deadline);
-            dialled.map_err(|error| {
-                // The operator of the node has to learn of a certificate that is refused.
-                if error.kind() == ErrorKind::Tls {
-                    log::warn!(target: "quorate", "cannot reach node {address}: {error}");
-                }
-                io::Error::other(error)
-            })
+            refusals.note(address, dialled.as_ref().err());
+            dialled.map_err(io::Error::other)
         }));
         transport.relay = Some(relay);
         transport.entrances.push(Entrance {
@@ -135,35 +138,62 @@ impl Transport {
         self.has_tls.then(|| self.outer.to_string())
     }
 
-    pub(super) fn dial(&self) -> Option<Arc<DialFn>> {
-        self.dial.clone()
+    /// Returns the function with which the node connects to others.
+    pub(super) fn dial(&self) -> Arc<DialFn> {
+        self.dial.clone().unwrap_or_else(|| {
+            let (resolver, closing) = (Resolver::new(), self.closing.clone());
+            Arc::new(move |address, _| dial::plain(address, &resolver, &closing))
+        })
     }
 
     /// Lets clients connect to the node, which listens at `node`.
-    pub(super) fn start(self, node: Bindable) -> Result<Option<Relay>> {
-        self.relay
-            .map(|relay| Relay::start(relay, self.entrances, node))
-            .transpose()
+    pub(super) fn start(self, node: Bindable) -> Result<Connections> {
+        let start = |relay| Relay::start(relay, self.entrances, node);
+        Ok(Connections {
+            _relay: self.relay.map(start).transpose()?,
+            closing: self.closing,
+        })
     }
 }
 
-/// The time limit for connecting to one address of a node.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The last failure of TLS at each address. The operator has to learn of a certificate that is refused, but not each second.
+#[derive(Default)]
+struct Refusals(Mutex<HashMap<String, String>>);
 
-/// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
-/// after the network is back, while a new connection works at once.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Sets that limit. A Unix socket has none and needs none.
-pub(super) fn limit_silence(socket: impl AsFd) {
-    let _ = crate::platform::socket::set_user_timeout(socket, SILENCE_TIMEOUT);
+impl Refusals {
+    fn note(&self, address: &str, failure: Option<&Error>) {
+        match failure {
+            None => drop(self.0.lock().remove(address)),
+            Some(error) if error.kind() == ErrorKind::Tls => {
+                let cause = error.to_string();
+                let before = self.0.lock().insert(address.to_owned(), cause.clone());
+                if before.as_ref() != Some(&cause) {
+                    log::warn!(target: "quorate", "cannot reach node {address}: {cause}");
+                }
+            }
+            Some(_) => {}
+        }
+    }
 }
 
-/// Connects to the node at `address`. libdqlite calls this function on a thread of libuv's pool.
+/// What carries the connections of a node that runs. Dropping it ends those of the relay, and the dials in progress.
+pub(crate) struct Connections {
+    _relay: Option<Relay>,
+    closing: CancelHandle,
+}
+
+impl Drop for Connections {
+    fn drop(&mut self) {
+        self.closing.cancel();
+    }
+}
+
+/// Connects to the node at `address`. The engine calls this function on a thread of its own, and another libdqlite on one
+/// of libuv's pool.
 ///
 /// # Safety
 ///
-/// `argument` must be NULL or point to the node's own dial function, `address` must be a NUL-terminated text, and
+/// `argument` must be NULL, for a node that is never started, or point to the node's own dial function, `address` must be a NUL-terminated text, and
 /// `socket` must be valid for writes.
 pub(super) unsafe extern "C" fn connect(
     argument: *mut c_void,
@@ -180,7 +210,7 @@ pub(super) unsafe extern "C" fn connect(
         let address = address.to_string_lossy();
         let dialled = match own {
             Some(own) => own(&address, Deadline::after(CONNECT_TIMEOUT)).and_then(blocking),
-            None => dial(&address),
+            None => Err(io::Error::other("the node is not to run")),
         };
         dialled.map_err(|error| {
             log::debug!(target: "quorate", "cannot reach node {address}: {error}");
@@ -201,25 +231,4 @@ pub(super) unsafe extern "C" fn connect(
 fn blocking(socket: OwnedFd) -> io::Result<OwnedFd> {
     rustix::io::ioctl_fionbio(&socket, false)?;
     Ok(socket)
-}
-
-/// Returns a blocking socket that is connected to the node at `address`.
-pub(super) fn dial(address: &str) -> io::Result<OwnedFd> {
-    let invalid = |error: Error| io::Error::new(io::ErrorKind::InvalidInput, error);
-    match Address::parse(address).map_err(invalid)? {
-        Address::Abstract(name) => Ok(crate::embedded::linux::connect_abstract(&name)?.into()),
-        Address::Tcp { host, port } => {
-            let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-            for address in (host.as_str(), port).to_socket_addrs()? {
-                match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-                    Ok(stream) => {
-                        stream.set_nodelay(true)?;
-                        return Ok(stream.into());
-                    }
-                    Err(error) => last = error,
-                }
-            }
-            Err(last)
-        }
-    }
 }

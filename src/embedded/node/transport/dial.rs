@@ -1,0 +1,82 @@
+//! The connections that a node makes to others without TLS, and the limits of all of them.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsFd, OwnedFd};
+use std::time::Duration;
+
+use rustix::event::PollFlags;
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, sockopt};
+
+use crate::embedded::node::transport::address::Address;
+use crate::net::call::Call;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::net::resolve::{Resolver, SocketAddress};
+use crate::net::socket::Keepalive;
+use crate::{net, platform, system};
+
+/// The time limit for looking up the name of a node, and for connecting to one of its addresses.
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
+/// after the network is back, while a new connection works at once.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause before and between keepalive probes. Followers write to each other only in an election, and have to know by then that a
+/// connection leads to a machine that is gone.
+const PROBE_PAUSE: Duration = Duration::from_secs(2);
+
+/// Sets these limits. A Unix socket has none and needs none.
+pub(super) fn limit_silence(socket: impl AsFd) {
+    let keepalive = Keepalive {
+        idle: PROBE_PAUSE,
+        interval: PROBE_PAUSE / 2,
+        ..Keepalive::default()
+    };
+    keepalive.apply(&socket);
+    let _ = platform::socket::set_user_timeout(socket, SILENCE_TIMEOUT);
+}
+
+/// Returns a socket that is connected to the node at `address`. Fails at once when `closing` is cancelled, since the stop of a node
+/// waits for its dials.
+pub(super) fn plain(
+    address: &str,
+    resolver: &Resolver,
+    closing: &CancelHandle,
+) -> io::Result<OwnedFd> {
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
+    if let Address::Abstract(name) = Address::parse(address).map_err(invalid)? {
+        return Ok(crate::embedded::linux::connect_abstract(&name)?.into());
+    }
+    let _running = closing.enter();
+    let call = || Call::within(Deadline::after(CONNECT_TIMEOUT), Some(closing));
+    let address = net::address::Address::parse(address, None).map_err(invalid)?;
+    let found = resolver.resolve(&address, &call());
+    let mut connected = Err(io::Error::other("the name has no IP address"));
+    for target in found.map_err(io::Error::other)? {
+        if let SocketAddress::Ip(target) = target {
+            connected = connected.or_else(|_| connect(&target, &call()));
+        }
+    }
+    connected
+}
+
+fn connect(target: &SocketAddr, call: &Call<'_>) -> io::Result<OwnedFd> {
+    call.check().map_err(io::Error::other)?;
+    let socket = platform::socket::open(match target {
+        SocketAddr::V4(_) => AddressFamily::INET,
+        SocketAddr::V6(_) => AddressFamily::INET6,
+    })?;
+    match system::connect(&socket, target) {
+        Err(Errno::INPROGRESS | Errno::INTR) => {
+            let waited = call.wait_fd(socket.as_fd(), PollFlags::OUT);
+            waited.map_err(io::Error::other)?;
+            system::connected(&socket)?;
+        }
+        begun => begun?,
+    }
+    sockopt::set_tcp_nodelay(&socket, true)?;
+    Ok(socket)
+}
