@@ -17,7 +17,6 @@ use crate::embedded::node::storage::listing::{END, record_end};
 use crate::embedded::node::storage::progress::{PROGRESS, Progress, Recorder};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Survey, voters};
-use crate::embedded::node::transport;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -205,17 +204,14 @@ impl Startup {
         }
     }
 
-    /// Returns the function with which the node connects to others. `own` is that of the program or of TLS.
-    pub(crate) fn dial(&self, own: Option<Arc<DialFn>>) -> Arc<DialFn> {
+    /// Returns the function with which the node connects to others. `own` is that of its transport.
+    pub(crate) fn dial(&self, own: Arc<DialFn>) -> Arc<DialFn> {
         let failure = Arc::clone(&self.failure);
         self.gate.around(move |address, deadline| {
             if let Some(failure) = failure.get() {
                 failure.note_peer();
             }
-            match &own {
-                Some(own) => own(address, deadline),
-                None => transport::dial(address),
-            }
+            own(address, deadline)
         })
     }
 
