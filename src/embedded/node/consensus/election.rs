@@ -7,6 +7,9 @@
 //! A leader behind a firewall accepts no connection either, and may still answer its clients. So the follower first waits
 //! for the end of its lease (`engine/src/raft/lease.c`). Of a leader that has no lease, it needs a sign that the process has
 //! ended. A leader that finds itself cut off steps down before the timeout of its followers ends.
+//!
+//! The engine keeps all long work off its loop. So a leader that runs on it, and for more than a second neither answers nor sends
+//! anything, is not busy: its process or its machine is suspended.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind as IoKind, Write};
@@ -37,6 +40,12 @@ pub(crate) const MARK: (&str, &str) = ("quorate-timing.yaml", "fast_election: tr
 const WITNESS_AGE: Duration = Duration::from_secs(30);
 /// A leader is judged only after it has answered within this time. A distant one may need more than [`LIMIT`].
 const NEAR: Duration = Duration::from_millis(100);
+/// The questions in a row that a leader has to leave unanswered before it may hang. They are counted, since time also passes for a
+/// follower that is suspended itself.
+const MISSED: u32 = 3;
+/// The least silence of a leader that hangs. A healthy one may leave out a heartbeat after its last entry, and so be silent for two
+/// ticks.
+const HANG_TIME: Duration = Duration::from_millis(1250);
 /// The pause between two elections, in percent of a tick. It is random, so that two candidates do not split the votes again.
 const RETRY_PAUSE: Range<u32> = 60..140;
 /// libdqlite's election timeout, and the interval at which raft looks at its timers, without a network latency.
@@ -98,6 +107,8 @@ struct Watch {
     local: Prober,
     plain: Dialer,
     suspicion: Suspicion,
+    /// The questions that the leader has left unanswered since its last answer.
+    missed: u32,
     /// When the leader was last seen in another state.
     changed: Instant,
 }
@@ -118,6 +129,7 @@ impl Watch {
             local,
             plain: Dialer::new(None, None, LIMIT),
             suspicion: Suspicion::default(),
+            missed: 0,
             changed: Instant::now(),
         })
     }
@@ -141,7 +153,7 @@ impl Watch {
         };
         if !named.is_empty() && named != self.leader.address {
             (self.leader, self.witness) = (Contact::new(&named), None);
-            self.suspicion = Suspicion::default();
+            (self.suspicion, self.missed) = (Suspicion::default(), 0);
         }
         let (timeout, tick) = self.times();
         if named == self.node.address {
@@ -170,6 +182,8 @@ impl Watch {
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
         // Raft waits for a random time of up to twice the timeout.
         self.node.clock.advance(timeout * 2);
+        // This question has the engine look at its timers before its next tick. The next step meets any error again.
+        let _ = self.named(call);
         tick * fastrand::u32(RETRY_PAUSE) / 100
     }
 
@@ -185,7 +199,12 @@ impl Watch {
     fn look_at_leader(&mut self, call: &Call<'_>) -> Leader {
         let (start, bounded) = (Instant::now(), call.at_most(Deadline::after(LIMIT)));
         let ask = |channel: &mut Channel| channel.leader(&bounded);
-        let has_answered = match self.leader.ask(self.peers.dialer(), &bounded, ask) {
+        let answer = self.leader.ask(self.peers.dialer(), &bounded, ask);
+        self.missed = match &answer {
+            Err(error) if error.kind() == ErrorKind::Timeout => self.missed.saturating_add(1),
+            _ => 0,
+        };
+        let has_answered = match answer {
             Ok(named) if named == self.leader.address => {
                 if start.elapsed() <= NEAR {
                     self.renew_witness(call);
@@ -194,7 +213,7 @@ impl Watch {
             }
             Ok(_) => true,
             Err(_) if isolation::is_unreachable(&self.plain, &self.leader.address, call) => false,
-            Err(_) => return Leader::MayServe,
+            Err(_) => return self.judge_silence(),
         };
         let Some(Witness { channel, opened }) = &mut self.witness else {
             // A connection that takes too long may be to a distant leader, whose heartbeats arrive.
@@ -212,6 +231,17 @@ impl Watch {
             Leader::Ended
         } else {
             Leader::MayServe
+        }
+    }
+
+    /// Judges a leader that accepts connections, and has not answered.
+    fn judge_silence(&self) -> Leader {
+        let needed = HANG_TIME.max(self.times().1 * 5 / 2);
+        match &self.witness {
+            _ if self.missed < MISSED => Leader::MayServe,
+            Some(witness) if witness.channel.has_own_engine() => Leader::Hangs(needed),
+            Some(_) => Leader::MayServe,
+            None => Leader::Doubtful(needed),
         }
     }
 
@@ -295,6 +325,30 @@ mod tests {
         wait_for("the end of the process", LONG, || {
             (watch.look_at_leader(&call) == Leader::Ended).then_some(())
         });
+    }
+
+    #[test]
+    fn a_leader_on_the_engine_that_answers_nothing_is_given_up() {
+        let (directory, host) = (TempDir::new().unwrap(), loopback(249));
+        let node = Node::builder(1, &format!("{host}:9001"), directory.path());
+        let node = node.start().unwrap();
+        let (mut watch, call) = (watch_of(&node, None), Call::until(Deadline::NONE));
+        watch.leader = Contact::new(node.address());
+        watch.plain = Dialer::new(None, None, LONG);
+        wait_for("a witness", LONG, || {
+            let has_answered = watch.look_at_leader(&call) == Leader::Answers;
+            (has_answered && watch.witness.is_some()).then_some(())
+        });
+        let has_lease = watch.witness.as_ref().unwrap().channel.has_own_engine();
+        // A process that is suspended accepts connections too.
+        watch.leader = Contact::new(&format!("{host}:9002"));
+        let _silent = std::net::TcpListener::bind(&watch.leader.address).unwrap();
+        for _ in 1..MISSED {
+            assert_eq!(watch.look_at_leader(&call), Leader::MayServe);
+        }
+        watch.suspicion.leader = watch.look_at_leader(&call);
+        assert!(watch.suspicion.pause(DEFAULT_TIMES.1 * 2, true).is_some());
+        assert_eq!(watch.suspicion.pause(HANG_TIME, false).is_none(), has_lease);
     }
 
     #[test]

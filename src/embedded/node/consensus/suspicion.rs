@@ -21,6 +21,9 @@ pub(super) enum Leader {
     Ended,
     /// It accepts no connection, and stops serving by itself after its lease.
     Unreachable,
+    /// It accepts connections and answers nothing, although it runs no statement on its loop. It has a lease, and is given up after so
+    /// much silence.
+    Hangs(Duration),
     /// It seems gone, but has never answered this node, which therefore has no proof. After so much silence, the node joins
     /// an election that another voter has started.
     Doubtful(Duration),
@@ -43,6 +46,7 @@ impl Suspicion {
             _ if self.attempts == ATTEMPTS => return Some(PAUSE),
             Leader::Ended => Duration::ZERO,
             Leader::Unreachable => LEASE_ENDED,
+            Leader::Hangs(needed) => needed.max(LEASE_ENDED),
             Leader::Doubtful(needed) if is_asked_to_vote => needed.max(LEASE_ENDED),
             Leader::Answers | Leader::MayServe | Leader::Doubtful(_) => return Some(PAUSE),
         };
