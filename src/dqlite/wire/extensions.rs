@@ -43,6 +43,7 @@ from_header! {
     DIGEST_WRITTEN: u64,
     NO_ENTRY: u64,
     HAS_NO_LOG: u64,
+    NAMES_PEER: u64,
 }
 
 /// Returns what follows `start` in the header, up to the end of the line.

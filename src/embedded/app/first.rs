@@ -7,6 +7,7 @@ use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
+use crate::dqlite::wire::extensions::NAMES_PEER;
 use crate::embedded::node::{Address, Bindable};
 use crate::error::Result;
 use crate::net::deadline::Deadline;
@@ -23,7 +24,7 @@ const TYPE: usize = 12;
 /// The place of the caller's address: after the header, and the caller's id.
 const ADDRESS: usize = 24;
 /// The most bytes that are read of a caller.
-const LIMIT: usize = 512;
+const LIMIT: usize = 1024;
 
 /// Listens at `address` for a moment, and returns the address of a node that calls. Clients are turned away, and try
 /// again.
@@ -53,7 +54,7 @@ pub(super) fn caller(address: &str, tls: &TlsConfig) -> Result<Option<String>> {
         }
         callers.retain_mut(|(socket, greeting)| {
             let is_open = receive(socket, greeting);
-            found = found.take().or_else(|| address_in(greeting));
+            found = found.take().or_else(|| address_in(greeting, address));
             is_open && greeting.get(TYPE).is_none_or(|kind| *kind == CONNECT)
         });
     }
@@ -73,14 +74,28 @@ fn receive(socket: &mut Socket, greeting: &mut Vec<u8>) -> bool {
         && greeting.len() < LIMIT
 }
 
-/// Returns the address of the caller, if the greeting is complete and that of a node.
-fn address_in(greeting: &[u8]) -> Option<String> {
+/// Returns the address of the caller, if the greeting is complete and that of a node, unless it means another host than `own`.
+fn address_in(greeting: &[u8], own: &str) -> Option<String> {
+    let words = u32::from_le_bytes(greeting.get(8..TYPE)?.try_into().ok()?);
+    let end = (words as usize).checked_mul(8)?.checked_add(ADDRESS - 8)?;
     let rest = greeting
-        .get(ADDRESS..)
+        .get(ADDRESS..end)
         .filter(|_| greeting.get(TYPE) == Some(&CONNECT))?;
-    let address = std::ffi::CStr::from_bytes_until_nul(rest)
-        .ok()?
-        .to_str()
-        .ok()?;
+    let text = |bytes| {
+        std::ffi::CStr::from_bytes_until_nul(bytes)
+            .ok()?
+            .to_str()
+            .ok()
+    };
+    let address = text(rest)?;
+    // The engine goes on with four words, and the address that it has dialled. Stale DNS may have led a node of another cluster here.
+    let more = rest.get((address.len() / 8 + 1) * 8..)?;
+    let meant = more.strip_prefix(&NAMES_PEER.to_le_bytes());
+    let meant = meant.and_then(|more| text(more.get(24..)?));
+    let is_name = |address: &str| address.parse::<std::net::SocketAddr>().is_err();
+    if meant.is_some_and(|meant| is_name(meant) && is_name(own) && !meant.eq_ignore_ascii_case(own))
+    {
+        return None;
+    }
     Address::parse(address).is_ok().then(|| address.to_owned())
 }
