@@ -25,6 +25,8 @@ mod other_systems;
 #[cfg(target_os = "linux")]
 mod patches;
 #[cfg(target_os = "linux")]
+mod peers;
+#[cfg(target_os = "linux")]
 mod pipeline;
 #[cfg(target_os = "linux")]
 mod repairs;
