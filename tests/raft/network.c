@@ -83,7 +83,7 @@ int send_to_peer(struct raft_io *io, struct raft_io_send *request, const struct 
 		violated("a message is for no node");
 	}
 	struct machine *target = &machines[message->server_id - 1];
-	struct link *link = &process->machine->to[target->id - 1];
+	struct channel *link = &process->machine->to[target->id - 1];
 	uint64_t time = time_of(process);
 	request->cb = sent;
 	if (link->is_cut && one_in(10)) {

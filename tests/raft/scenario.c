@@ -257,7 +257,7 @@ void run_scenario(void)
 		machine->disk.first = 1;
 		machine->disk.sync_time = between(1, 10);
 		for (unsigned i = 0; i < machine_count; i++) {
-			machine->to[i] = (struct link){ .latency = has_slow_links ? 100 : 2, .time_per_kilobyte = has_slow_links ? 100 : 1 };
+			machine->to[i] = (struct channel){ .latency = has_slow_links ? 100 : 2, .time_per_kilobyte = has_slow_links ? 100 : 1 };
 		}
 	}
 	found_cluster(machines);

@@ -46,7 +46,7 @@ struct disk {
 };
 
 /* One direction between two machines. */
-struct link {
+struct channel {
 	bool is_cut;
 	uint64_t latency, time_per_kilobyte, free_at, last_arrival;
 };
@@ -56,7 +56,7 @@ struct machine {
 	char address[2];
 	uint64_t domain;
 	struct disk disk;
-	struct link to[MOST_MACHINES];
+	struct channel to[MOST_MACHINES];
 	/* The last one, which may have ended. */
 	struct process *process;
 };
