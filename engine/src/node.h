@@ -23,6 +23,7 @@ struct patches {
 	struct threads threads;
 	struct lease lease;
 	struct watch watch;
+	struct peers peers;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */
