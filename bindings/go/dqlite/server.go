@@ -50,7 +50,8 @@ func WithServerLogFunc(log LogFunc) ServerOption {
 }
 
 // WithServerDialFunc sets the function that opens connections when the server contacts its cluster as a client (Join,
-// Cluster, Leader, Dump). Servers connect to each other without it.
+// Cluster, Leader, Dump). A server whose listener is more than a socket, such as one with TLS, also connects to the
+// other servers with it; see Server.Start.
 func WithServerDialFunc(dial DialFunc) ServerOption {
 	return func(o *serverOptions) { o.dial = dial }
 }
@@ -70,6 +71,8 @@ type Server struct {
 	options serverOptions
 	// running is 1 between Start and Close.
 	running int32
+	// entrance serves the listener of the program, if that is more than a socket. It is set before running.
+	entrance *entrance
 
 	mu sync.Mutex
 	// founders are the servers of the cluster that the first start creates.
@@ -151,11 +154,23 @@ func (s *Server) writeInitialLog() error {
 	return ReconfigureMembershipExt(s.dir, s.founders)
 }
 
-// Start starts the server. It listens at the address of listener, which Start closes first: the node opens its own
-// socket, as in all releases of libdqlite since 1.0. If listener is nil, the server listens at its own address.
-func (s *Server) Start(listener net.Listener) error {
+// Start starts the server, which takes listener over. If listener is nil, the server listens at its own address.
+//
+// A *net.TCPListener or *net.UnixListener is closed, and the node opens its own socket at that address. Of any other
+// listener, such as one with TLS, the server serves the connections until Close, and opens no port itself. It then
+// connects to the other servers with the function of WithServerDialFunc, if there is one.
+func (s *Server) Start(listener net.Listener) (err error) {
 	var options driverOptions
-	if listener != nil {
+	isServed := listener != nil && !isBare(listener)
+	if isServed {
+		WithBindAddress("@")(&options)
+		options.dial = s.options.dial
+		defer func() {
+			if err != nil && atomic.LoadInt32(&s.running) == 0 {
+				_ = listener.Close()
+			}
+		}()
+	} else if listener != nil {
 		address := listener.Addr().String()
 		if err := listener.Close(); err != nil {
 			return err
@@ -180,6 +195,9 @@ func (s *Server) Start(listener net.Listener) error {
 	}
 	s.info.ID = identity.id
 	s.node = node
+	if isServed {
+		s.entrance = openEntrance(listener, node.BindAddress(), s.options.log)
+	}
 	atomic.StoreInt32(&s.running, 1)
 	if s.options.watch != nil {
 		s.watched, s.done = make(chan struct{}), make(chan struct{})
@@ -227,6 +245,9 @@ func (s *Server) cluster(store ServerStore, dial DialFunc) (*capi.Cluster, error
 	}
 	if dial == nil {
 		dial = s.options.dial
+	}
+	if s.entrance != nil {
+		dial = s.entrance.around(s.info.Address, dial)
 	}
 	return newCluster(store, dial, s.options.log)
 }
@@ -339,6 +360,9 @@ func (s *Server) Close() error {
 		s.watched = nil
 	}
 	atomic.StoreInt32(&s.running, 0)
+	if s.entrance != nil {
+		s.entrance.close()
+	}
 	if s.node == nil {
 		return nil
 	}
