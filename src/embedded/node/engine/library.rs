@@ -260,7 +260,9 @@ impl Library {
 }
 
 fn default_name() -> PathBuf {
-    let named = env::var_os(PATH_VARIABLE).filter(|path| !path.is_empty());
+    // As with LD_PRELOAD, whoever starts a setuid program must not choose code that it runs.
+    let is_trusted = !crate::embedded::linux::has_gained_privileges();
+    let named = env::var_os(PATH_VARIABLE).filter(|path| is_trusted && !path.is_empty());
     named.map_or_else(choose, PathBuf::from)
 }
 
