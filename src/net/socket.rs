@@ -220,6 +220,10 @@ impl Socket {
         self
     }
 
+    pub(crate) fn tls(&self) -> Option<&TlsSession> {
+        self.tls.as_deref()
+    }
+
     /// Reports whether the TLS handshake is still in progress.
     pub(crate) fn is_handshaking(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.is_handshaking())
