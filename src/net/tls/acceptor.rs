@@ -6,7 +6,9 @@ use rustls::{ServerConfig, ServerConnection};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::algorithms::provider;
+use crate::net::tls::chain::Trust;
 use crate::net::tls::connector::{ReloadedOnChange, given_roots, identity, versions};
+use crate::net::tls::recheck::Recheck;
 use crate::net::tls::session::TlsSession;
 use crate::net::tls::verifier::ClientVerifier;
 use crate::net::tls::{Roots, TlsConfig};
@@ -14,7 +16,7 @@ use crate::net::tls::{Roots, TlsConfig};
 /// Creates the server side of each connection. Clients must present a certificate that the CA has signed.
 ///
 /// Certificates are read again when their files change.
-pub(crate) struct TlsAcceptor(ReloadedOnChange<Arc<ServerConfig>>);
+pub(crate) struct TlsAcceptor(ReloadedOnChange<(Arc<ServerConfig>, Arc<Trust>)>);
 
 impl TlsAcceptor {
     /// Reads the files. A node presents the same certificate as a server and as a client.
@@ -26,9 +28,14 @@ impl TlsAcceptor {
         ReloadedOnChange::new(options, server_config).map(TlsAcceptor)
     }
 
+    /// Returns what judges open sessions by the files as they are now.
+    pub(crate) fn recheck(&self) -> Recheck {
+        Recheck::new(self.0.get().1)
+    }
+
     /// Starts a session with a client that has connected. Does no I/O.
     pub(crate) fn session(&self) -> Result<TlsSession> {
-        ServerConnection::new(self.0.get())
+        ServerConnection::new(self.0.get().0)
             .map(|connection| TlsSession::new(connection.into(), None, true))
             .map_err(|error| {
                 Error::new(ErrorKind::Tls, format!("cannot begin a session: {error}"))
@@ -37,7 +44,7 @@ impl TlsAcceptor {
     }
 }
 
-fn server_config(options: &TlsConfig) -> Result<Arc<ServerConfig>> {
+fn server_config(options: &TlsConfig) -> Result<(Arc<ServerConfig>, Arc<Trust>)> {
     let needed = |what: &str| {
         Error::new(
             ErrorKind::Config,
@@ -54,13 +61,13 @@ fn server_config(options: &TlsConfig) -> Result<Arc<ServerConfig>> {
             "the ca of the cluster (sslrootcert), as a file of its own",
         ));
     };
-    let trust = given_roots(roots, options)?;
+    let trust = Arc::new(given_roots(roots, options)?);
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(versions(options)?)
         .map_err(|error| Error::new(ErrorKind::Internal, error.to_string()))?
-        .with_client_cert_verifier(Arc::new(ClientVerifier::new(trust)))
+        .with_client_cert_verifier(Arc::new(ClientVerifier::new(Arc::clone(&trust))))
         .with_cert_resolver(identity(cert, key, "certificate")?);
     // As on the client side, each connection verifies its peer again.
     config.send_tls13_tickets = 0;
-    Ok(Arc::new(config))
+    Ok((Arc::new(config), trust))
 }

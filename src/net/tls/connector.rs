@@ -314,6 +314,8 @@ pub(super) struct ReloadedOnChange<T> {
     make: fn(&TlsConfig) -> Result<T>,
     /// The value, and the state of the files from which it was built.
     current: Mutex<(Vec<State>, T)>,
+    /// The last state of the files that could not be used, of which a warning was given.
+    refused: Mutex<Vec<State>>,
 }
 
 impl<T: Clone> ReloadedOnChange<T> {
@@ -324,6 +326,7 @@ impl<T: Clone> ReloadedOnChange<T> {
             options: options.clone(),
             make,
             current: Mutex::new((states, make(options)?)),
+            refused: Mutex::default(),
         })
     }
 
@@ -335,10 +338,14 @@ impl<T: Clone> ReloadedOnChange<T> {
         if now != current.0 {
             match (self.make)(&self.options) {
                 Ok(value) => *current = (now, value),
-                Err(error) => log::warn!(
-                    target: "quorate",
-                    "changed certificates cannot be used, the previous ones are kept: {error}"
-                ),
+                Err(error) => {
+                    if std::mem::replace(&mut *self.refused.lock(), now.clone()) != now {
+                        log::warn!(
+                            target: "quorate",
+                            "changed certificates cannot be used, the previous ones are kept: {error}"
+                        );
+                    }
+                }
             }
         }
         current.1.clone()

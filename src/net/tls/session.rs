@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, Read, Write};
 
 use rustls::Connection;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::certificate::channel_binding_data;
@@ -51,6 +51,7 @@ pub struct TlsSession {
     /// The name of the server, or `None` if the peer is a client.
     name: Option<ServerName<'static>>,
     has_client_cert: bool,
+    began: UnixTime,
     closing: bool,
     /// The number of bytes of plain text that were received and not yet taken.
     unread: usize,
@@ -67,6 +68,7 @@ impl TlsSession {
             connection,
             name,
             has_client_cert,
+            began: UnixTime::now(),
             closing: false,
             unread: 0,
         }
@@ -75,6 +77,12 @@ impl TlsSession {
     /// Returns the channel binding for an authentication over the session, once the handshake is complete.
     pub(crate) fn channel_binding_data(&self) -> Option<Vec<u8>> {
         channel_binding_data(self.connection.peer_certificates()?.first()?)
+    }
+
+    /// Returns the certificates of the peer, whether that is the server, and when the session began.
+    pub(super) fn peer(&self) -> (&[CertificateDer<'static>], bool, UnixTime) {
+        let chain = self.connection.peer_certificates().unwrap_or_default();
+        (chain, self.name.is_some(), self.began)
     }
 
     /// Reports whether the peer has agreed to speak `protocol`, once the handshake is complete.

@@ -161,12 +161,12 @@ fn check_common_name(
 /// Verifies the client of a node.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    trust: Trust,
+    trust: Arc<Trust>,
     subjects: Vec<DistinguishedName>,
 }
 
 impl ClientVerifier {
-    pub(super) fn new(trust: Trust) -> Self {
+    pub(super) fn new(trust: Arc<Trust>) -> Self {
         let subjects = trust.subjects().map(|name| name.to_vec().into()).collect();
         ClientVerifier { trust, subjects }
     }

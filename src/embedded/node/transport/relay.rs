@@ -5,6 +5,8 @@
 //! makes to other nodes. The same thread lets other processes of the machine connect, through a socket in the data
 //! directory.
 
+mod trust;
+
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -18,6 +20,7 @@ use rustix::net::{AddressFamily, SocketType, socketpair};
 use crate::embedded::linux::{self, Poller};
 use crate::embedded::node::transport::address::Bindable;
 use crate::embedded::node::transport::limit_silence;
+use crate::embedded::node::transport::relay::trust::TrustWatch;
 use crate::embedded::node::transport::socket::is_of_own_user;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -277,6 +280,8 @@ fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable)
         log::warn!(target: "quorate", "cannot accept a client of the node: {error}");
         Some(Instant::now() + ACCEPT_PAUSE)
     };
+    let acceptor = entrances.iter().find_map(|one| one.acceptor.as_ref());
+    let mut trust = acceptor.map(TrustWatch::new);
     loop {
         paused_until = paused_until.filter(|end| Instant::now() < *end);
         for (entrance, watched) in entrances.iter().zip(&mut listening) {
@@ -289,7 +294,12 @@ fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable)
                 paused_until = pause(no_socket(errno.into()));
             }
         }
-        links.wait(paused_until, &mut keys);
+        let next = trust.as_ref().map(|trust| trust.next);
+        let next = next.filter(|_| !links.all.is_empty());
+        links.wait(paused_until.into_iter().chain(next).min(), &mut keys);
+        if let Some(trust) = trust.as_mut().filter(|trust| trust.next <= Instant::now()) {
+            trust.close_distrusted(&mut links);
+        }
         for key in keys.drain(..) {
             match key {
                 WAKE => {
@@ -350,6 +360,8 @@ struct Link {
     /// Whether the last turn ended with work left to do.
     has_more: bool,
     since: Instant,
+    /// How often the TLS files had changed when the peer was last verified again.
+    checked: u64,
     /// What the poller waits for, at the remote and at the local end.
     watched: [Option<PollFlags>; 2],
 }
@@ -365,6 +377,7 @@ impl Link {
             local_has_ended: false,
             has_more: true,
             since: Instant::now(),
+            checked: 0,
             watched: [None; 2],
         }
     }
