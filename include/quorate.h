@@ -5379,7 +5379,9 @@ quorate_status quorate_app_config_new(const char *directory,
  *   the data directory is used, or, for a new directory, the address of the network interface with port 9000. The only
  *   node of a cluster may change its address later
  * - `cluster`: the addresses of voters or stand-bys of the cluster to join, separated by commas; without it the node
- *   bootstraps a new cluster. Only for the first start
+ *   bootstraps a new cluster. Only until the node has joined
+ * - `initial_cluster`: in place of `cluster`, the addresses of all nodes that start a new cluster together, in any
+ *   order, separated by commas; the same for all of them. A node joins the cluster if it exists already
  * - `voters` (default 3): how many voters the cluster should have, an odd number, at least 3; the same for all its
  *   apps
  * - `standbys` (default 3): how many stand-bys the cluster should have; the same for all its apps

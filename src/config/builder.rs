@@ -101,6 +101,7 @@ setters! {
     refresh_interval: Duration,
     address: &str,
     join: &str,
+    initial_cluster: &str,
     node_process: &str,
     node_linger: Duration,
     attempt_timeout: Duration,

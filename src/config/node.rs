@@ -33,6 +33,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("node_busy_timeout", duration),
     of_node!("stop_timeout", duration),
     of_node!("library", name),
+    of_node!("initial_cluster", name),
     of_node!("voters", count::<usize>),
     of_node!("standbys", count::<usize>),
     of_node!("roles_interval", positive),

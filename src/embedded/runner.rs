@@ -160,13 +160,16 @@ fn run_here(path: &Path, config: &Config, reason: &str) -> Result<Option<Found>>
     };
     owner::check(path)?;
     limits::check_descriptors()?;
-    let others = listeners::all();
+    let (others, options) = (listeners::all(), config.clone());
+    let keep = Arc::new(move |address: &str| {
+        listeners::keep_from_children(address, &options, &others);
+    });
     let (app, call) = (
-        describe(config, path),
+        describe(config, path).on_restart(keep.clone()),
         Call::until(Deadline::after(host_timeout(path))),
     );
     let app = start_within(&call, || app.start_in(directory.pinned()))?;
-    listeners::keep_from_children(app.address(), config, &others);
+    keep(app.address());
     limits::warn(path, &config.logger);
     let path = path.display();
     (config.logger).info(format_args!(

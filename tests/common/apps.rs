@@ -35,6 +35,11 @@ impl Apps {
         }
     }
 
+    /// Gives further options to the nodes that start from now on.
+    pub fn add_options(&mut self, options: &[&str]) {
+        self.options.extend(options.iter().map(ToString::to_string));
+    }
+
     /// Makes the nodes that start from now on, and their clients, use TLS.
     pub fn set_tls(&mut self, ca: &str, cert: &str, key: &str) {
         let options = ["--ca", ca, "--cert", cert, "--key", key];

@@ -10,8 +10,12 @@ mod history;
 mod home;
 mod host;
 mod identity;
+#[cfg(target_os = "linux")]
+mod initial_cluster;
 mod interop_apps;
 mod interop_go_dqlite;
+#[cfg(target_os = "linux")]
+mod joining;
 #[cfg(target_os = "linux")]
 mod limits;
 #[cfg(target_os = "linux")]
@@ -29,10 +33,14 @@ mod pipeline;
 #[cfg(target_os = "linux")]
 mod repairs;
 mod restore;
+#[cfg(target_os = "linux")]
+mod setuid;
 mod stores;
 #[cfg(target_os = "linux")]
 mod surface;
 mod tls;
 mod tls_record;
+#[cfg(target_os = "linux")]
+mod trust;
 
 use quorate_testing as common;

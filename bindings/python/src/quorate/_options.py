@@ -46,6 +46,7 @@ class Options(TypedDict, total=False):
     group_commit: Value
     gssdelegation: Value
     gssencmode: Value
+    initial_cluster: Value
     join: Value
     keepalives: bool | str
     keepalives_count: int | str
@@ -174,6 +175,7 @@ class AppOptions(TypedDict, total=False):
     dynamic_trailing: bool | str
     early_standby: bool | str
     fast_election: bool | str
+    initial_cluster: Value
     library: Value
     moved: Value
     network_latency: Duration

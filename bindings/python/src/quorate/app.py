@@ -59,7 +59,7 @@ class App(Owner, Closing):
     - `address`: `host:port`, at which the other nodes and clients reach the node. The default is the address recorded
       in the directory; for a new directory it is the network interface's address, with port 9000.
     - `cluster`: addresses of voters or stand-bys of the cluster to join. Without any, the node starts a new cluster.
-      They only matter at the first start.
+      They only matter until the node has joined. Or give all nodes the same list of them all, as `initial_cluster`.
     - `voters`, `standbys`: how many of them the cluster should have. The default is 3 of each. All apps of a cluster
       must use the same numbers.
     - `failure_domain`: the node's failure domain, as a number. Voters are spread over the domains.

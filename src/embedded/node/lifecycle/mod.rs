@@ -2,6 +2,7 @@
 
 pub(crate) mod bounded;
 pub(crate) mod daemon;
+mod founding;
 pub(crate) mod periodic;
 pub(crate) mod running;
 pub(crate) mod start;

@@ -11,7 +11,7 @@ use crate::embedded::node::engine::version::check_sqlite;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::lifecycle::startup::Startup;
 use crate::embedded::node::transport::Transport;
-use crate::embedded::node::transport::address::Address;
+use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::node::{Node, NodeBuilder};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
@@ -20,6 +20,11 @@ use crate::thread::with_signals_blocked;
 impl NodeBuilder {
     /// Starts the node in a directory that the caller has prepared.
     pub(crate) fn start_in(self, directory: Directory) -> Result<Node> {
+        self.start_at(directory, None)
+    }
+
+    /// `local` is the abstract socket at which libdqlite has listened before a restart.
+    pub(super) fn start_at(self, directory: Directory, local: Option<Bindable>) -> Result<Node> {
         // Every function is looked up before there is a node, which is therefore never left half configured.
         let library = self.check()?;
         if let Some(sqlite) = &library.sqlite {
@@ -82,7 +87,7 @@ impl NodeBuilder {
                 self.stop_timeout,
             )?;
             self.configure(library, Some(&mut raw))?;
-            let (bound, bind_address) = raw.bind(transport.inner())?;
+            let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
             startup.watch(raw.patches().failure());
             let params = match follows_data {
