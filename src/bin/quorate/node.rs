@@ -1,5 +1,6 @@
 //! `quorate node`: runs one dqlite node as a process: an app, which manages itself, or with `--id` a plain node.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -29,7 +30,10 @@ The field version is the version of dqlite.
 To run a cluster of three on one machine, start each node in its own terminal:
   quorate node --address 127.0.0.1:9001 --dir data1
   quorate node --address 127.0.0.1:9002 --dir data2 --join 127.0.0.1:9001
-  quorate node --address 127.0.0.1:9003 --dir data3 --join 127.0.0.1:9001";
+  quorate node --address 127.0.0.1:9003 --dir data3 --join 127.0.0.1:9001
+
+Or start the three in any order, each with this option in place of --join:
+  --initial-cluster 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";
 
 /// Run a dqlite node until SIGTERM or SIGINT
 #[derive(Args)]
@@ -44,6 +48,10 @@ pub(crate) struct Options {
     /// Addresses of existing nodes of the cluster to join
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
+    /// Addresses of all nodes that start a new cluster together; the same for each of them. If the cluster exists, the
+    /// node joins it
+    #[arg(long, value_name = "HOST:PORT,...")]
+    initial_cluster: Option<String>,
     /// Number of voters in the cluster (default 3); must be the same for all its nodes
     #[arg(long, value_name = "N")]
     voters: Option<usize>,
@@ -175,7 +183,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             let joining = Arc::clone(&app);
             join(Box::new(move || joining.caught_up()));
             wait(&events, app.id(), app.address(), || app.failure())?;
-            if let Err(error) = app.handover(HANDOVER_TIMEOUT) {
+            if !app.is_joining()
+                && let Err(error) = app.handover(HANDOVER_TIMEOUT)
+            {
                 tell(&format!(
                     "quorate: the node stops without a handover: {error}"
                 ));
@@ -269,12 +279,26 @@ fn announce(id: u64, address: &str) -> Result<(), Stop> {
 
 /// Asks the leader of `cluster` to add the node and make it a voter, unless it is already a member.
 /// Retries without a time limit, and reports on standard error what it waits for, except for short
-/// interruptions.
+/// interruptions, and again only if that changes.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Config`]: another node has the id or the address.
 fn make_voter(cluster: &ClusterClient, id: u64, address: &str) -> quorate::Result<()> {
+    let mut told = None;
+    let mut report = |error: &Error| {
+        // The text may have times and counts.
+        let causes = error.causes().iter();
+        let causes = causes.map(|cause| (cause.node.clone(), cause.error.kind()));
+        let reason = Some((error.kind(), causes.collect::<BTreeMap<_, _>>()));
+        if reason != told {
+            tell(&format!(
+                "quorate: node {id} is waiting to join: {error}; if --join or the TLS options are wrong, start it again \
+                 with the right ones"
+            ));
+            told = reason;
+        }
+    };
     loop {
         match advance(&cluster.within(ATTEMPT), id, address) {
             Ok(true) => return Ok(()),
@@ -283,12 +307,12 @@ fn make_voter(cluster: &ClusterClient, id: u64, address: &str) -> quorate::Resul
             // The next list of nodes shows whether a change with an unknown outcome was made.
             Err(error) if error.outcome() == Outcome::Unknown || error.is_retryable() => {
                 if error.kind() == ErrorKind::NoLeader {
-                    tell(&format!("quorate: node {id} is waiting to join: {error}"));
+                    report(&error);
                 }
                 thread::sleep(PAUSES.0);
             }
             Err(error) => {
-                tell(&format!("quorate: node {id} is waiting to join: {error}"));
+                report(&error);
                 thread::sleep(PAUSES.1);
             }
         }
@@ -329,6 +353,11 @@ impl Options {
         let join = self.join.as_deref();
         let client = join.map(|nodes| client(nodes, &self.tls())).transpose()?;
         if let Some(id) = self.id {
+            if self.initial_cluster.is_some() {
+                return Err(Stop::Usage(
+                    "--initial-cluster cannot be used with --id: its nodes choose their ids themselves".into(),
+                ));
+            }
             let of_app = [
                 ("--voters", self.voters.is_some()),
                 ("--standbys", self.standbys.is_some()),
@@ -347,10 +376,12 @@ impl Options {
                 "--moved requires --id; without --id, the only node of a cluster can move without this option".into(),
             ));
         }
+        let initial = self.initial_cluster.iter();
         let mut app = App::builder(&self.dir)
             .address(&self.address)
             .listen_first(true)
             .cluster(join.iter().flat_map(|nodes| nodes.split(',')))
+            .initial_cluster(initial.flat_map(|nodes| nodes.split(',').map(str::trim)))
             .node(|node| self.configure(node));
         app = set(app, self.voters, AppBuilder::voters);
         app = set(app, self.standbys, AppBuilder::standbys);

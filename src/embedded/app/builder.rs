@@ -8,16 +8,20 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use crate::config::{Config, NodeOptions};
-use crate::embedded::app::files::{Wanted, has_node, identify, private_address, store_path};
+use crate::embedded::app::files::{
+    Identity, Wanted, has_node, identify, private_address, store_path,
+};
+use crate::embedded::app::initial::InitialCluster;
+use crate::embedded::app::joining::{Founding, Joining, Notice, RestartHook};
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
+use crate::embedded::app::slot::Slot;
 use crate::embedded::app::{App, first};
-use crate::embedded::node::directory::tls_record;
+use crate::embedded::node::directory::{promise, tls_record};
 use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{
     Directory, Node, NodeBuilder, OptionValue, Peers, dial_local, interface_address, start_within,
 };
 use crate::error::{Error, ErrorKind, Result};
-use crate::lock::Mutex;
 use crate::logging::LogLevel;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
@@ -26,7 +30,6 @@ use crate::net::dial::Shortcut;
 use crate::net::socket::Socket;
 use crate::net::tls::{TlsConfig, TlsMode};
 use crate::node_store::{NodeInfo, YamlNodeStore};
-use crate::process::Own;
 
 /// The port of a node without a given address.
 const DEFAULT_PORT: u16 = 9000;
@@ -38,6 +41,8 @@ pub struct AppBuilder {
     directory: PathBuf,
     address: Option<String>,
     cluster: Vec<String>,
+    initial_cluster: Vec<String>,
+    on_restart: Option<Arc<RestartHook>>,
     listens_first: bool,
     voters: usize,
     standbys: usize,
@@ -62,6 +67,8 @@ impl AppBuilder {
             directory,
             address: None,
             cluster: Vec::new(),
+            initial_cluster: Vec::new(),
+            on_restart: None,
             listens_first: false,
             voters: 3,
             standbys: 3,
@@ -86,7 +93,7 @@ impl AppBuilder {
     }
 
     /// Sets the addresses of one or more voters or stand-bys of the cluster to join. Without any, a new node starts a
-    /// new cluster. The addresses are needed only at the first start; after that, the data directory records the
+    /// new cluster. The addresses are used until the node has joined; after that, the data directory records the
     /// cluster.
     pub fn cluster<I>(mut self, nodes: I) -> Self
     where
@@ -94,6 +101,26 @@ impl AppBuilder {
         I::Item: Into<String>,
     {
         self.cluster = nodes.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets the addresses of all nodes that start a new cluster together, in place of [`cluster`](AppBuilder::cluster).
+    /// Give each of them the same list, and its own [`address`](AppBuilder::address), and start them in any order.
+    ///
+    /// The cluster begins once all listed nodes run with empty directories, so a node that has lost its disk never starts
+    /// a second one. If the cluster exists, a new node joins it, also one that is not listed.
+    pub fn initial_cluster<I>(mut self, nodes: I) -> Self
+    where
+        I: IntoIterator,
+        I::Item: Into<String>,
+    {
+        self.initial_cluster = nodes.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets a function that is called if the node has restarted to found its initial cluster, and so has new sockets.
+    pub(crate) fn on_restart(mut self, hook: Arc<RestartHook>) -> Self {
+        self.on_restart = Some(hook);
         self
     }
 
@@ -199,13 +226,8 @@ impl AppBuilder {
         let written = OptionValue { option, value };
         match option {
             "address" => self.address = Some(value.to_owned()),
-            "cluster" => {
-                self.cluster = value
-                    .split(',')
-                    .map(|node| node.trim().to_owned())
-                    .filter(|node| !node.is_empty())
-                    .collect();
-            }
+            "cluster" => self.cluster = addresses(value),
+            "initial_cluster" => self.initial_cluster = addresses(value),
             "voters" => self.voters = written.number()?,
             "standbys" => self.standbys = written.number()?,
             "early_standby" => self.early_standby = written.boolean()?,
@@ -274,6 +296,10 @@ impl AppBuilder {
             self = self.set(option, value)?;
         }
         self.check()?;
+        let initial = self.initial()?;
+        if let (Some(list), Some(address)) = (&initial, &self.address) {
+            self.cluster = list.addresses(address);
+        }
         if let Some(address) = &self.address
             && self.listens_first
             && self.cluster.iter().all(|node| node == address)
@@ -291,7 +317,7 @@ impl AppBuilder {
                     false => default_address,
                 },
                 cluster: &self.cluster,
-                must_join: self.is_private,
+                must_join: self.is_private && initial.is_none(),
             },
         )?;
         let path = directory.path().to_owned();
@@ -310,11 +336,18 @@ impl AppBuilder {
             self.node = self.node.tls(recorded);
         }
         let tls = self.node.tls_config().clone();
+        let place = initial
+            .as_ref()
+            .and_then(|list| list.place_of(&identity.address));
+        let cure = self.cure(&identity, place);
+        let place = place.filter(|_| identity.is_unattached);
+        let promise = place.map(|_| promise::read(&path)).transpose()?.flatten();
         let mut node = self.node.of(identity.id, &identity.address);
         node.is_shared = true;
         node.logger = self.client.logger.clone();
         let mut client = self.client;
         client.set_tls(tls);
+        let options = node.clone();
         node.peers = Some(Box::new(Peers {
             client: client.clone(),
             joined: self.cluster.clone(),
@@ -337,29 +370,76 @@ impl AppBuilder {
                 dial: Arc::new(move |_| Socket::new(dial_local(&local)?)),
             });
         }
-        let pages = node.pages();
-        client.replica = Some(SharedPages::replica(node.address().into(), move |_| {
-            pages()
-        }));
-        let keeper = Keeper::start(Task {
+        let bind_address = node.bind_address().to_owned();
+        let node = Arc::new(Slot::new(node));
+        let slot = Arc::downgrade(&node);
+        client.replica = Some(SharedPages::replica(
+            identity.address.as_str().into(),
+            move |_| slot.upgrade()?.pages(),
+        ));
+        let joining = identity.joins.then(|| Joining {
+            own: NodeInfo::voter(identity.id, &identity.address),
+            directory: path.clone(),
+            logger: client.logger.clone(),
+            cure,
+            initial,
+            founding: place.map(|place| Founding {
+                place,
+                promise,
+                node: Arc::clone(&node),
+                options,
+                on_restart: self.on_restart,
+            }),
+            notice: Notice::new(),
+        });
+        let task = Task {
             id: identity.id,
             address: identity.address,
             directory: path,
             client,
-            joins: identity.joins,
             voters: self.voters,
             standbys: self.standbys,
             early_standby: self.early_standby,
             interval: self.roles_interval,
             hook: self.roles_hook,
-            weight: self.weight,
-        })?;
+            // The weight has been the node's sign.
+            weight: self.weight.or(place.map(|_| 0)),
+        };
         Ok(App {
-            local_address: node.local_address().to_owned(),
-            bind_address: node.bind_address().to_owned(),
-            keeper,
-            node: Own::new(Mutex::new(Some(node))),
+            bind_address,
+            keeper: Keeper::start(task, joining)?,
+            node,
         })
+    }
+
+    fn initial(&self) -> Result<Option<InitialCluster>> {
+        let list = &self.initial_cluster;
+        (!list.is_empty())
+            .then(|| InitialCluster::new(list))
+            .transpose()
+    }
+
+    /// Returns what to do about a node that calls the wrong addresses. `place` is its place in the initial cluster.
+    fn cure(&self, identity: &Identity, place: Option<usize>) -> &'static str {
+        let is_sent = self.cluster.iter().any(|node| *node != identity.address);
+        match (self.initial_cluster.is_empty(), place) {
+            _ if !identity.is_unattached => {
+                "It has been a member there; to join another cluster, start it in an empty directory"
+            }
+            (true, _) if is_sent => {
+                "If an address or the TLS options are wrong, start it again with the right ones (--join, or the option \
+                 join or cluster)"
+            }
+            (true, _) => {
+                "An earlier start has named these nodes; give others with --join (the option join or cluster) or, for a \
+                 cluster of its own, start it in an empty directory"
+            }
+            (false, Some(_)) => "It starts no new cluster, since a listed node has one",
+            (false, None) => {
+                "Its own address is not in the initial cluster, so it only joins; if it is to start the cluster, list the \
+                 address as the node has it"
+            }
+        }
     }
 
     fn check(&self) -> Result<()> {
@@ -373,8 +453,21 @@ impl AppBuilder {
         if self.roles_interval.is_zero() {
             return bad("the option roles_interval is 0: give a duration such as 30s".into());
         }
-        for address in self.cluster.iter().chain(&self.address) {
+        let listed = self.cluster.iter().chain(&self.initial_cluster);
+        for address in listed.chain(&self.address) {
             self.node.check_address(address)?;
+        }
+        if self.initial()?.is_some() {
+            if !self.cluster.is_empty() {
+                return bad(
+                    "a node with an initial cluster joins that one: omit --join (the option join or cluster)".into(),
+                );
+            }
+            if self.address.is_none() {
+                return bad(
+                    "the option initial_cluster needs the option address, by which a node finds itself in the list".into(),
+                );
+            }
         }
         if self.is_private
             && self.address.is_none()
@@ -394,6 +487,12 @@ impl AppBuilder {
     }
 }
 
+/// Splits a list of addresses at its commas.
+fn addresses(list: &str) -> Vec<String> {
+    let nodes = list.split(',').map(|node| node.trim().to_owned());
+    nodes.filter(|node| !node.is_empty()).collect()
+}
+
 /// Returns the address of this machine in its network, with the default port.
 fn default_address() -> Result<String> {
     let address = interface_address().ok_or_else(|| {
@@ -411,6 +510,7 @@ impl fmt::Debug for AppBuilder {
             .field("directory", &self.directory)
             .field("address", &self.address)
             .field("cluster", &self.cluster)
+            .field("initial_cluster", &self.initial_cluster)
             .field("voters", &self.voters)
             .field("standbys", &self.standbys)
             .field("roles_interval", &self.roles_interval)

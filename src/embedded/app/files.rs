@@ -12,6 +12,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::embedded::node::directory::identity::forget;
 pub(super) use crate::embedded::node::private_address;
 use crate::embedded::node::{
     Address, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, JOIN, PRIVATE, SOCKET, check_records,
@@ -44,6 +45,8 @@ pub(super) struct Identity {
     pub(super) has_moved: bool,
     /// Whether the node still has to be added to its cluster.
     pub(super) joins: bool,
+    /// Whether it has never been a member of one, as far as its directory tells.
+    pub(super) is_unattached: bool,
     /// Whether it is the only member of its cluster, although it was given others to join.
     pub(super) stays_alone: bool,
 }
@@ -151,6 +154,11 @@ pub(super) fn identify(directory: &Directory, wanted: &Wanted<'_>) -> Result<Ide
         Some(known) if is_new(&known) && !is_as_wanted(path, &known, wanted) => {
             set_up(path, wanted)
         }
+        Some(known) if is_redirected(path, &known, &log, wanted)? => {
+            forget(path)?;
+            let address = wanted.address.or(Some(&known.address));
+            set_up(path, &Wanted { address, ..*wanted })
+        }
         Some(known) => identify_known(directory, known, &log, wanted),
         None if log.len() > 1 => Err(Error::new(
             ErrorKind::Config,
@@ -171,6 +179,37 @@ fn is_as_wanted(path: &Path, known: &NodeInfo, wanted: &Wanted<'_>) -> bool {
         .address
         .is_none_or(|address| address == known.address)
         && joins == path.join(JOIN).exists()
+}
+
+/// Reports whether a node waits to join, and has neither a log nor been listed by a cluster. One that has left has been.
+fn is_unattached(path: &Path, known: &NodeInfo, log: &[NodeInfo], stored: &[NodeInfo]) -> bool {
+    path.join(JOIN).exists() && log.is_empty() && stored.iter().all(|node| node.id != known.id)
+}
+
+/// Reports whether a node has reached a cluster: only a cluster tells the ids of its nodes.
+fn has_met_cluster(stored: &[NodeInfo]) -> bool {
+    stored.iter().any(|node| node.id != 0)
+}
+
+/// Reports whether an unattached node needs a new identity: it has another address now, or is sent away from a cluster
+/// that may have added it just before a crash. No two clusters then know one id.
+fn is_redirected(
+    path: &Path,
+    known: &NodeInfo,
+    log: &[NodeInfo],
+    wanted: &Wanted<'_>,
+) -> Result<bool> {
+    let stored = YamlNodeStore::open(store_path(path))?.get()?;
+    let address = wanted.address.unwrap_or(&known.address);
+    let others = others(wanted.cluster, address);
+    let is_new = |other: &NodeInfo| stored.iter().all(|node| node.address != other.address);
+    let differs = address != known.address || has_met_cluster(&stored) && others.iter().any(is_new);
+    Ok(
+        differs
+            && !others.is_empty()
+            && is_unattached(path, known, log, &stored)
+            && !has_log(path)?,
+    )
 }
 
 /// Returns the node that a log belongs to, if the directory does not record it.
@@ -213,6 +252,7 @@ fn set_up(path: &Path, wanted: &Wanted<'_>) -> Result<Identity> {
         address,
         has_moved: false,
         joins,
+        is_unattached: joins,
         stays_alone: false,
     })
 }
@@ -266,6 +306,7 @@ fn identify_known(
     if is_alone && log.iter().any(|own| own.address != address) {
         reconfigure_in(directory, &[NodeInfo::voter(known.id, &address)])?;
     }
+    let is_unattached = is_unattached(path, &known, log, &stored);
     // The members may have been set by force, with another tool.
     let is_elsewhere = is_alone && stored.iter().all(|node| node.address != address);
     if has_moved || is_elsewhere {
@@ -279,6 +320,9 @@ fn identify_known(
             (false, []) => &own,
             (false, log) => log,
         })?;
+    } else if is_unattached && !has_met_cluster(&stored) && !others.is_empty() && others != stored {
+        // The addresses to join were corrected.
+        store.set(&others)?;
     }
     if has_moved || !path.join(INFO).exists() {
         set_one_node(&path.join(INFO), &NodeInfo::voter(known.id, &address))?;
@@ -290,6 +334,7 @@ fn identify_known(
         address,
         has_moved,
         joins,
+        is_unattached: is_unattached && joins,
         stays_alone: is_alone && !others.is_empty(),
     })
 }

@@ -12,9 +12,10 @@ use crate::config::Config;
 use crate::dqlite::ClusterClient;
 use crate::dqlite::backend::DqliteBackend;
 use crate::embedded::app::files::{record_joining, store_path};
+use crate::embedded::app::joining::Joining;
 use crate::embedded::app::roles::{Member, RoleChange, Roles, wants_copy};
 use crate::embedded::thread::start_thread;
-use crate::error::{Error, ErrorKind, NodeCause, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::logging::Logger;
 use crate::net::call::{Call, Waiters};
@@ -36,6 +37,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const COPY_PAUSE: Duration = Duration::from_secs(1);
 /// The pause after a step that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The pause between two attempts to join.
+const JOIN_PAUSE: Duration = Duration::from_millis(250);
+/// How long a new member of an initial cluster waits for the others before it takes a role, and the pause between two looks.
+const GATHERING: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));
 /// How long to wait for the thread when it has to end. It may be running a function of the program.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -49,8 +54,6 @@ pub(super) struct Task {
     pub(super) address: String,
     pub(super) directory: PathBuf,
     pub(super) client: Config,
-    /// Whether the node still has to be added to its cluster.
-    pub(super) joins: bool,
     pub(super) voters: usize,
     pub(super) standbys: usize,
     /// Whether the second node of a cluster becomes a stand-by.
@@ -99,7 +102,8 @@ struct Thread {
 }
 
 impl Keeper {
-    pub(super) fn start(task: Task) -> Result<Keeper> {
+    /// `joining` is for a node that still has to be added to its cluster.
+    pub(super) fn start(task: Task, joining: Option<Joining>) -> Result<Keeper> {
         let (progress, stop) = (Arc::<Progress>::default(), CancelHandle::new());
         let (ends, ended) = mpsc::channel();
         let mut run = Run {
@@ -107,6 +111,7 @@ impl Keeper {
                 .cancel_with(&stop),
             logger: task.client.logger.clone(),
             task: task.clone(),
+            joining,
             progress: Arc::clone(&progress),
         };
         let own_stop = stop.clone();
@@ -254,6 +259,7 @@ enum Stage {
 
 struct Run {
     task: Task,
+    joining: Option<Joining>,
     cluster: ClusterClient,
     logger: Logger,
     progress: Arc<Progress>,
@@ -288,7 +294,7 @@ impl Run {
                 Err(error) => {
                     self.tell(&error);
                     self.progress.state.lock().failure = Some(error);
-                    RETRY_PAUSE
+                    self.joining.as_ref().map_or(RETRY_PAUSE, |_| JOIN_PAUSE)
                 }
             };
             let call = Call {
@@ -304,42 +310,45 @@ impl Run {
     }
 
     /// Logs an error, unless it repeats the last one.
-    fn tell(&self, error: &Error) {
+    fn tell(&mut self, error: &Error) {
+        if let Some(joining) = &mut self.joining {
+            return joining.tell(error);
+        }
         let last = self.progress.state.lock();
         let is_new = last
             .failure
             .as_ref()
             .is_none_or(|last| last.message() != error.message());
         drop(last);
-        // It is normal that a cluster has no leader yet at a start, so this is not a warning.
+        // It is normal that a cluster has no leader yet at a start, or that nodes ask for their roles at once, so these
+        // are not warnings.
         match error.kind() {
             _ if !is_new => {}
-            ErrorKind::NoLeader => self.logger.debug(format_args!("{error}")),
+            ErrorKind::NoLeader | ErrorKind::Busy => self.logger.debug(format_args!("{error}")),
             _ => self.logger.warn(format_args!("{error}")),
         }
     }
 
     fn step(&mut self, stage: Stage) -> Result<()> {
-        let cluster = self.cluster.within(STEP_TIMEOUT);
-        let mut nodes = match cluster.nodes() {
+        let nodes = match self.joining.take() {
+            Some(mut joining) => {
+                let nodes = self.enter(&mut joining);
+                self.joining = nodes.is_err().then_some(joining);
+                nodes
+            }
+            None => self.cluster.within(STEP_TIMEOUT).nodes(),
+        };
+        let mut nodes = match nodes {
             Ok(nodes) => nodes,
             Err(error) => {
                 // The stored list may be that of another cluster, which a pool has taken for this one.
                 if let Ok(view) = self.cluster.within(PROBE_TIMEOUT).view(&self.task.address) {
                     self.learn(&view.nodes)?;
                 }
-                return Err(self.explain(error));
+                return Err(error);
             }
         };
-        if self.task.joins {
-            if !nodes.iter().any(|node| node.id == self.task.id) {
-                self.learn(&nodes)?;
-                self.join(&cluster, &nodes)?;
-                nodes = cluster.nodes()?;
-            }
-            record_joining(&self.task.directory, false)?;
-            self.task.joins = false;
-        }
+        let cluster = self.cluster.within(STEP_TIMEOUT);
         if nodes.iter().any(|node| node.id == self.task.id) {
             YamlNodeStore::open(store_path(&self.task.directory))?.set(&nodes)?;
         } else if stage == Stage::Start {
@@ -381,16 +390,35 @@ impl Run {
         Ok(())
     }
 
-    /// Adds advice to the error if one of the named nodes knows no leader.
-    fn explain(&self, error: Error) -> Error {
-        let knows_none = |cause: &NodeCause| cause.error.kind() == ErrorKind::NoLeader;
-        if !self.task.joins || !error.causes().iter().any(knows_none) {
-            return error;
+    /// Makes the node a member of its cluster. Returns all members.
+    fn enter(&mut self, joining: &mut Joining) -> Result<Vec<NodeInfo>> {
+        let obstacle = joining.look(&self.cluster.within(STEP_TIMEOUT))?;
+        let explain = |error: Error| match error.kind() {
+            ErrorKind::NoLeader | ErrorKind::Timeout => obstacle.copy(),
+            _ => error,
+        };
+        let cluster = self.cluster.within(STEP_TIMEOUT);
+        let mut nodes = cluster.nodes().map_err(explain)?;
+        if !nodes.iter().any(|node| node.id == self.task.id) {
+            if let Err(error) = joining.check(&nodes) {
+                // A client keeps the leader that it has found.
+                self.cluster = ClusterClient::start(self.task.client.clone(), DqliteBackend::new)?;
+                self.cluster.cancel.clone_from(&cluster.cancel);
+                return Err(error);
+            }
+            self.learn(&nodes)?;
+            self.join(&cluster, &nodes).map_err(explain)?;
+            nodes = cluster.nodes()?;
         }
-        error.context(
-            "cannot join the cluster through a node that knows no leader; it may be a spare, or the cluster has none: name other \
-             nodes as well",
-        )
+        // Roles that are taken for a cluster of two would stay until the leader's next check.
+        let expected = joining.initial.as_ref().map_or(0, |list| list.size());
+        let limit = Deadline::after(GATHERING.0);
+        while nodes.len() < expected && !limit.has_passed() {
+            self.cluster.within(STEP_TIMEOUT).pause(GATHERING.1)?;
+            nodes = self.cluster.within(STEP_TIMEOUT).nodes()?;
+        }
+        record_joining(&self.task.directory, false)?;
+        Ok(nodes)
     }
 
     /// Records further nodes besides the named ones. If the list does not come from the leader, the leader may be
@@ -398,13 +426,16 @@ impl Run {
     fn learn(&self, nodes: &[NodeInfo]) -> Result<()> {
         let store = YamlNodeStore::open(store_path(&self.task.directory))?;
         let mut known = store.get()?;
-        let before = known.len();
+        let before = known.clone();
         for node in nodes {
-            if known.iter().all(|other| other.address != node.address) {
-                known.push(node.clone());
+            match known.iter_mut().find(|other| other.address == node.address) {
+                // The id tells a later start that the node has reached a cluster.
+                Some(named) if named.id == 0 => named.clone_from(node),
+                Some(_) => {}
+                None => known.push(node.clone()),
             }
         }
-        match known.len() == before {
+        match known == before {
             true => Ok(()),
             false => store.set(&known),
         }

@@ -25,16 +25,21 @@
 //! The data directory has the same files as that of go-dqlite's `app`, and a cluster may mix quorate and go-dqlite
 //! nodes. Other processes on the same machine can connect to the node with `dqlite:///directory/database`.
 
+mod answers;
 mod builder;
 mod catch_up;
 pub(crate) mod files;
 mod first;
+mod initial;
+mod joining;
 mod keeper;
 pub(crate) mod roles;
+mod slot;
 
 use std::fmt;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use crate::embedded::app::builder::AppBuilder;
@@ -44,13 +49,14 @@ use crate::dqlite::ClusterClient;
 use crate::dqlite::backend::DqliteBackend;
 use crate::embedded::app::files::record_joining;
 use crate::embedded::app::keeper::Keeper;
-use crate::embedded::node::{Node, dial_local};
+use crate::embedded::app::slot::Slot;
+use crate::embedded::node::JOIN;
+#[cfg(doc)]
+use crate::embedded::node::Node;
 use crate::error::{Error, ErrorKind, Result};
-use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
-use crate::process::Own;
 
 /// The pause after the leader has refused a change because of another one.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -61,11 +67,10 @@ const BUSY_PAUSE: Duration = Duration::from_millis(50);
 /// running.
 pub struct App {
     // The properties of the node, which are still known after it was stopped, with those in `keeper.task`.
-    local_address: String,
     bind_address: String,
     // Dropped before the node, to which it sends requests.
     keeper: Keeper,
-    node: Own<Mutex<Option<Node>>>,
+    node: Arc<Slot>,
 }
 
 impl App {
@@ -91,7 +96,7 @@ impl App {
 
     /// Returns the address at which this process can connect to the node without TLS; see [`Node::local_address`].
     pub fn local_address(&self) -> &str {
-        &self.local_address
+        &self.node.local_address
     }
 
     /// Returns the absolute path of the data directory.
@@ -131,11 +136,15 @@ impl App {
         catch_up::wait(&self.cluster()?, &self.keeper.task, || self.check_open())
     }
 
+    /// Reports whether the node still waits to be added to a cluster, and so has no role. For the CLI alone.
+    #[doc(hidden)]
+    pub fn is_joining(&self) -> bool {
+        self.directory().join(JOIN).exists()
+    }
+
     /// Returns the error that made the node stop by itself, if any; see [`Node::failure`].
     pub fn failure(&self) -> Option<Error> {
-        // The lock is held only for a moment, but a forked child may have inherited it.
-        let node = self.node.is_ours().then(|| self.node.lock())?;
-        node.as_ref()?.failure()
+        self.node.failure()
     }
 
     /// Returns a client configuration for the database `name`. It includes the nodes of the cluster and the settings
@@ -237,20 +246,17 @@ impl App {
             return Ok(());
         }
         self.keeper.end();
-        let node = self.node.lock().take();
-        node.map_or(Ok(()), Node::stop)
+        self.node.close()
     }
 
     /// Connects to the node, unless it was stopped.
     pub(crate) fn dial(&self) -> Result<OwnedFd> {
-        self.failure()
-            .map_or_else(|| dial_local(&self.local_address), Err)
+        self.node.dial()
     }
 
     /// Returns the file with the node's pages, if it runs and shares them. Never blocks.
     pub(crate) fn pages(&self) -> Option<OwnedFd> {
-        let node = self.node.is_ours().then(|| self.node.try_lock())??;
-        node.as_ref()?.pages()()
+        self.node.pages()
     }
 
     fn check_process(&self) -> Result<()> {
@@ -265,10 +271,7 @@ impl App {
 
     fn check_open(&self) -> Result<()> {
         self.check_process()?;
-        match &*self.node.lock() {
-            Some(_) => Ok(()),
-            None => Err(Error::new(ErrorKind::Closed, "the app was closed")),
-        }
+        self.node.check_open()
     }
 
     fn client_within(

@@ -79,8 +79,14 @@ func WithAddress(address string) Option {
 }
 
 // WithCluster sets the addresses of voters or stand-bys of the cluster to join. Without any, a new node starts a
-// cluster. They only matter at the first start, because the directory then records the cluster.
+// cluster. They only matter until the node has joined, because the directory then records the cluster.
 func WithCluster(cluster []string) Option { return set("cluster", strings.Join(cluster, ",")) }
+
+// WithInitialCluster sets, in place of WithCluster, the addresses of all nodes that start a new cluster together. Give
+// each of them the same list, and start them in any order. If the cluster exists, a new node joins it.
+func WithInitialCluster(nodes []string) Option {
+	return set("initial_cluster", strings.Join(nodes, ","))
+}
 
 // WithTLS uses TLS with the other nodes and with clients. listen is the configuration for incoming connections, and
 // dial that for outgoing ones. Certificates may come from the configurations' callbacks, which are called for each

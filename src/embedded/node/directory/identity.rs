@@ -76,6 +76,11 @@ pub(crate) fn note(directory: &Directory, id: u64, address: &str) -> Result<()> 
     YamlNodeStore::open(directory.path().join(OWN))?.set(&[NodeInfo::voter(id, address)])
 }
 
+/// Removes that record, from a directory without data.
+pub(crate) fn forget(directory: &Path) -> Result<()> {
+    repair::remove(directory, OWN)
+}
+
 /// Updates the records in `directory` for `nodes`, the new members of its cluster: the list of members, and the
 /// address of the directory's own node. Unless that is the only member, the directory is about to be copied to others,
 /// and so has no owner until its next start.

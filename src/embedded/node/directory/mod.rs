@@ -13,6 +13,7 @@ pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod marks;
 pub(crate) mod owner;
+pub(crate) mod promise;
 pub(crate) mod recovery;
 pub(crate) mod salvage;
 pub(crate) mod tls_record;
@@ -26,7 +27,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::fs::{Access, FlockOperation, flock};
+use rustix::fs::{FlockOperation, flock};
 use rustix::process::Pid;
 
 use crate::embedded::linux;
@@ -129,11 +130,8 @@ impl Directory {
                 ),
             ));
         }
-        rustix::fs::access(
-            &absolute,
-            Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
-        )
-        .map_err(|error| failed("cannot write to", path, error.into()))?;
+        owner::check_access(&absolute)
+            .map_err(|error| failed("cannot write to", path, error.into()))?;
         Ok(absolute)
     }
 
@@ -213,6 +211,15 @@ impl Directory {
                 path.display()
             ),
         )
+    }
+
+    /// Moves the lock to a new value, for the next node of this process.
+    pub(super) fn pass_on(&mut self) -> Directory {
+        Directory {
+            path: self.path.clone(),
+            handle: self.handle.take(),
+            ..*self
+        }
     }
 
     /// Keeps other nodes out until the process ends.

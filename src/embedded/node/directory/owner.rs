@@ -7,13 +7,29 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::{Access, AtFlags, CWD, accessat};
-use rustix::process::geteuid;
+use rustix::fs::{Access, AtFlags, CWD, access, accessat};
+use rustix::io::Errno;
+use rustix::process::{getegid, geteuid, getgid, getuid};
 
 use crate::error::{Error, ErrorKind, Result};
 
 /// The ids of a user and of a group.
 type Owner = (u32, u32);
+
+/// Fails if this process may not list, enter and change a directory. access(2) would ask for the real user and group, which
+/// in a setuid or setgid program are not those that open the files.
+pub(super) fn check_access(directory: &Path) -> rustix::io::Result<()> {
+    let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+    match accessat(CWD, directory, all, AtFlags::EACCESS) {
+        // Linux has faccessat2(2) since 5.8, and older filters of containers deny it.
+        Err(Errno::NOSYS | Errno::PERM) if (getuid(), getgid()) == (geteuid(), getegid()) => {
+            access(directory, all)
+        }
+        // The first write tells.
+        Err(Errno::NOSYS | Errno::PERM) => Ok(()),
+        checked => checked,
+    }
+}
 
 /// Returns the owner of each file of the log.
 fn owners(directory: &Path) -> Vec<Owner> {
