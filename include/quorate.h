@@ -2184,7 +2184,7 @@ quorate_status quorate_config_new(const char *url,
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
  * - `address`: `host:port` at which other nodes reach the node of an embedded database; it is saved in the data directory
- * - `join`: the nodes whose cluster an embedded database joins, separated by commas; used if its data directory is new
+ * - `join`: the nodes whose cluster an embedded database joins, separated by commas; used until it has joined
  * - `node_process` (default auto): where the node of an embedded database runs: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the `quorate` executable is found
  * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly; 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
@@ -2208,6 +2208,7 @@ quorate_status quorate_config_new(const char *url,
  * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
  * - `stop_timeout`: how long the node may take to stop; 10s without it
  * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
+ * - `initial_cluster`: in place of `join`, all nodes that [start a cluster together](cluster.md#the-same-command-on-every-node), separated by commas; it needs `address`
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
  * - `roles_interval`: how often the leader checks the roles; 30s without it
  * - `failure_domain`, `weight`: numbers by which [roles](cluster.md#roles) are assigned: voters are spread over the domains, such as availability zones, and lower weights are preferred
