@@ -5,8 +5,8 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod address;
-pub(crate) mod origin;
 mod dial;
+pub(crate) mod origin;
 pub(crate) mod relay;
 pub(crate) mod socket;
 
