@@ -191,9 +191,9 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node starts an election as soon as the leader stops accepting connections, without waiting for
-    /// the election timeout. A leader that is only busy keeps its role. This takes effect only if it is enabled on a
-    /// majority of the voters.
+    /// Sets whether the node starts an election as soon as the leader stops accepting connections or, on the engine,
+    /// hangs, without waiting for the election timeout. A leader that is only busy keeps its role. This takes effect only
+    /// if it is enabled on a majority of the voters.
     ///
     /// It is on by default for a data directory created by quorate 0.2 or later, unless
     /// [`network_latency`](NodeBuilder::network_latency) is set. It cannot be combined with
