@@ -17,7 +17,7 @@ use crate::net::resolve::{Resolver, SocketAddress};
 use crate::net::socket::Keepalive;
 use crate::{net, platform, system};
 
-/// The time limit for looking up the name of a node, and for connecting to one of its addresses.
+/// The time limit for connecting to one address of a node.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
@@ -53,7 +53,8 @@ pub(super) fn plain(
     let _running = closing.enter();
     let call = || Call::within(Deadline::after(CONNECT_TIMEOUT), Some(closing));
     let address = net::address::Address::parse(address, None).map_err(invalid)?;
-    let found = resolver.resolve(&address, &call());
+    // The system's resolver has limits of its own. It takes 5 s for each name server that is down, before it asks the next.
+    let found = resolver.resolve(&address, &Call::within(Deadline::NONE, Some(closing)));
     let mut connected = Err(io::Error::other("the name has no IP address"));
     for target in found.map_err(io::Error::other)? {
         if let SocketAddress::Ip(target) = target {
