@@ -1,7 +1,7 @@
 //! The connections that a node makes to others without TLS, and the limits of all of them.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
@@ -47,18 +47,31 @@ pub(super) fn plain(
     closing: &CancelHandle,
 ) -> io::Result<OwnedFd> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
-    if let Address::Abstract(name) = Address::parse(address).map_err(invalid)? {
-        return Ok(crate::embedded::linux::connect_abstract(&name)?.into());
-    }
+    let (host, port) = match Address::parse(address).map_err(invalid)? {
+        Address::Abstract(name) => {
+            return Ok(crate::embedded::linux::connect_abstract(&name)?.into());
+        }
+        Address::Tcp { host, port } => (host, port),
+    };
     let _running = closing.enter();
-    let call = || Call::within(Deadline::after(CONNECT_TIMEOUT), Some(closing));
-    let address = net::address::Address::parse(address, None).map_err(invalid)?;
-    // The system's resolver has limits of its own. It takes 5 s for each name server that is down, before it asks the next.
-    let found = resolver.resolve(&address, &Call::within(Deadline::NONE, Some(closing)));
+    let call = |deadline| Call::within(deadline, Some(closing));
+    let found: Vec<SocketAddress> = match net::address::Address::tcp(&host, port) {
+        // The system's resolver has limits of its own. It takes 5 s for each name server that is down, before it asks the next.
+        Ok(address) => {
+            let found = resolver.resolve(&address, &call(Deadline::NONE));
+            found.map_err(io::Error::other)?
+        }
+        // A member may have a spelling that the system takes and a connection string does not, such as 127.1 or 10.0.0.01.
+        Err(_) => {
+            let found = (host.as_str(), port).to_socket_addrs()?;
+            found.map(SocketAddress::Ip).collect()
+        }
+    };
     let mut connected = Err(io::Error::other("the name has no IP address"));
-    for target in found.map_err(io::Error::other)? {
+    for target in found {
         if let SocketAddress::Ip(target) = target {
-            connected = connected.or_else(|_| connect(&target, &call()));
+            let limit = Deadline::after(CONNECT_TIMEOUT);
+            connected = connected.or_else(|_| connect(&target, &call(limit)));
         }
     }
     connected
