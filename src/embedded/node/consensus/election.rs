@@ -179,6 +179,10 @@ impl Watch {
         if !named.is_ok_and(|named| named.is_empty() || named == self.leader.address) {
             return PAUSE;
         }
+        // A leader that hung may be back, and have renewed its lease while this node was asked.
+        if self.node.clock.silence().is_some_and(|now| now < silence) {
+            return PAUSE;
+        }
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
         // Raft waits for a random time of up to twice the timeout.
         self.node.clock.advance(timeout * 2);
