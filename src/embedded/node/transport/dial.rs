@@ -1,7 +1,7 @@
 //! The connections that a node makes to others without TLS, and the limits of all of them.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::net::resolve::{Resolver, SocketAddress};
 use crate::net::socket::Keepalive;
 use crate::{net, platform, system};
 
-/// The time limit for looking up the name of a node, and for connecting to one of its addresses.
+/// The time limit for connecting to one address of a node.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long another node may leave bytes unacknowledged. The kernel would repeat them after ever longer pauses, up to two minutes
@@ -47,17 +47,31 @@ pub(super) fn plain(
     closing: &CancelHandle,
 ) -> io::Result<OwnedFd> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
-    if let Address::Abstract(name) = Address::parse(address).map_err(invalid)? {
-        return Ok(crate::embedded::linux::connect_abstract(&name)?.into());
-    }
+    let (host, port) = match Address::parse(address).map_err(invalid)? {
+        Address::Abstract(name) => {
+            return Ok(crate::embedded::linux::connect_abstract(&name)?.into());
+        }
+        Address::Tcp { host, port } => (host, port),
+    };
     let _running = closing.enter();
-    let call = || Call::within(Deadline::after(CONNECT_TIMEOUT), Some(closing));
-    let address = net::address::Address::parse(address, None).map_err(invalid)?;
-    let found = resolver.resolve(&address, &call());
+    let call = |deadline| Call::within(deadline, Some(closing));
+    let found: Vec<SocketAddress> = match net::address::Address::tcp(&host, port) {
+        // The system's resolver has limits of its own. It takes 5 s for each name server that is down, before it asks the next.
+        Ok(address) => {
+            let found = resolver.resolve(&address, &call(Deadline::NONE));
+            found.map_err(io::Error::other)?
+        }
+        // A member may have a spelling that the system takes and a connection string does not, such as 127.1 or 10.0.0.01.
+        Err(_) => {
+            let found = (host.as_str(), port).to_socket_addrs()?;
+            found.map(SocketAddress::Ip).collect()
+        }
+    };
     let mut connected = Err(io::Error::other("the name has no IP address"));
-    for target in found.map_err(io::Error::other)? {
+    for target in found {
         if let SocketAddress::Ip(target) = target {
-            connected = connected.or_else(|_| connect(&target, &call()));
+            let limit = Deadline::after(CONNECT_TIMEOUT);
+            connected = connected.or_else(|_| connect(&target, &call(limit)));
         }
     }
     connected
