@@ -6,6 +6,9 @@
 
 use std::sync::Arc;
 
+use rustix::net::sockopt;
+
+use crate::net::socket::{Idle, Socket};
 use crate::picodata::members::Members;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Attempt;
@@ -15,6 +18,8 @@ use crate::postgres::login::Login;
 
 /// The most instances that are asked for a sign of life each time.
 const WITNESSES: usize = 3;
+/// The keep-alive probes that a machine may miss before it is dialled again.
+const MISSED_PROBES: u32 = 2;
 
 /// Returns why the instance counts as lost, and keeps calls away from it; or `None` once no call waits.
 pub(super) fn await_loss(
@@ -23,13 +28,10 @@ pub(super) fn await_loss(
     login: &Login,
     silence: &Silence<'_>,
 ) -> Option<String> {
-    let (server, mut pulse) = (silence.server, Pulse::default());
+    let (server, mut pulse, mut kept) = (silence.server, Pulse::default(), None);
     while silence.lasts(PAUSE) {
         let reason = if cluster.at(server).is_some_and(|one| one.is_online()) {
-            let call = silence.within(CONNECT_TIME);
-            let dialled = login.dial(server, &call);
-            (dialled.is_err_and(|error| is_silence(&error)))
-                .then_some("its machine cannot be reached")
+            (!is_reachable(login, &mut kept, silence)).then_some("its machine cannot be reached")
         } else {
             let beats = pulse.beats(login, silence, |call| {
                 members.connect(server, Attempt::ALONE, call)
@@ -44,6 +46,34 @@ pub(super) fn await_loss(
         }
     }
     None
+}
+
+/// Reports whether the machine of the instance responds. A connection to it is kept, and the kernel probes that one.
+///
+/// Each further connection would stay in the queue of a busy instance, which has room for 128. Once that is full, the machine
+/// answers no dial, as if it were gone.
+fn is_reachable(login: &Login, kept: &mut Option<Socket>, silence: &Silence<'_>) -> bool {
+    if let Some(mut socket) = kept.take()
+        && socket.idle() == Idle::Ready
+    {
+        *kept = Some(socket);
+        return true;
+    }
+    match login.dial(silence.server, &silence.within(CONNECT_TIME)) {
+        Ok(socket) => {
+            *kept = Some(socket).filter(start_probes);
+            true
+        }
+        Err(error) => !is_silence(&error),
+    }
+}
+
+/// Returns false for a socket that has no probes, such as a Unix socket from the program's dial function.
+fn start_probes(socket: &Socket) -> bool {
+    sockopt::set_socket_keepalive(socket, true).is_ok()
+        && sockopt::set_tcp_keepidle(socket, PAUSE).is_ok()
+        && sockopt::set_tcp_keepintvl(socket, PAUSE).is_ok()
+        && sockopt::set_tcp_keepcnt(socket, MISSED_PROBES).is_ok()
 }
 
 fn has_witness(cluster: &Cluster, members: &Members, silence: &Silence<'_>) -> bool {

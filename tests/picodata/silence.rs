@@ -1,10 +1,9 @@
 //! An instance that goes silent while a call waits for it.
 
 use std::io;
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -18,13 +17,17 @@ fn a_call_stops_waiting_for_an_instance_that_is_lost_but_not_for_a_busy_one() {
     let lose = |is_unreachable: bool, reason: &str| {
         let cluster = newest(3).start();
         let mut config = Config::parse(&url(USER, &cluster.address(0), "timeout=0")).unwrap();
-        let has_no_route = Arc::new(AtomicBool::new(false));
-        let (lost, is_gone) = (cluster.address(2), Arc::clone(&has_no_route));
+        // The connections to the instance that is lost, for as long as there is a route to it.
+        let route = Arc::new(Mutex::new(Some(Vec::new())));
+        let (lost, dialled) = (cluster.address(2), Arc::clone(&route));
         config.set_dial(move |address, _| {
-            match address == lost && is_gone.load(Ordering::Relaxed) {
-                true => Err(io::ErrorKind::HostUnreachable.into()),
-                false => TcpStream::connect(address).map(OwnedFd::from),
+            let stream = TcpStream::connect(address)?;
+            if address == lost {
+                let mut dialled = dialled.lock().unwrap();
+                let dialled = dialled.as_mut().ok_or(io::ErrorKind::HostUnreachable)?;
+                dialled.push(stream.try_clone()?);
             }
+            Ok(OwnedFd::from(stream))
         });
         let pool = Pool::with_config(config).unwrap();
         pool.exec(ITEM, ()).unwrap();
@@ -33,12 +36,19 @@ fn a_call_stops_waiting_for_an_instance_that_is_lost_but_not_for_a_busy_one() {
         });
         connection.exec(INSERT, [1]).unwrap();
         cluster.hang(2);
+        *route.lock().unwrap() = Some(Vec::new());
         let call = thread::spawn(move || connection.exec(INSERT, [2]));
         // An instance that runs a heavy statement is as silent as this one.
         thread::sleep(Duration::from_secs(3));
         assert!(!call.is_finished());
         match is_unreachable {
-            true => has_no_route.store(true, Ordering::Relaxed),
+            true => {
+                // The kernel ends a connection whose probes get no answer.
+                let streams = route.lock().unwrap().take();
+                for stream in streams.unwrap() {
+                    let _ = stream.shutdown(Shutdown::Both);
+                }
+            }
             false => cluster.offline(2),
         }
         wait_for("the call to end", SOON, || call.is_finished().then_some(()));
