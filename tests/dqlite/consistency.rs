@@ -52,20 +52,23 @@ fn read_from_a_replaced_leader(options: &str) {
         cluster.join(index);
     }
     with_account(open(&cluster.addresses(), ""));
-    let url = format!(
-        "dqlite://{}/test?timeout=30s&{options}",
-        cluster.addresses().join(",")
-    );
-    let mut config = Config::parse(&url).unwrap();
-    let (from, to) = (
-        cluster.address(0).to_owned(),
-        for_reader.address().to_owned(),
-    );
-    config.set_dial(move |address, _| {
-        TcpStream::connect(if address == from { &to } else { address }).map(Into::into)
-    });
-    let reader = Pool::with_config(config).unwrap();
-    wait_for("a read", DEADLINE, || balance(&reader).ok());
+    let through_proxy = |hosts: &str, more: &str| {
+        let url = format!("dqlite://{hosts}/test?timeout=30s&{more}&{options}");
+        let mut config = Config::parse(&url).unwrap();
+        let (from, to) = (
+            cluster.address(0).to_owned(),
+            for_reader.address().to_owned(),
+        );
+        config.set_dial(move |address, _| {
+            TcpStream::connect(if address == from { &to } else { address }).map(Into::into)
+        });
+        let pool = Pool::with_config(config).unwrap();
+        wait_for("a read", DEADLINE, || balance(&pool).ok());
+        pool
+    };
+    let reader = through_proxy(&cluster.addresses().join(","), "");
+    // A pool that knows no other node does not ask before it sends, so its query is what waits at the paused leader.
+    let trusting = through_proxy(cluster.address(0), "refresh=off&retry_limit=1");
 
     // While it is paused, it cannot find out that it has lost its majority.
     for_nodes.black_hole(true);
@@ -73,13 +76,18 @@ fn read_from_a_replaced_leader(options: &str) {
     let writer = open(&cluster.addresses()[1..], "");
     let write = || writer.exec("UPDATE account SET balance = 0", ());
     wait_for("a write of the new leader", DEADLINE, || write().ok());
-    let sent = for_reader.stats().bytes_to_server;
     thread::scope(|scope| {
-        let read = scope.spawn(|| balance(&reader));
-        wait_for("the request", DEADLINE, || {
-            (for_reader.stats().bytes_to_server > sent || read.is_finished()).then_some(())
+        let [trusted, read] = [&trusting, &reader].map(|pool| {
+            let sent = for_reader.stats().bytes_to_server;
+            let read = scope.spawn(|| balance(pool));
+            wait_for("the request", DEADLINE, || {
+                (for_reader.stats().bytes_to_server > sent || read.is_finished()).then_some(())
+            });
+            read
         });
         cluster.cont(0);
+        let trusted = trusted.join().unwrap();
+        assert!(matches!(trusted, Ok(0) | Err(_)), "{trusted:?}");
         match read.join().unwrap() {
             Ok(found) => assert_eq!(found, 0),
             // A loaded machine may cause another election.
