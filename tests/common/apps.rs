@@ -77,13 +77,16 @@ impl Apps {
         let (output, log) = (self.path(index, "out"), self.path(index, "log"));
         let mut command = Command::new(super::program_path());
         command
-            .args(["node", "--die-with-parent", "--network-latency", "30"])
+            .args(["node", "--die-with-parent"])
             .args(["--address", &self.address(index), "--dir"])
             .arg(self.data(index))
             .args(&self.options)
             .stdin(Stdio::null())
             .stdout(File::create(&output).unwrap())
             .stderr(File::create(&log).unwrap());
+        if !self.options.iter().any(|one| one == "--network-latency") {
+            command.args(["--network-latency", "30"]);
+        }
         if index > 0 {
             command.args(["--join", &self.address(0)]);
         }

@@ -134,6 +134,25 @@ fn a_voter_with_a_flipped_bit_waits() {
 }
 
 #[test]
+fn a_follower_that_is_back_at_once_without_its_last_entry_gets_it_without_a_write() {
+    if !crate::common::cluster::Cluster::start(1).has_own_engine() {
+        return crate::common::not_run("only the engine's leader probes such a follower");
+    }
+    // So few heartbeats fall into the restart that none fails, which would make the leader probe the follower.
+    let mut apps = Apps::new(&["--network-latency", "400"]);
+    (0..3).for_each(|_| _ = apps.add());
+    apps.settle([3, 0, 0]);
+    exec(&apps, 0, "CREATE TABLE IF NOT EXISTS t (word UNIQUE)");
+    insert(&apps, 0, "forgotten");
+    let follower = (apps.leader() + 1) % 3;
+    has_rows(&apps, follower, 1);
+    kill(&mut apps, &[follower]);
+    flip(&apps.data(follower), "forgotten");
+    apps.start(follower);
+    has_rows(&apps, follower, 1);
+}
+
+#[test]
 fn a_voter_whose_last_write_looks_torn_waits() {
     waits_for_the_node_that_has_the_rows(|directory| {
         flip(directory, "latest");
