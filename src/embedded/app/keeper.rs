@@ -491,8 +491,13 @@ impl Run {
         let Some(role) = roles.on_start(self.task.id) else {
             return Ok(());
         };
+        let is_third = role == NodeRole::Voter && roles.online(NodeRole::Voter).len() == 1;
+        // The second node comes first. If this one became the second voter and stopped, the cluster would have no majority.
+        let has_second = is_third
+            && (roles.online(NodeRole::StandBy).first())
+                .is_some_and(|other| cluster.assign(other.info.id, NodeRole::Voter).is_ok());
         cluster.assign(self.task.id, role)?;
-        if role == NodeRole::Voter && roles.online(NodeRole::Voter).len() == 1 {
+        if is_third && !has_second {
             // This is the third node. From here on, the cluster survives the loss of one. If this fails, the leader
             // does it later.
             let others = roles.members.iter().filter(|member| {
