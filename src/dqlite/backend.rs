@@ -25,6 +25,11 @@ use crate::system;
 /// How long a leader's advertised address has to answer in the background, after it was too slow for a lookup.
 const SECOND_CHANCE: Duration = Duration::from_secs(1);
 
+/// The least time that a leader is given to answer on a new connection.
+const QUICK_REACH: Duration = Duration::from_millis(250);
+/// The most that the first lookup says about that time, since it may have waited for an election.
+const SLOW_REACH: Duration = Duration::from_secs(1);
+
 /// For a caller that has no idle connections over which the leader could be asked.
 pub(super) const NO_POOL: AskIdle<'static> = &|_, _| None;
 
@@ -113,7 +118,9 @@ impl DqliteBackend {
         };
         let last = self.cluster.last_leader();
         let mut hint = last.as_deref();
-        let answer = hint.and_then(|last| ask(last, &call.at_most(self.lookup.delay())));
+        let has_others = last.is_some() && self.cluster.lookout.is_on();
+        let patience = (self.lookup).patience(has_others.then(|| self.usual_time()));
+        let answer = hint.and_then(|last| ask(last, &call.at_most(Deadline::after(patience))));
         match (answer, &last) {
             (Some(Ok(())), Some(last)) => {
                 *self.leader.lock() = Some(Arc::clone(last));
@@ -123,7 +130,11 @@ impl DqliteBackend {
             (Some(Err(error)), _) if error.kind() == ErrorKind::Timeout => hint = None,
             _ => {}
         }
-        let (leader, session) = self.lookup.find(hint, call)?;
+        let began = system::now();
+        let (leader, session) = self.lookup.find(hint, patience, call)?;
+        if last.is_none() {
+            *self.reach_time.lock() = system::elapsed(began).min(patience).min(SLOW_REACH);
+        }
         self.follow(&leader, guard);
         Ok(leader_route(leader, Some(session)))
     }
@@ -150,8 +161,7 @@ impl DqliteBackend {
             Ok(channel)
         };
         if self.cluster.lookout.is_on() {
-            let usual = self.lookup.probe_delay().max(*self.reach_time.lock());
-            let patience = Deadline::after(usual.saturating_mul(2));
+            let patience = Deadline::after(self.usual_time().saturating_mul(2));
             match timed(&call.at_most(patience)) {
                 Err(_) if patience.has_passed() && call.check().is_ok() => {}
                 reached => return reached,
@@ -163,6 +173,11 @@ impl DqliteBackend {
             }
         }
         timed(call)
+    }
+
+    /// Returns the time within which the leader can be expected to answer on a new connection.
+    fn usual_time(&self) -> Duration {
+        QUICK_REACH.max(*self.reach_time.lock())
     }
 
     /// Has the next call look the leader up. Returns false if `endpoint` was not taken for the leader.
@@ -250,7 +265,8 @@ impl Backend for DqliteBackend {
     }
 
     fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
-        let (leader, session) = await_successor(&self.prober, &self.lookup, silence)?;
+        let (leader, session) =
+            await_successor(&self.prober, &self.lookup, self.usual_time(), silence)?;
         session.close();
         self.follow(&leader, ());
         Some(replaced_by(&leader))
@@ -265,6 +281,7 @@ impl Backend for DqliteBackend {
         if nodes.len() > 1 {
             self.cluster.lookout.turn_on();
         }
+        self.prober.members().learn(&nodes);
         // Behind a mapped port, the listed addresses would replace those that work, and may lead to another cluster.
         if channel.advertised.is_some()
             && self.prober.probe(&leader, SECOND_CHANCE, call)?.0 == leader

@@ -3,12 +3,20 @@
 //! The protocol has no id of a cluster. Two clusters with the same ids at the same addresses differ only in their terms,
 //! which only this project's engine tells.
 
+use std::time::Duration;
+
 use crate::dqlite::channel::Channel;
 use crate::dqlite::wire::extensions::{COPY_STATE, REQUEST_COPY};
 use crate::dqlite::wire::request::Request;
 use crate::error::Result;
+use crate::lock::Mutex;
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::node_store::NodeInfo;
+
+/// How long a name may lead to another cluster, while no node of this one responds, before that counts as intended. The DNS of
+/// Kubernetes keeps a record for 30 s.
+const STALE_DNS: Duration = Duration::from_secs(60);
 
 /// A cluster, as one of its nodes knows it.
 pub(super) struct Identity {
@@ -29,6 +37,39 @@ impl Identity {
         shared.iter().any(|node| node.address == leader)
             && shared.len() >= self.nodes.len().max(other.nodes.len()).min(2)
             && (self.term.zip(other.term)).is_none_or(|(one, other)| one == other)
+    }
+}
+
+/// The addresses that the cluster has listed. A name among them may lead to another cluster, while DNS is stale.
+#[derive(Default)]
+pub(super) struct Members(Mutex<Listed>);
+
+#[derive(Default)]
+struct Listed {
+    addresses: Vec<String>,
+    /// From the first stranger on, until when the list holds unless the cluster confirms it.
+    trusted_until: Option<Deadline>,
+}
+
+impl Members {
+    pub(super) fn learn(&self, nodes: &[NodeInfo]) {
+        *self.0.lock() = Listed {
+            addresses: nodes.iter().map(|node| node.address.clone()).collect(),
+            trusted_until: None,
+        };
+    }
+
+    /// Reports whether the node that was reached at `address`, and lists `nodes`, is in another cluster than the one that has
+    /// that address. A cluster of one node has nobody else to ask, and is not preferred.
+    pub(super) fn is_stranger(&self, address: &str, nodes: &[NodeInfo]) -> bool {
+        let mut listed = self.0.lock();
+        let is_ours = |address: &str| listed.addresses.iter().any(|one| one == address);
+        let differs = listed.addresses.len() > 1
+            && is_ours(address)
+            && !nodes.is_empty()
+            && !nodes.iter().any(|node| is_ours(&node.address));
+        let trust = || Deadline::after(STALE_DNS);
+        differs && !listed.trusted_until.get_or_insert_with(trust).has_passed()
     }
 }
 

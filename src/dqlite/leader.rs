@@ -73,13 +73,12 @@ impl Lookup {
         }
     }
 
-    /// Returns the deadline for the last known leader. After it, the other nodes are asked as well.
-    pub(crate) fn delay(&self) -> Deadline {
-        Deadline::after(self.config.probe_delay)
-    }
-
-    pub(super) fn probe_delay(&self) -> Duration {
-        self.config.probe_delay
+    /// Returns how long a node has for its answer in the first round. That is less than `probe_delay` if the `usual` time of a
+    /// leader which was used before is known.
+    pub(super) fn patience(&self, usual: Option<Duration>) -> Duration {
+        usual.map_or(self.config.probe_delay, |usual| {
+            usual.min(self.config.probe_delay)
+        })
     }
 
     /// Finds the leader, asking `hint` first.
@@ -91,7 +90,12 @@ impl Lookup {
     ///
     /// [`ErrorKind::NoLeader`] with the cause of each node in the last round. If every node fails in a way that no
     /// retry can fix (TLS, a configuration), that error is returned at once.
-    pub(crate) fn find(&self, hint: Option<&str>, call: &Call<'_>) -> Result<Leader> {
+    pub(crate) fn find(
+        &self,
+        hint: Option<&str>,
+        patience: Duration,
+        call: &Call<'_>,
+    ) -> Result<Leader> {
         let (factor, cap) = (self.config.backoff_factor, self.config.backoff_cap);
         let mut backoff = match self.config.retry_limit {
             0 => Backoff::new(factor, cap.min(factor.saturating_mul(2))),
@@ -99,12 +103,13 @@ impl Lookup {
         };
         let election = Deadline::after(ELECTION);
         let mut hint = hint;
-        let mut answer_timeout = self.config.probe_delay;
+        let mut answer_timeout = patience;
         let mut rounds = 0;
         // The error of another thread's lookup, which may have ended just now.
         let mut last = self.failure.lock().as_ref().map(Error::copy);
         loop {
             rounds += 1;
+            let silent_after = Deadline::after(answer_timeout);
             let causes = match self.round(hint.take(), answer_timeout, call) {
                 Ok(leader) => {
                     self.prober
@@ -132,6 +137,14 @@ impl Lookup {
             };
             *self.failure.lock() = Some(failure.copy());
             last = Some(failure.copy());
+            // A round that gave a node less than `probe_delay` does not count towards the limit of retries.
+            if answer_timeout < self.config.probe_delay
+                && silent_after.has_passed()
+                && call.check().is_ok()
+            {
+                answer_timeout = (answer_timeout * 2).min(self.config.probe_delay);
+                continue;
+            }
             if election.has_passed() {
                 backoff.set_cap(cap);
             }
@@ -154,8 +167,8 @@ impl Lookup {
         call: &Call<'_>,
     ) -> Result<Leader, Vec<NodeCause>> {
         if let Some(hint) = hint {
-            let bounded = call.at_most(Deadline::after(self.config.probe_delay));
-            match self.prober.probe(hint, self.config.probe_delay, &bounded) {
+            let bounded = call.at_most(Deadline::after(answer_timeout));
+            match self.prober.probe(hint, answer_timeout, &bounded) {
                 Ok(leader) => return Ok(leader),
                 Err(error) if call.check().is_err() => {
                     let mut causes = vec![cause(hint, error)];

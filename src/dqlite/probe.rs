@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::Confirmations;
-use crate::dqlite::identity::{self, Identity};
+use crate::dqlite::identity::{self, Identity, Members};
 use crate::dqlite::session::local_state::LocalReads;
 use crate::dqlite::session::{DqliteSession, Reads};
 use crate::dqlite::wire::VERSION;
@@ -46,6 +46,7 @@ pub(crate) struct Prober {
     texts: Arc<Texts>,
     /// The addresses that are used in place of a leader's own, each with that one.
     mapped: Arc<Mutex<BTreeMap<String, String>>>,
+    members: Arc<Members>,
 }
 
 /// The address of the leader, and the session that was opened on it.
@@ -86,6 +87,7 @@ impl Prober {
             schema_changes: Arc::default(),
             texts: Arc::new(Texts::new(Dialect::Sqlite)),
             mapped: Arc::default(),
+            members: Arc::default(),
         })
     }
 
@@ -96,6 +98,10 @@ impl Prober {
 
     pub(crate) fn texts(&self) -> &Arc<Texts> {
         &self.texts
+    }
+
+    pub(super) fn members(&self) -> &Members {
+        &self.members
     }
 
     pub(crate) fn logger(&self) -> &Logger {
@@ -111,6 +117,7 @@ impl Prober {
     /// | is a stand-by | as for the first of its voters that names a leader |
     /// | is the leader | a session on it |
     /// | is the leader, and its advertised address does not lead to it | a session on it, at `address` |
+    /// | has the address of a member, and lists none of the members | [`ErrorKind::Connect`] |
     /// | names another node, which is in another cluster | [`ErrorKind::Connect`] |
     /// | names another node, which is the leader | a session on that node |
     /// | names another node, which is not the leader | [`ErrorKind::NotLeader`] |
@@ -143,6 +150,10 @@ impl Prober {
                     )
                 }
             };
+            if self.members.is_stranger(address, &nodes) {
+                let text = "the address leads to a node of another cluster, as with stale DNS";
+                return Err(Error::new(ErrorKind::Connect, text));
+            }
             let lists = |address: &str| nodes.iter().any(|node| node.address == address);
             if lists(address) || !lists(&leader) {
                 drop(channel);

@@ -21,10 +21,12 @@ const MAX_PATIENCE: u32 = 8;
 /// The rounds without a leader before it does, which outlast an ordinary election.
 const QUICK_ROUNDS: u32 = 16;
 
-/// Returns the node that leads in place of the silent one, or `None` once no call waits.
+/// Returns the node that leads in place of the silent one, or `None` once no call waits. A node has the `usual` time
+/// for an answer.
 pub(super) fn await_successor(
     prober: &Prober,
     lookup: &Lookup,
+    usual: Duration,
     silence: &Silence<'_>,
 ) -> Option<Leader> {
     let (mut kept, mut pause, mut rounds) = (None, Duration::ZERO, 0_u32);
@@ -33,7 +35,7 @@ pub(super) fn await_successor(
             << rounds
                 .saturating_sub(QUICK_ROUNDS)
                 .min(MAX_PATIENCE.ilog2());
-        let patience = lookup.probe_delay() * factor;
+        let patience = usual * factor;
         // During an election, waiting for the silent node each time would only delay the rounds.
         let leads = (rounds == 0).then(|| leads(prober, &mut kept, silence, patience));
         match leads {

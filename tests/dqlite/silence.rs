@@ -1,12 +1,14 @@
 //! A leader that goes silent, as its machine does without power: it resets no connection.
 
+use std::net::TcpStream;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::wait_for;
 use quorate::dqlite::ClusterClient;
-use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode};
+use quorate::{Batch, Config, ErrorKind, Outcome, Pool, Result, TransactionMode};
 
 const INSERT: &str = "INSERT INTO t VALUES (?)";
 const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
@@ -110,7 +112,9 @@ fn a_call_that_waits_learns_of_the_new_leader() {
 #[test]
 fn a_call_that_begins_after_the_loss_only_takes_longer() {
     let cluster = steady();
-    let [pool, batch, once, small, all] = ["", "", "exactly_once=on", "pool_max_conns=1", ""]
+    // The last are like the options of the module for go-dqlite.
+    let patient = "probe_delay=60s&attempt_timeout=60s&refresh=off&retry_limit=50";
+    let [pool, batch, once, small, all] = ["", "", "exactly_once=on", "pool_max_conns=1", patient]
         .map(|options| open(&cluster, &format!("busy_timeout=60s&{options}")));
     let mut held = all.acquire().unwrap();
     // This pool has no idle connection, and opens one to the leader that it knows.
@@ -158,4 +162,29 @@ fn a_slow_statement_is_not_disturbed_unless_another_node_leads() {
     cluster.stop(leader);
     runs_to_its_deadline();
     assert_eq!(pool.stats().leader_changes, 0);
+}
+
+#[test]
+fn a_pool_keeps_to_its_cluster_if_the_name_of_its_leader_leads_to_another() {
+    let (mut cluster, other) = (steady(), Cluster::start(1));
+    let stranger = open(&other, "");
+    let stale = Arc::new(Mutex::new(String::new()));
+    let url = format!("dqlite://{}/test", cluster.addresses().join(","));
+    let (mut config, is_stale) = (Config::parse(&url).unwrap(), Arc::clone(&stale));
+    let wrong = other.address(0).to_owned();
+    config.set_dial(move |address, _| {
+        let is_stale = *is_stale.lock().unwrap() == address;
+        TcpStream::connect(if is_stale { &wrong } else { address }).map(Into::into)
+    });
+    let (pool, ours) = (Pool::with_config(config).unwrap(), open(&cluster, ""));
+    wait_for("the list of nodes", DEADLINE, || {
+        (pool.stats().refreshes > 0).then_some(())
+    });
+    let leader = cluster.leader();
+    *stale.lock().unwrap() = cluster.address(leader).to_owned();
+    cluster.kill(leader);
+    wait_for("a leader", DEADLINE, || pool.ping().ok());
+    pool.exec(INSERT, [1]).unwrap();
+    assert_eq!(rows(&stranger), "");
+    assert_eq!(rows(&ours), "1");
 }
