@@ -2189,7 +2189,7 @@ quorate_status quorate_config_new(const char *url,
  * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly; 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
- * - `probe_delay` (default 250ms): how long the last known leader may take before other nodes are asked too
+ * - `probe_delay` (default 250ms): the longest that the last known leader may take before other nodes are asked too
  * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the first delay between leader lookups, which doubles with jitter, and its maximum; in the first two seconds, as during an election, it doubles only once
  * - `retry_limit` (default 0): how often a lookup that found no leader is retried; 0 is until the deadline
  *
@@ -2198,7 +2198,7 @@ quorate_status quorate_config_new(const char *url,
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP; it needs the engine
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
- * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
+ * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
  * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
