@@ -8,6 +8,7 @@
 //! neither does one that has a single server.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,7 +18,6 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::Socket;
 use crate::net::traffic::{Bell, Listener, Peer, Traffic};
 use crate::net::waker::Waker;
-use crate::pool::inner::PoolInner;
 use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
 
@@ -25,6 +25,12 @@ use crate::thread;
 const PATIENCE: Duration = Duration::from_millis(250);
 /// The time between two looks while calls wait.
 const PERIOD: Duration = Duration::from_millis(125);
+
+/// The pool, as its lookout sees it.
+pub(super) trait Inquirer: Send + Sync {
+    /// Calls [`Lookout::cut_if_lost`] for a silent server, on a thread of its own.
+    fn inquire(self: Arc<Self>, server: &Arc<str>);
+}
 
 pub(crate) struct Lookout {
     bell: Arc<Bell>,
@@ -35,7 +41,7 @@ pub(crate) struct Lookout {
 struct State {
     servers: BTreeMap<Arc<str>, Server>,
     /// `Some` while the pool is open. The timer's thread must not be the last to hold the pool, which blocks when it is dropped.
-    duty: Option<(Weak<PoolInner>, Arc<Timer>)>,
+    duty: Option<(Weak<dyn Inquirer>, Arc<Timer>)>,
     alarm: Option<Alarm>,
 }
 
@@ -107,8 +113,8 @@ impl Lookout {
         self.bell.is_on()
     }
 
-    pub(super) fn start(&self, pool: &Arc<PoolInner>, timer: Arc<Timer>) {
-        self.state.lock().duty = Some((Arc::downgrade(pool), timer));
+    pub(super) fn start(&self, pool: Weak<dyn Inquirer>, timer: Arc<Timer>) {
+        self.state.lock().duty = Some((pool, timer));
     }
 
     pub(super) fn stop(&self) {
@@ -136,6 +142,28 @@ impl Lookout {
         socket.replace_traffic(Some(traffic));
     }
 
+    /// Cuts the connections to a silent server if `await_loss` returns a verdict while calls still wait. Returns that verdict.
+    pub(super) fn cut_if_lost(
+        &self,
+        server: &Arc<str>,
+        call: Call<'_>,
+        await_loss: impl FnOnce(&Silence<'_>) -> Option<String>,
+    ) -> Option<String> {
+        let silence = Silence {
+            server,
+            call,
+            lookout: self,
+        };
+        // A function of the user may panic, which the panic hook reports.
+        let verdict = catch_unwind(AssertUnwindSafe(|| await_loss(&silence))).ok()??;
+        if !silence.lasts(Duration::ZERO) {
+            return None;
+        }
+        let state = self.state.lock();
+        (state.servers.get(server)?.connections()).for_each(|one| one.cut(&verdict));
+        Some(verdict)
+    }
+
     /// Starts a thread for each server that has been silent for too long. Runs on the timer's thread.
     fn look(self: &Arc<Self>) {
         self.bell.reset();
@@ -151,10 +179,17 @@ impl Lookout {
             };
             is_awaited = true;
             if silence >= PATIENCE && !server.is_asked_about {
-                let asking = Asking(Arc::clone(self), Arc::clone(address));
-                let pool = Weak::clone(pool);
+                let (lookout, pool, address) =
+                    (Arc::clone(self), pool.clone(), Arc::clone(address));
                 // Without a thread, the next look tries again.
-                let started = thread::start("quorate-lookout", move || asking.run(&pool));
+                let started = thread::start("quorate-lookout", move || {
+                    if let Some(pool) = pool.upgrade() {
+                        pool.inquire(&address);
+                    }
+                    if let Some(server) = lookout.state.lock().servers.get_mut(&address) {
+                        server.is_asked_about = false;
+                    }
+                });
                 server.is_asked_about = started.is_ok();
             }
         }
@@ -176,47 +211,5 @@ impl Listener for Lookout {
             true
         };
         state.alarm = (state.duty.as_ref()).map(|(_, timer)| timer.set(PERIOD.into(), look));
-    }
-}
-
-/// The question about the server at an address.
-struct Asking(Arc<Lookout>, Arc<str>);
-
-impl Asking {
-    fn run(&self, pool: &Weak<PoolInner>) {
-        let Asking(lookout, server) = self;
-        if let Some(pool) = pool.upgrade() {
-            let running = pool.enter_thread();
-            let silence = Silence {
-                server,
-                call: Call {
-                    closing: Some(&pool.closing),
-                    ..Call::until(Deadline::NONE)
-                },
-                lookout,
-            };
-            // A function of the user may panic, which the panic hook reports.
-            let ask = std::panic::AssertUnwindSafe(|| pool.backend.await_loss(&silence));
-            if let Ok(Some(verdict)) = std::panic::catch_unwind(ask)
-                && silence.lasts(Duration::ZERO)
-            {
-                self.cut(&verdict);
-                (pool.config.logger).warn(format_args!("{server}: {verdict}"));
-                pool.signal.wake();
-            }
-            // The close of the pool waits until this thread has released the user's objects in it.
-            drop(pool);
-            drop(running);
-        }
-        if let Some(server) = lookout.state.lock().servers.get_mut(server) {
-            server.is_asked_about = false;
-        }
-    }
-
-    fn cut(&self, verdict: &str) {
-        let Asking(lookout, server) = self;
-        if let Some(server) = lookout.state.lock().servers.get(server) {
-            server.connections().for_each(|one| one.cut(verdict));
-        }
     }
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::error::Result;
+use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
 use crate::pool::inner::PoolInner;
+use crate::pool::lookout::Inquirer;
 use crate::pool::timer::Timer;
 use crate::pool::worker::Worker;
 
@@ -29,7 +31,8 @@ impl RunningPool {
         let inner = Arc::new(PoolInner::new(config, cluster, backend));
         let timer = Timer::shared()?;
         let worker = Worker::start(Arc::clone(&inner), Arc::clone(&timer))?;
-        inner.cluster.lookout.start(&inner, timer);
+        let pool = Arc::downgrade(&inner);
+        inner.cluster.lookout.start(pool, timer);
         Ok(RunningPool { inner, worker })
     }
 
@@ -37,6 +40,25 @@ impl RunningPool {
         self.inner.begin_close();
         self.worker.wait(deadline);
         self.inner.wait_closed(deadline)
+    }
+}
+
+impl Inquirer for PoolInner {
+    fn inquire(self: Arc<Self>, server: &Arc<str>) {
+        let running = self.enter_thread();
+        let call = Call {
+            closing: Some(&self.closing),
+            ..Call::until(Deadline::NONE)
+        };
+        let lookout = &self.cluster.lookout;
+        let verdict = lookout.cut_if_lost(server, call, |silence| self.backend.await_loss(silence));
+        if let Some(verdict) = verdict {
+            (self.config.logger).warn(format_args!("{server}: {verdict}"));
+            self.signal.wake();
+        }
+        // The close of the pool waits until this thread has released the user's objects in it.
+        drop(self);
+        drop(running);
     }
 }
 
