@@ -33,8 +33,9 @@ To run a cluster of three on one machine, start each node in its own terminal:
   quorate node --address 127.0.0.1:9002 --dir data2 --join 127.0.0.1:9001
   quorate node --address 127.0.0.1:9003 --dir data3 --join 127.0.0.1:9001
 
-Or start the three in any order, each with this option in place of --join:
-  --initial-cluster 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";
+Or start the three in any order, each with the list of all in place of --join:
+  ALL=127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
+  quorate node --address 127.0.0.1:9001 --dir data1 --initial-cluster $ALL";
 
 /// Run a dqlite node until SIGTERM or SIGINT
 #[derive(Args)]
