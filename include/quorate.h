@@ -3522,6 +3522,17 @@ const char *quorate_rows_column_type_name(const struct quorate_rows *rows,
                                           size_t *out_len);
 
 /**
+ * Returns the declared type of a column, as `sqlite3_column_decltype` does: `DECIMAL(10, 2)`, or an empty string for an
+ * expression. It is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns
+ * NULL if there is no such column, or unless the server is dqlite and runs this release's engine.
+ *
+ * Since 0.4.0.
+ */
+const char *quorate_rows_column_declared_type(const struct quorate_rows *rows,
+                                              size_t column,
+                                              size_t *out_len);
+
+/**
  * Gets a detail of a column's type; `detail` is a `quorate_column_detail`. 0 means that it does not apply or is not
  * known, as always with dqlite.
  *
@@ -3930,7 +3941,8 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  * The result of a statement is the pickle of a tuple with six items:
  *
  * - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
- * `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. A
+ * `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. If
+ * the server has sent declared types, a second pickle follows in these bytes: the tuple of those. A
  * reader that has seen the same bytes before need not read them again;
  * - a list of rows, each a tuple of values;
  * - whether these were the last rows;

@@ -74,8 +74,27 @@
  * client (src/embedded/node/transport/origin.rs). */
 #define RELAYED_CLIENT "quorate-client/"
 
+/* The native protocol (requests/PROTOCOL.md). A client asks for it with this value of `extra` in OPEN, which other servers ignore. */
+#define OPENS_NATIVE 0x4e31
+/* Bits of `extra` in each answer from then on, as long as the database is open. The second says that a transaction is open, and the
+ * third that a statement has failed and left changes. With the last, the body begins with last_insert_rowid(), behind any state. */
+#define IS_NATIVE 4
+#define IN_TRANSACTION 8
+#define HAS_KEPT_CHANGES 16
+#define HAS_ROW_ID 32
+/* A value of `extra` in a request. Outside of a transaction it is not run, and fails with the code below, whose lowest byte is
+ * SQLITE_ABORT. */
+#define NEEDS_TRANSACTION 0x4e32
+#define TRANSACTION_ENDED 0x4e04
+/* The code of a statement that an INTERRUPT behind it has stopped, or has kept from running. Its lowest byte is SQLITE_INTERRUPT. */
+#define STATEMENT_STOPPED 0x4e09
+/* The type of a text that has a NUL, in rows and in parameters. It is sent as a blob is. */
+#define TYPE_SIZED_TEXT 12
+/* A bit in the number of columns of ROWS. Their names are followed by their declared types, of which a missing one is empty. */
+#define HAS_DECLARED_TYPES 0x100000000
+
 /* If a query begins with this comment, the name of each column is followed by the separator and its declared type (rows.c). Other
- * servers ignore it. The client is quorate/django/_values.py. */
+ * servers ignore it, and so does the native protocol. The client is the backend for Django in release 237977ac. */
 #define WANTS_TYPES "/* with declared types */"
 #define TYPE_SEPARATOR 0x1f
 

@@ -72,6 +72,9 @@ void quorate_note_statement(struct leader *leader, struct sqlite3_stmt *statemen
 void quorate_note_lock(struct leader *leader);
 void quorate_note_wait(struct leader *leader);
 
+/* As in extensions.h. The compiler compares the two. */
+#define TYPE_SIZED_TEXT 12
+
 /* rows.c. For query__batch and tuple_encoder__next. */
 int quorate_encode_rows(struct sqlite3_stmt *statement, struct buffer *buffer);
 int quorate_encode_value(struct tuple_encoder *encoder, struct value *value);

@@ -172,6 +172,7 @@ static void free_client(void *argument)
 	}
 	quorate_callbacks_end(client);
 	quorate_memory_end(client);
+	free(client->report.message);
 	free(client);
 }
 

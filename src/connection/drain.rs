@@ -7,6 +7,7 @@ use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
+use crate::connection::transaction_state::has_lost_transaction;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -108,7 +109,9 @@ impl Connection {
                 let broken = session.is_broken();
                 match &taken {
                     Ok(()) if in_transaction => recovering.note_applied(session.in_transaction()),
-                    Err(error) if in_transaction => recovering.failed_in_transaction(error, broken),
+                    Err(error) if in_transaction => {
+                        recovering.failed_in_transaction(error, has_lost_transaction(session))
+                    }
                     _ => {}
                 }
                 if broken {

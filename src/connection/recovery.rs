@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crate::connection::Found;
 use crate::connection::reporter::Reporter;
-use crate::connection::transaction_state::{Begun, TransactionState};
+use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
@@ -258,12 +258,13 @@ impl RecoveringSession {
             && lease.has_blank_transaction();
         let session = lease.session()?;
         let gone = session.is_broken() || error.kind() == ErrorKind::NotLeader;
+        let is_lost = gone || has_lost_transaction(session);
         let endpoint = Arc::clone(lease.endpoint());
         if gone && let Some(lease) = self.lease.take() {
             lease.discard();
         }
         if was_in_transaction && (gone || !is_first_write) {
-            self.failed_in_transaction(&error, gone);
+            self.failed_in_transaction(&error, is_lost);
             return Err(error);
         }
         if error.has_suspect_text() {
@@ -385,15 +386,15 @@ impl RecoveringSession {
 
     #[cold]
     fn reading_failed(&mut self, error: Error, was_in_transaction: bool) -> Error {
-        let Some(lease) = &self.lease else {
+        let Some(lease) = &mut self.lease else {
             return error;
         };
         let error = error.with_node(lease.node());
         self.pool.report(lease.endpoint(), &error);
         // The session is kept: it knows the outcome of the other statements of a batch.
-        let broken = lease.peek().is_none_or(|session| session.is_broken());
+        let is_lost = lease.session().map_or(true, has_lost_transaction);
         if was_in_transaction {
-            self.failed_in_transaction(&error, broken);
+            self.failed_in_transaction(&error, is_lost);
         }
         error
     }

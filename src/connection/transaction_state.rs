@@ -2,8 +2,8 @@
 //! it may have been applied, and what this means for the errors of its statements.
 //!
 //! SQLite ends a transaction by itself after some errors (INSERT OR ROLLBACK, a full disk). The next statement would
-//! then be applied at once, and again when the whole transaction is retried. So after such an error, a BEGIN asks the
-//! server whether the transaction is still open. In a batch, the results show it: if all statements after the error
+//! then be applied at once, and again when the whole transaction is retried. So after such an error, the session
+//! tells whether the transaction is still open, or else a BEGIN asks the server. In a batch, the results show it: if all statements after the error
 //! were refused, nothing was applied; otherwise the outcome is `Unknown`.
 //!
 //! On PostgreSQL a transaction begins in the round trip of its first statement. `begin` then only sets [`Begun::Next`].
@@ -138,6 +138,11 @@ impl Drop for WithBegin<'_> {
     }
 }
 
+/// Reports whether a call that has failed in a transaction has cost it. A session with dqlite may roll it back, and stay.
+pub(super) fn has_lost_transaction(session: &mut dyn Session) -> bool {
+    session.is_broken() || session.single_writer().is_some() && !session.in_transaction()
+}
+
 impl RecoveringSession {
     /// Reports whether a transaction begins with the next statement.
     pub(super) fn begins(&self) -> bool {
@@ -255,7 +260,11 @@ impl RecoveringSession {
         let is_harmless = error.outcome() == Outcome::Rejected
             && (error.kind() == ErrorKind::NotLeader
                 || error.code().is_some_and(|code| code & 0xff == BUSY_ERROR));
-        error.code().is_some() && !is_harmless && self.pool.config.dialect() == Dialect::Sqlite
+        let was_stopped = matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled)
+            && error.outcome() != Outcome::NotSent;
+        (error.code().is_some() || was_stopped)
+            && !is_harmless
+            && self.pool.config.dialect() == Dialect::Sqlite
     }
 
     /// Records that a statement of a batch was applied, or may have been: at once, if an earlier one has ended the
@@ -293,11 +302,28 @@ impl RecoveringSession {
             return Ok(());
         };
         let session = lease.session()?;
-        let Err(error) = session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) else {
-            self.transaction = TransactionState::Lost(match check {
-                NeedsCheck::Statement => Lost::Ended,
-                NeedsCheck::Batch => Lost::InDoubt,
-            });
+        let lost = TransactionState::Lost(match check {
+            NeedsCheck::Statement => Lost::Ended,
+            NeedsCheck::Batch => Lost::InDoubt,
+        });
+        let ended_before = session.transactions_ended();
+        let reported =
+            (session.single_writer()).map_or(Ok(None), |one| one.reports_transaction(call));
+        if let Ok(Some(is_open)) = reported {
+            self.transaction = if is_open {
+                TransactionState::Sound
+            } else {
+                lost
+            };
+            if self.begun == Begun::At(ended_before) {
+                self.begun = Begun::At(session.transactions_ended());
+            }
+            return Ok(());
+        }
+        let begun =
+            reported.and_then(|_| session.exec(&Text::begin(), ParamsRef::Positional(&[]), call));
+        let Err(error) = begun else {
+            self.transaction = lost;
             // The transaction that has just begun ends with the connection, unless the program would miss its settings.
             if !session.has_session_state()
                 || session

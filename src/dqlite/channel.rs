@@ -10,11 +10,14 @@ use rustix::net::{Shutdown, shutdown};
 use crate::dqlite::floor::Floor;
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
-use crate::dqlite::wire::extensions::{ENDS_STATEMENTS, HAS_STATE, STATE_IS_PLAIN};
+use crate::dqlite::wire::extensions::{
+    ENDS_STATEMENTS, HAS_ROW_ID, HAS_STATE, IN_TRANSACTION, IS_NATIVE, STATE_IS_PLAIN,
+};
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
+use crate::dqlite::wire::tuple::Nuls;
 use crate::dqlite::wire::{
     CLUSTER_FORMAT_ROLES, ERROR_NOT_FOUND, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_RESULT,
     RESPONSE_ROWS, RESPONSE_WELCOME,
@@ -75,6 +78,10 @@ pub(crate) struct Channel {
     wants_state: bool,
     state: Option<u64>,
     floor: Option<Arc<Floor>>,
+    /// In the native protocol: whether a transaction was open at the last answer.
+    in_transaction: Option<bool>,
+    /// The result of `last_insert_rowid()`, if the last answer has told it.
+    row_id: Option<u64>,
     broken: bool,
     /// The node's address in its cluster, if it has proved to be the leader at another one.
     pub(super) advertised: Option<String>,
@@ -107,6 +114,8 @@ impl Channel {
             wants_state: false,
             state: None,
             floor: None,
+            in_transaction: None,
+            row_id: None,
             broken: false,
             advertised: None,
             watch,
@@ -169,15 +178,36 @@ impl Channel {
         is_in_step && self.state.is_some_and(|state| state & STATE_IS_PLAIN != 0)
     }
 
+    /// Reports whether the node speaks the native protocol (`engine/src/requests/PROTOCOL.md`), for which OPEN has to ask.
+    #[inline]
+    pub(super) fn is_native(&self) -> bool {
+        self.in_transaction.is_some()
+    }
+
+    /// Returns whether a transaction was open at the last answer, if the node tells that.
+    pub(super) fn in_transaction(&self) -> Option<bool> {
+        self.in_transaction
+    }
+
+    /// Returns the id of the last row that was inserted, if the last response ends the rows of a write and has it.
+    pub(super) fn row_id(&self) -> Option<i64> {
+        self.row_id.map(u64::cast_signed)
+    }
+
+    /// Takes the word out of the last response that `bit` announces, if that is set.
+    fn take_word(&mut self, bit: u16) -> Option<u64> {
+        let word = (self.body().first_chunk()).filter(|_| self.header.extra & bit != 0);
+        let word = u64::from_le_bytes(*word?);
+        self.body_len -= size_of::<u64>();
+        self.header.words -= 1;
+        self.header.extra &= !bit;
+        Some(word)
+    }
+
     /// Takes the state out of the last response, if that has one.
     fn take_state(&mut self) {
-        if self.header.extra & HAS_STATE != 0
-            && let Some(state) = self.body().first_chunk()
-        {
-            self.state = Some(u64::from_le_bytes(*state));
-            self.body_len -= size_of::<u64>();
-            self.header.words -= 1;
-            self.header.extra &= !HAS_STATE;
+        if let Some(state) = self.take_word(HAS_STATE) {
+            self.state = Some(state);
         } else if self.state.is_some()
             || !matches!(self.header.kind, RESPONSE_ROWS | RESPONSE_RESULT)
         {
@@ -217,8 +247,12 @@ impl Channel {
         if self.broken {
             return Err(broken());
         }
-        request
-            .encode(self.stream.output())
+        // A NUL is rare, and looking for it beforehand would read each text twice.
+        (request.encode(self.stream.output()))
+            .or_else(|error| match self.is_native() {
+                true => request.encode_with(Nuls::Sent, self.stream.output()),
+                false => Err(error),
+            })
             .map_err(|error| Error::new(ErrorKind::Misuse, error.to_string()))?;
         let end = self.stream.queued();
         self.unanswered.push_back(end);
@@ -317,6 +351,11 @@ impl Channel {
         self.body_len = body_len;
         if self.wants_state {
             self.take_state();
+        }
+        self.row_id = None;
+        if self.ends_statements && header.extra & IS_NATIVE != 0 {
+            self.in_transaction = Some(header.extra & IN_TRANSACTION != 0);
+            self.row_id = self.take_word(HAS_ROW_ID);
         }
         if header.kind == RESPONSE_WELCOME {
             self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();

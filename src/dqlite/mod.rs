@@ -15,7 +15,6 @@ mod identity;
 mod leader;
 mod outcome;
 pub(crate) mod probe;
-mod program;
 pub(crate) mod session;
 mod succession;
 pub(crate) mod voters;

@@ -8,10 +8,11 @@
 //! | code 7 with another text than SQLite's | `Rejected` | raft has refused to append the entry, and the write is undone (`leader.c` of 1.11.1) |
 //! | "nonempty statement tail" for one statement | `Rejected` | sent before its first step ([`correct_tail_error`]) |
 //! | a code in [`UNDONE`] | `Rejected` | SQLite has not run the statement, or has undone it (`sqlite3VdbeHalt` in `vdbeaux.c`) |
+//! | in the native protocol, any of the errors below, or a statement that was stopped, without `HAS_KEPT_CHANGES` | `Rejected` | the node has seen what SQLite did (`engine/src/requests/native.c`) |
 //! | a constraint, if the statement's program has no FAIL for that code | `Rejected` | only FAIL keeps earlier changes (`program`) |
 //! | an error of an expression, or a value of the wrong type or size, outside of a transaction | `Rejected` | SQLite rolls back the statement's own transaction |
 //! | the same in a transaction, if the program has a statement journal, cannot fail once it has written, or cannot be compiled | `Rejected` | `program` |
-//! | the driver's savepoint around the statement was not released | `Rejected` | a rollback or the end of the connection undoes it (`session/savepoint`) |
+//! | the driver's savepoint around the statement was not released | `Rejected` | a rollback or the end of the connection undoes it (`session/others/savepoint`) |
 //!
 //! No proof holds for a text of several statements, or after rows of a write have arrived. "Leadership lost", other
 //! input/output errors, an abort and an interrupt may be sent after the entry was appended to the leader's log, and
@@ -21,14 +22,17 @@
 //! code 9 since 1.18.3, and with "leadership lost" in 1.11. The connection's next statements, including those already
 //! pipelined, fail with "not leader" or code 12.
 
+use crate::dqlite::wire::extensions::{STATEMENT_STOPPED, TRANSACTION_ENDED};
 use crate::dqlite::wire::{
     ERROR_LEADERSHIP_LOST, ERROR_LEADERSHIP_LOST_OLD, ERROR_NOT_FOUND, ERROR_NOT_LEADER,
     ERROR_NOT_LEADER_OLD, ERROR_PARSE, ERROR_PROTOCOL,
 };
 use crate::error::{Error, ErrorKind, Outcome};
+use crate::net::call::cancelled;
 
 // SQLite's result codes (sqlite3.h, "Result Codes").
 pub(super) const SQLITE_ERROR: i32 = 1;
+const SQLITE_ABORT: i32 = 4;
 const SQLITE_BUSY: i32 = 5;
 const SQLITE_LOCKED: i32 = 6;
 const SQLITE_NOMEM: i32 = 7;
@@ -83,6 +87,12 @@ const NONEMPTY_TAIL: &str = "nonempty statement tail";
 /// settle that.
 pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
     let (kind, outcome) = match code {
+        // Only a call that was cancelled waits for this answer.
+        STATEMENT_STOPPED => return cancelled().with_outcome(Outcome::Rejected),
+        TRANSACTION_ENDED => {
+            let error = Error::new(ErrorKind::Database, message).with_code(SQLITE_ABORT);
+            return error.with_outcome(Outcome::Rejected);
+        }
         ERROR_NOT_LEADER | ERROR_NOT_LEADER_OLD => (ErrorKind::NotLeader, Outcome::Rejected),
         ERROR_LEADERSHIP_LOST | ERROR_LEADERSHIP_LOST_OLD => {
             (ErrorKind::NotLeader, Outcome::Unknown)

@@ -1,10 +1,12 @@
 //! A session with the leader of a dqlite cluster: one database, one statement at a time.
 //!
-//! A call looks its statement up and prepares it if it is new (`statements`), checks the values (`guard`), sends the
-//! request and receives the response (`run`, `exchange`), and processes what the statement has changed (`effects`). A write
-//! may need a `savepoint` around it, and its `failure` a question to the server. `rollback` finds the writes that may end
-//! their transaction. The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
+//! A call looks its statement up and prepares it if it is new (`statements`), sends the request and receives the response
+//! (`run`, `exchange`), and processes what the statement has changed (`effects`). If the call ends first, the node is asked
+//! to stop (`stopping`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
 //! several statements.
+//!
+//! The engine speaks the native protocol (`engine/src/requests/PROTOCOL.md`). For what `others` lack, the driver has
+//! workarounds, which a native session never enters.
 //!
 //! Each flag of the session is a private field of one of its parts, such as `abilities`, `setup` and `transaction`.
 
@@ -13,31 +15,30 @@ mod batch;
 mod consistency;
 mod effects;
 mod exchange;
-mod failure;
 mod files;
 mod form_lookup;
 mod forms;
-mod guard;
 mod hazards;
 mod kind;
 mod local;
 pub(super) mod local_state;
 mod name;
 mod operands;
+mod others;
 mod own;
 mod pending;
 mod pipeline;
 mod pragmas;
-mod rollback;
 mod rows;
 mod run;
-mod savepoint;
-mod savepoint_state;
 mod script;
 mod settings;
 mod setup;
 mod statements;
+mod stop_state;
+mod stopping;
 mod stored_forms;
+mod tables;
 mod together;
 mod transaction;
 mod writer;
@@ -52,17 +53,20 @@ use crate::dqlite::outcome::{SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::abilities::Abilities;
 use crate::dqlite::session::consistency::ReadProof;
 use crate::dqlite::session::effects::SchemaChanges;
-use crate::dqlite::session::guard::Guards;
 use crate::dqlite::session::kind::{Hazard, Kind};
 use crate::dqlite::session::local_state::{Local, LocalReads};
+use crate::dqlite::session::others::savepoint_state::Savepoints;
 use crate::dqlite::session::pending::{Ahead, Steps};
 use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
-use crate::dqlite::session::savepoint_state::Savepoints;
 use crate::dqlite::session::setup::Setup;
 use crate::dqlite::session::statements::{Prepared, one_statement};
+use crate::dqlite::session::stop_state::Stop;
+use crate::dqlite::session::tables::Tables;
 use crate::dqlite::session::transaction::Transaction;
-use crate::dqlite::wire::extensions::{BEGINS_TURN, HAS_TURNS, WANTS_FLOOR, WANTS_STATE};
+use crate::dqlite::wire::extensions::{
+    BEGINS_TURN, HAS_TURNS, OPENS_NATIVE, WANTS_FLOOR, WANTS_STATE,
+};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Result};
@@ -98,7 +102,8 @@ pub(crate) struct DqliteSession {
     proof: ReadProof,
     /// Only if the pool has a node of its own, whose replica the session may read.
     local: Option<Box<Local>>,
-    guards: Guards,
+    tables: Tables,
+    stop: Stop,
     transaction: Transaction,
     schema: SchemaChanges,
     savepoints: Savepoints,
@@ -107,7 +112,7 @@ pub(crate) struct DqliteSession {
     ahead: Ahead,
     steps: Steps,
     reading: Reading,
-    /// Whether the last statement that was queried, or reached in a batch, writes, and its result if it has no rows.
+    /// Whether the last statement that was run, or reached in a batch, writes, and its result if it has no rows.
     writes: Writes,
     written: ExecResult,
 }
@@ -147,7 +152,7 @@ impl DqliteSession {
             vfs: "volatile",
         };
         channel.queue_with(&client, BEGINS_TURN)?;
-        channel.queue(&open)?;
+        channel.queue_with(&open, OPENS_NATIVE)?;
         // The server sends the second answer only after the first was acknowledged.
         channel.stream.expect(ResponsePattern::Many);
         let mut answers = || {
@@ -172,16 +177,20 @@ impl DqliteSession {
         Ok(DqliteSession {
             proof,
             local: local.cloned().map(Local::new),
+            abilities: match channel.is_native() {
+                true => Abilities::NATIVE,
+                false => Abilities::UNKNOWN,
+            },
             channel,
             used: Moment::recent(),
             address: address.to_owned(),
             logger: Logger::default(),
             statements: StatementCache::new(statement_cache),
             texts,
-            abilities: Abilities::UNKNOWN,
             has_turns,
             setup: Setup::default(),
-            guards: Guards::default(),
+            tables: Tables::default(),
+            stop: Stop::default(),
             transaction: Transaction::default(),
             schema: SchemaChanges::default(),
             savepoints: Savepoints::default(),
@@ -192,6 +201,13 @@ impl DqliteSession {
             writes: Writes::Nothing,
             written: ExecResult::default(),
         })
+    }
+
+    /// Does what precedes the first request of any call.
+    #[inline]
+    fn begin_call(&mut self, call: &Call<'_>) -> Result<()> {
+        self.await_stopped(call)?;
+        self.proof.obtain(self.transaction.is_open(), call)
     }
 
     pub(crate) fn with_logger(mut self, logger: Logger) -> Self {
@@ -230,7 +246,8 @@ impl Session for DqliteSession {
     }
 
     fn idle(&mut self) -> Idle {
-        if self.reading.is_open() || !self.steps.is_empty() || self.steps.has_unsent() {
+        let has_steps = !self.steps.is_empty() || self.steps.has_unsent();
+        if self.reading.is_open() || has_steps || self.stop.is_asked() {
             return Idle::UnexpectedData;
         }
         self.channel.idle()
@@ -258,7 +275,7 @@ impl Session for DqliteSession {
     }
 
     fn reset(&mut self) -> bool {
-        !self.has_session_state()
+        !self.has_session_state() && !self.stop.is_asked()
     }
 
     fn accept_session_state(&mut self) {
@@ -266,7 +283,7 @@ impl Session for DqliteSession {
     }
 
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.channel.note_statement(sql, 1);
         let native = self.native(sql)?;
         let (facts, sql) = (self.facts_of(sql, &native), &*native);
@@ -292,7 +309,7 @@ impl Session for DqliteSession {
                 self.prepare_text(sql, kind, call)?
             }
         };
-        if prepared.kind.may_fail_partly() && self.needs_savepoints(call)? {
+        if prepared.kind.may_fail_partly() && self.wraps_writes(call)? {
             // The first run then takes one round trip, like the others.
             self.schema_traits(call)?;
         }
@@ -308,10 +325,11 @@ impl Session for DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.channel.note_statement(sql, 1);
         let statement = self.look_up(sql, params, call)?;
         let (sql, kind) = (&*statement.sql, statement.kind);
+        self.writes = kind.facts.writes;
         if kind.facts.is_empty() {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
@@ -344,7 +362,7 @@ impl Session for DqliteSession {
     }
 
     fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.channel.note_statement(sql, 1);
         let statement = self.look_up(sql, params, call)?;
         let (sql, kind) = (&*statement.sql, statement.kind);
@@ -407,7 +425,7 @@ impl Session for DqliteSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         let first = items.first().map_or("", |item| &item.sql);
         self.channel.note_statement(first, items.len());
         self.with_adapted(items, call, |session, items| {
@@ -416,6 +434,7 @@ impl Session for DqliteSession {
     }
 
     fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.await_stopped(call)?;
         self.with_adapted(items, call, |session, items| {
             session.find_fault(items, call)
         })
@@ -438,7 +457,7 @@ impl Session for DqliteSession {
     lacks!(gathered_inserts: GatheredInserts, picodata_texts: PicodataTexts);
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.channel.note_statement("", 0);
         self.converse(&Request::Leader, call).map_err(as_not_sent)?;
         let advertised = self.channel.advertised.clone();

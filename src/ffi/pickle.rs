@@ -8,7 +8,8 @@
 //! The result of a statement is the pickle of a tuple with six items:
 //!
 //! - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
-//!   `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. A
+//!   `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. If
+//!   the server has sent declared types, a second pickle follows in these bytes: the tuple of those. A
 //!   reader that has seen the same bytes before need not read them again;
 //! - a list of rows, each a tuple of values;
 //! - whether these were the last rows;

@@ -256,6 +256,20 @@ pub unsafe extern "C" fn quorate_rows_column_type_name(
     })
 }
 
+/// Returns the declared type of a column, as `sqlite3_column_decltype` does: `DECIMAL(10, 2)`, or an empty string for an
+/// expression. It is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and may be NULL. Returns
+/// NULL if there is no such column, or unless the server is dqlite and runs this release's engine.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_column_declared_type(
+    rows: *const quorate_rows,
+    column: usize,
+    out_len: *mut usize,
+) -> *const c_char {
+    answer_text(rows, out_len, |rows| {
+        rows.columns.terminated_declared_type(column)
+    })
+}
+
 /// A detail of a column's type, for `quorate_rows_column_detail`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]

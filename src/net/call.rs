@@ -115,10 +115,7 @@ impl<'a> Call<'a> {
 
     fn check_cancelled(&self) -> Result<()> {
         if self.cancel.is_some_and(CancelHandle::is_cancelled) {
-            return Err(Error::new(
-                ErrorKind::Cancelled,
-                "the call was cancelled through its cancel handle",
-            ));
+            return Err(cancelled());
         }
         if self.closing.is_some_and(CancelHandle::is_cancelled) {
             return Err(closed());
@@ -212,6 +209,14 @@ fn next_wait(left: Duration) -> Duration {
 /// Returns the error of a call whose deadline has passed.
 pub(crate) fn timeout() -> Error {
     Error::new(ErrorKind::Timeout, "the deadline of the call has passed")
+}
+
+/// Returns the error of a call that was cancelled.
+pub(crate) fn cancelled() -> Error {
+    Error::new(
+        ErrorKind::Cancelled,
+        "the call was cancelled through its cancel handle",
+    )
 }
 
 /// Returns the error of a call on a closed pool.

@@ -230,6 +230,10 @@ pub(crate) trait SingleWriter {
     /// run once. Asks the server once in a transaction.
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool>;
 
+    /// Returns whether a transaction is still open after an error, if the server reports that. Sends nothing, but waits for
+    /// the end of a statement that was asked to stop.
+    fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>>;
+
     /// Rolls back the transaction, and returns false if an error has ended it before. The session is broken if this fails.
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool>;
 

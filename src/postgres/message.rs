@@ -424,6 +424,7 @@ impl Described {
         };
         let is_decimal = *base(kind) == Type::NUMERIC;
         Column {
+            declared_type: None,
             name: Terminated::new(&self.name),
             value_type: Some(form.value_type()),
             server_type: Some(ServerType {

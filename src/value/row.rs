@@ -60,6 +60,7 @@ pub(crate) struct Column {
     pub(crate) name: Terminated,
     pub(crate) value_type: Option<ValueType>,
     pub(crate) server_type: Option<ServerType>,
+    pub(crate) declared_type: Option<Terminated>,
 }
 
 /// The type of a column, as the server describes it.
@@ -101,8 +102,20 @@ impl Columns {
             name: Terminated::new(name),
             value_type: None,
             server_type: None,
+            declared_type: None,
         };
         names.into_iter().map(named).collect()
+    }
+
+    /// Returns columns of SQLite, from their names and their declared types.
+    pub(crate) fn declared<'a>(columns: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let declared = |(name, declared_type)| Column {
+            name: Terminated::new(name),
+            value_type: None,
+            server_type: None,
+            declared_type: Some(Terminated::new(declared_type)),
+        };
+        columns.into_iter().map(declared).collect()
     }
 
     /// Returns the first `count` columns.
@@ -150,10 +163,20 @@ impl Columns {
     }
 
     /// Returns the server's name for the type of the column at `index`: `int4`, `timestamptz`, `text[]`, or the name
-    /// of a user-defined type. Returns `None` with dqlite, whose columns have no type.
+    /// of a user-defined type. Returns `None` with dqlite: see [`declared_type`](Columns::declared_type).
     pub fn type_name(&self, index: usize) -> Option<&str> {
         let server_type = self.server_type(index)?;
         Some(server_type.name.as_str())
+    }
+
+    /// Returns the declared type of the column at `index`, as `sqlite3_column_decltype` does: `DECIMAL(10, 2)`, or an empty
+    /// string for an expression. Returns `None` unless the server is dqlite and runs this release's engine.
+    pub fn declared_type(&self, index: usize) -> Option<&str> {
+        self.terminated_declared_type(index).map(Terminated::as_str)
+    }
+
+    pub(crate) fn terminated_declared_type(&self, index: usize) -> Option<&Terminated> {
+        self.columns.get(index)?.declared_type.as_ref()
     }
 
     /// Returns the type OID of the column at `index`: PostgreSQL's `oid` in `pg_type`.

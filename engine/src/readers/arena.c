@@ -204,7 +204,6 @@ struct arena *quorate_arena_open(struct patches *patches)
 		return NULL;
 	}
 	quorate_describe_process(node);
-	node->has_exact_values = patches->has_exact_values;
 	return arena;
 }
 

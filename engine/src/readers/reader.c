@@ -304,7 +304,7 @@ enum read_result quorate_engine_reader_open(int file, const char *name, struct r
 		return result;
 	}
 	reader->client.replica = &reader->replica;
-	reader->client.has_exact_values = reader->replica.node->has_exact_values;
+	reader->client.is_native = true;
 	*opened = reader;
 	return result;
 }

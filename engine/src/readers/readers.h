@@ -35,10 +35,8 @@ struct replica {
 	} leaves[KNOWN_LEAVES];
 };
 
-/* state.c. The first brings `told_state` up to date, and reports whether it has changed. The second puts it into the answer that is
- * about to be written, and returns false if there is no memory. */
+/* state.c. Brings `told_state` up to date, and reports whether it has changed. */
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway);
-bool quorate_add_state(struct conn *connection, uv_buf_t *answer);
 
 /* arena.c. Returns NULL if the node can have none. Closing ends the node's use of it. */
 struct arena *quorate_arena_open(struct patches *patches);

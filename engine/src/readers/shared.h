@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 /* Raise it with any change to this file, or to what a reader answers. */
-#define SHARED_FORMAT "2"
+#define SHARED_FORMAT "3"
 #define SLOT_SIZE 4096
 
 struct shared_node {
@@ -20,7 +20,6 @@ struct shared_node {
 	/* The id of the loop's thread. It is a robust futex, so the kernel clears it when that thread ends, before the lock of the
 	 * directory is free. */
 	_Atomic uint32_t owner;
-	uint32_t has_exact_values;
 	/* Odd while a database or a table of pages changes. What was read between two equal, even values is whole. */
 	_Atomic uint64_t sequence;
 	/* Before this time, no other node has committed anything that this one lacks: see `struct lease`. */

@@ -3,8 +3,6 @@
 #include "readers/readers.h"
 #include "requests/requests.h"
 
-#include <string.h>
-
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway)
 {
 	uint32_t wish = (uint32_t)gateway->client_id;
@@ -23,24 +21,4 @@ bool quorate_has_new_state(struct client *client, const struct gateway *gateway)
 	uint64_t before = client->told_state;
 	client->told_state = entry << 1 | (is_plain ? STATE_IS_PLAIN : 0);
 	return client->told_state != before;
-}
-
-bool quorate_add_state(struct conn *connection, uv_buf_t *answer)
-{
-	struct client *client = quorate_client_of(&connection->gateway);
-	struct message *header = &connection->response;
-	if (client == NULL || !quorate_has_new_state(client, &connection->gateway)) {
-		return true;
-	}
-	if (buffer__advance(&connection->write, sizeof client->told_state) == NULL) {
-		return false;
-	}
-	char *place = connection->write.data;
-	memmove(place + sizeof *header + sizeof client->told_state, place + sizeof *header, answer->len - sizeof *header);
-	*answer = (uv_buf_t){ .base = place, .len = connection->write.offset };
-	header->words++;
-	header->extra |= HAS_STATE;
-	message__encode(header, &place);
-	uint64__encode(&client->told_state, &place);
-	return true;
 }

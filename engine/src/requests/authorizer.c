@@ -59,6 +59,12 @@ int __wrap_sqlite3_extended_errcode(sqlite3 *db)
 	if (client != NULL && client->turn.has_overrun) {
 		return TURN_OVERRUN;
 	}
+	if (client != NULL && client->stop.has_struck) {
+		return STATEMENT_STOPPED;
+	}
+	if (client != NULL && client->denial == TRANSACTION_ENDED) {
+		return TRANSACTION_ENDED;
+	}
 	/* At this code, each driver connects anew. */
 	if (client != NULL && has_former_encoding(db)) {
 		return SQLITE_IOERR_NOT_LEADER;
@@ -72,6 +78,12 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	const char *message = __real_sqlite3_errmsg(db);
 	if (client == NULL) {
 		return message;
+	}
+	if (client->stop.has_struck) {
+		return sqlite3_errstr(SQLITE_INTERRUPT);
+	}
+	if (client->denial == TRANSACTION_ENDED) {
+		return "an earlier error has rolled back the transaction, so this statement was not run";
 	}
 	if (has_former_encoding(db)) {
 		return "the database was created with another text encoding than this connection has: connect again";

@@ -35,6 +35,27 @@ struct memory {
 	uintptr_t stack;
 };
 
+/* What stops.c knows of an INTERRUPT that waits in the socket. */
+struct stop {
+	bool is_asked;
+	/* Whether it has stopped the current request. */
+	bool has_struck;
+	/* In milliseconds. */
+	uint64_t next_look, last_tick;
+	/* At how many ticks of the clock the current statement was seen running since it was asked to stop. */
+	unsigned ticks;
+	/* The messages of rows that the current statement has made. */
+	unsigned parts;
+};
+
+/* What native.c tells of the current request. */
+struct report {
+	bool needs_transaction, has_committed, has_kept_changes, has_row_id;
+	/* If the code is not 0, the error with which the request is answered once its changes are committed. */
+	int code;
+	char *message;
+};
+
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
 struct client {
 	sqlite3 *db;
@@ -43,6 +64,10 @@ struct client {
 	struct gateway *gateway;
 	struct replica *replica;
 	bool has_exact_values;
+	/* Whether the client speaks the native protocol. */
+	bool is_native;
+	struct stop stop;
+	struct report report;
 	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
 	uint64_t next_look;
 	bool is_gone;

@@ -9,7 +9,6 @@
  * takes it, so the loop finds the others in the socket. */
 #include "node.h"
 #include "raft/raft.h"
-#include "readers/readers.h"
 #include "requests/requests.h"
 #include "requests/threads.h"
 #include "storage/storage.h"
@@ -87,10 +86,10 @@ void quorate_run_tick(struct run *run, uint64_t time)
 /* Reports whether the run may go on, and has room for one more answer. */
 static bool may_go_on(struct run *run)
 {
-	if (run->output_size > OUTPUT_SIZE - LONGEST_ANSWER - 4 * sizeof(uint64_t)) {
+	if (run->output_size > OUTPUT_SIZE - LONGEST_ANSWER - 6 * sizeof(uint64_t)) {
 		settle(run);
 	}
-	return !quorate_must_stop(run->client) && !run->is_congested;
+	return !quorate_must_abort(run->client) && !run->is_congested;
 }
 
 /* Adds what is in the connection's buffer to the output, as an answer with `words` at its end. */
@@ -100,9 +99,10 @@ static void answer(struct run *run, uint8_t type, uint8_t schema, const uint64_t
 	struct message header = { .type = type, .schema = schema };
 	size_t size = body->offset - sizeof header;
 	char *start = run->output + run->output_size, *place = start + sizeof header;
-	if (quorate_has_new_state(run->client, &run->connection->gateway)) {
-		header.extra = HAS_STATE;
-		uint64__encode(&run->client->told_state, &place);
+	uint64_t report[2];
+	size_t reported = quorate_report(run->client, &run->connection->gateway, &header, report);
+	for (size_t i = 0; i < reported; i++) {
+		uint64__encode(&report[i], &place);
 	}
 	place = mempcpy(place, (char *)body->data + sizeof header, size);
 	for (size_t i = 0; i < count; i++) {
@@ -287,8 +287,8 @@ static bool await_statement(struct run *run)
 	struct client *client = run->client;
 	struct handle *request = &run->connection->handle;
 	struct message header;
-	while (run->exec->stmt == NULL && await_request(run, &header) && header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
-		quorate_begin_request(client, 0);
+	while (run->exec->stmt == NULL && !client->stop.is_asked && await_request(run, &header) && header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
+		quorate_begin_request(client, header.extra, 0);
 		if (!quorate_turn_admits(client, header.extra) || !may_go_on(run) ||
 		    (sqlite3_txn_state(client->db, "main") == SQLITE_TXN_NONE && !quorate_lease_is_fresh(client))) {
 			return false;
@@ -349,7 +349,7 @@ static int run_requests(struct raft_io_async_work *work)
 	run.is_congested = false;
 	client->pipeline = &run;
 	quorate_turn_into(run.exec, run.connection->handle.type);
-	int code = work->work(work);
+	int code = quorate_step(client, work);
 	while (conclude(&run, code)) {
 		if (!await_statement(&run)) {
 			quorate_turn_into(run.exec, DQLITE_REQUEST_EXEC);
@@ -361,7 +361,7 @@ static int run_requests(struct raft_io_async_work *work)
 			client->memory.before_statement = quorate_memory_held(client);
 		}
 		quorate_watch_progress(client);
-		code = work->work(work);
+		code = quorate_step(client, work);
 	}
 	client->pipeline = NULL;
 	bool owes_answers = run.output_size > 0;

@@ -10,12 +10,14 @@ void quorate_run_statement(struct client *client);
 /* For the thread of a statement. The second is called before each. */
 bool quorate_must_stop(struct client *client);
 void quorate_watch_progress(struct client *client);
+/* Like the first, without the reasons that leave the connection its transaction. */
+bool quorate_must_abort(struct client *client);
 /* Ends the connection. dqlite closes it when the answer fails. */
 void quorate_hang_up(struct client *client);
 /* The socket stays open until the request in progress has ended. */
 int quorate_socket_of(struct gateway *gateway);
-/* The request has arrived `waited` milliseconds ago. */
-void quorate_begin_request(struct client *client, uint64_t waited);
+/* The request has `extra` in its header, and has arrived `waited` milliseconds ago. */
+void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited);
 /* Has the loop go on as after an answer. */
 void quorate_read_next(struct conn *connection);
 /* For engine/changes/interrupts.change. Interrupts the statement of this thread if it has to stop, and reports whether it has. */
@@ -30,6 +32,28 @@ uint64_t quorate_now(void);
 
 /* engine/changes/counters.change. No statement may be running. */
 void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
+
+/* native.c. The first runs a statement, or its next part, in place of `work->work`. The second is such a function for any connection. */
+int quorate_step(struct client *client, struct raft_io_async_work *work);
+int quorate_run_step(struct raft_io_async_work *work);
+/* Sets `extra` in the header of an answer, and returns how many of `words` go before its body. */
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[2]);
+/* Does the same to the answer that the loop is about to write. Returns false if there is no memory. */
+bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer);
+
+/* engine/changes/leftovers.change. The first returns a number that grows with each change of a row or a page. The second reports whether
+ * SQLite has undone a statement that has failed in a transaction. */
+uint64_t quorate_count_writes(sqlite3 *db);
+bool quorate_was_undone(sqlite3_stmt *statement);
+
+/* native_rows.c. As query__batch. */
+int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, struct buffer *buffer);
+
+/* stops.c. These report whether an INTERRUPT stops a statement: before its first step, before another message of its rows, and while
+ * it runs. */
+bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement);
+bool quorate_stops_between_rows(struct client *client);
+bool quorate_stops_amid(struct client *client, uint64_t time);
 
 /* turns.c. The first begins a request whose header has `extra`, and reports whether it may run. */
 bool quorate_turn_admits(struct client *client, uint16_t extra);
@@ -66,6 +90,9 @@ int quorate_on_commit(void *connection);
 
 /* engine/changes/loop.change adds this to SQLite. */
 bool quorate_has_written_virtual_table(sqlite3 *db);
+
+/* rows.c. Reports whether a buffer has room for `size` more bytes of a row, and otherwise fails its statement. */
+bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size);
 
 /* requests.c. Returns false unless it has answered the request. */
 bool quorate_requests_refuse(const struct request_call *call);

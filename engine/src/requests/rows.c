@@ -57,6 +57,16 @@ const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
 	return client->typed_name;
 }
 
+bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size)
+{
+	if (buffer->offset + size > LARGEST_MESSAGE) {
+		client->has_lost_row = true;
+		client->denial = OVER_LIMIT;
+		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
+	}
+	return !client->has_lost_row;
+}
+
 /* dqlite expects that SQLite has the memory to expand or convert each value, and that each row fits a message. */
 int quorate_encode_value(struct tuple_encoder *encoder, struct value *value)
 {
@@ -68,10 +78,8 @@ int quorate_encode_value(struct tuple_encoder *encoder, struct value *value)
 	bool is_empty = is_blob ? value->blob.base == NULL : value->text == NULL || value->text[0] == '\0';
 	if (is_empty) {
 		client->has_lost_row |= sqlite3_errcode(client->db) == SQLITE_NOMEM;
-	} else if (encoder->buffer->offset + (is_blob ? value->blob.len : strlen(value->text)) > LARGEST_MESSAGE) {
-		client->has_lost_row = true;
-		client->denial = OVER_LIMIT;
-		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
+	} else {
+		quorate_row_fits(client, encoder->buffer, is_blob ? value->blob.len : strlen(value->text));
 	}
 	client->has_lost_row = client->has_lost_row || tuple_encoder__next(encoder, value) != 0;
 	return client->has_lost_row ? SQLITE_NOMEM : 0;
@@ -83,11 +91,16 @@ int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
 	if (client == NULL) {
 		return query__batch(statement, buffer);
 	}
-	const char *sql = sqlite3_sql(statement);
-	client->wants_types = sql != NULL && strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) == 0;
-	int code = query__batch(statement, buffer);
-	sqlite3_free(client->typed_name);
-	client->typed_name = NULL;
+	int code;
+	if (client->is_native) {
+		code = quorate_encode_native_rows(client, statement, buffer);
+	} else {
+		const char *sql = sqlite3_sql(statement);
+		client->wants_types = sql != NULL && strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) == 0;
+		code = query__batch(statement, buffer);
+		sqlite3_free(client->typed_name);
+		client->typed_name = NULL;
+	}
 	if (!client->has_lost_row) {
 		return code;
 	}

@@ -9,6 +9,7 @@
 #include "storage/storage.h"
 
 #include <poll.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <time.h>
 
@@ -47,7 +48,7 @@ void quorate_hang_up(struct client *client)
 	client->is_gone = true;
 }
 
-bool quorate_must_stop(struct client *client)
+bool quorate_must_abort(struct client *client)
 {
 	if (client->replica != NULL) {
 		return quorate_reader_must_stop(client);
@@ -68,6 +69,11 @@ bool quorate_must_stop(struct client *client)
 	return client->is_gone || quorate_turn_is_over(client, time) ||
 	       __atomic_load_n(&gateway->req->cancellation_requested, __ATOMIC_RELAXED) ||
 	       __atomic_load_n(&gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL;
+}
+
+bool quorate_must_stop(struct client *client)
+{
+	return quorate_must_abort(client) || quorate_stops_amid(client, quorate_now());
 }
 
 /* For an SQL function that may take long, on the thread of its statement. */
@@ -95,7 +101,7 @@ static int on_progress(void *argument)
 void quorate_watch_progress(struct client *client)
 {
 	/* A statement may have waited for a thread, for the lock, or for others of its text. */
-	__real_sqlite3_progress_handler(client->db, quorate_must_stop(client) ? 1 : INSTRUCTIONS, on_progress, client);
+	__real_sqlite3_progress_handler(client->db, quorate_must_abort(client) ? 1 : INSTRUCTIONS, on_progress, client);
 }
 
 void quorate_run_statement(struct client *client)
@@ -127,8 +133,12 @@ void quorate_answer_failure(const struct request_call *call, int code, const cha
 	call->answer(call->request, code, DQLITE_RESPONSE_FAILURE, 0);
 }
 
-void quorate_begin_request(struct client *client, uint64_t waited)
+void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited)
 {
+	client->stop.has_struck = false;
+	client->stop.ticks = 0;
+	free(client->report.message);
+	client->report = (struct report){ .needs_transaction = client->is_native && extra == NEEDS_TRANSACTION };
 	client->refusal[0] = '\0';
 	client->denial = 0;
 	client->has_lost_row = client->has_sent_rows = client->was_refused_lock = false;
@@ -138,16 +148,20 @@ void quorate_begin_request(struct client *client, uint64_t waited)
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
 {
 	struct gateway *gateway = call->gateway;
+	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
+	uint16_t extra = client == NULL ? 0 : CONTAINER_OF(gateway, struct conn, gateway)->request.extra;
+	if (client != NULL) {
+		quorate_begin_request(client, extra, waited);
+	}
 	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && gateway->raft->patches != NULL;
 	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
 		       quorate_dumps_handle(call))) {
 		return 0;
 	}
-	struct client *client = gateway->req == NULL ? quorate_client_of(gateway) : NULL;
 	if (client != NULL) {
 		client->gateway = gateway;
-		quorate_begin_request(client, waited);
-		if (!quorate_turn_admits(client, CONTAINER_OF(gateway, struct conn, gateway)->request.extra)) {
+		client->stop.is_asked = client->stop.is_asked && call->type != DQLITE_REQUEST_INTERRUPT;
+		if (!quorate_turn_admits(client, extra)) {
 			quorate_answer_failure(call, SQLITE_BUSY, "the turn is over");
 			return 0;
 		}
@@ -228,7 +242,7 @@ int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_wri
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
 	quorate_announce_turns(connection, bytes);
-	if (!quorate_add_state(connection, bytes)) {
+	if (!quorate_complete_answer(connection, bytes)) {
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
 	}
 	int code = transport__write(transport, bytes, end_unsent_query);

@@ -252,6 +252,9 @@ static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_a
 			client->has_lock = exec->leader->db->active_leader == exec->leader;
 			client->runs_on_loop = quorate_is_brief(client, sqlite3_sql(exec->stmt));
 		}
+		if (client != NULL && exec->stmt != NULL) {
+			work->work = quorate_run_step;
+		}
 		if (client != NULL && exec->stmt != NULL && !client->runs_on_loop) {
 			quorate_pipeline_begin(client, work);
 		}

@@ -75,6 +75,7 @@ int quorate_on_commit(void *connection)
 	if (client->callbacks.refuses_commit || sqlite3_is_interrupted(connection)) {
 		return 1;
 	}
+	client->report.has_committed = true;
 	if (!client->deletes_database) {
 		return 0;
 	}

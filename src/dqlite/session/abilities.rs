@@ -21,6 +21,16 @@ impl Abilities {
         has_caught_up: false,
     };
 
+    /// Those of a server that speaks the native protocol.
+    pub(super) const NATIVE: Self = Abilities {
+        prepare_schema: PREPARE_SCHEMA_OFFSET,
+        since_1_15: Some(true),
+        since_1_18_2: Some(true),
+        has_returning: Some(true),
+        has_large_buffer: true,
+        has_caught_up: true,
+    };
+
     /// Returns the newest form of PREPARE that the server has not refused.
     pub(super) fn prepare_schema(&self) -> u8 {
         self.prepare_schema

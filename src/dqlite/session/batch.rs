@@ -9,9 +9,10 @@ use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::form_lookup::has_forms;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::adapted_items;
+use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
-use crate::dqlite::session::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::statements::{Statement, one_statement};
+use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
 use crate::error::{ErrorKind, Outcome, Result};
@@ -245,7 +246,7 @@ impl DqliteSession {
         let mut savepoints = Vec::new();
         let mut has_other_schema = false;
         for (item, kind) in items {
-            let is_needed = autocommits && kind.may_fail_partly() && self.needs_savepoints(call)?;
+            let is_needed = autocommits && kind.may_fail_partly() && self.wraps_writes(call)?;
             let traits = match is_needed && !has_other_schema {
                 true => self.schema_traits(call)?,
                 false => SchemaTraits::UNKNOWN,
@@ -347,13 +348,15 @@ impl DqliteSession {
         self.channel.stream.expect(ResponsePattern::Many);
         let mut may_lag_behind = false;
         for (sql, kind) in missing {
-            self.receive(call).map_err(|error| {
-                self.channel.set_broken();
-                as_not_sent(error).with_outcome(Outcome::NotSent)
-            })?;
+            (self.receive(call))
+                .or_else(|error| self.stop_or_break(error, Stake::Nothing, 0, call))
+                .map_err(|error| error.with_outcome(Outcome::NotSent))?;
             if let Err(error) = self.take_prepared(sql, kind) {
                 if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader {
                     return Err(as_not_sent(error));
+                }
+                if self.channel.is_native() {
+                    continue;
                 }
                 if self.is_unknown_schema(&error) {
                     self.abilities.note_schema_refused();
@@ -372,6 +375,7 @@ impl DqliteSession {
         savepoints: Vec<Option<Savepoint>>,
     ) -> Result<()> {
         let (mut has_other_columns, mut changes_schema) = (false, self.schema.has_uncommitted());
+        let mut in_transaction = self.transaction.is_open();
         for (index, ((item, kind), savepoint)) in items.iter().zip(savepoints).enumerate() {
             if kind.facts.is_empty() {
                 check_count(0, item.params.len()).map_err(|error| error.with_item(index))?;
@@ -393,11 +397,14 @@ impl DqliteSession {
                 let statement = self.statement_of(item, *kind, is_outdated, params)?;
                 let end = statement.bind(params, |params| {
                     let request = statement.request(kind.rows, params);
-                    self.queue_within(savepoint, statement.without_end(), &request)
+                    self.queue_statement(&statement, &request, savepoint, in_transaction)
                 })?;
                 Ok((end, statement.id))
             });
             let (end, statement) = queued.map_err(|error| error.with_item(index))?;
+            in_transaction &= !kind
+                .facts
+                .may_end_transaction(self.transaction.by_savepoint());
             self.steps.push(Step {
                 end,
                 kind: *kind,
@@ -418,11 +425,19 @@ impl DqliteSession {
             self.expect_steps();
         }
         self.savepoints.expect(step.savepoint);
-        self.receive(call).map_err(|error| {
-            self.schema.note_unanswered(step.kind);
-            self.give_up();
-            error.with_outcome(self.channel.outcome(step.end))
-        })?;
+        (self.stop.check())
+            .and_then(|()| self.receive(call))
+            .or_else(|error| {
+                self.schema.note_unanswered(step.kind);
+                let kinds = self.steps.iter().map(|later| later.kind).chain([step.kind]);
+                let stake = self.stop.stake_of_batch(kinds);
+                self.stop_or_break(error, stake, step.end, call)
+            })
+            .inspect_err(|_| {
+                if self.channel.is_broken() {
+                    self.give_up();
+                }
+            })?;
         if let Some(sql) = &step.write {
             self.conclude_write(sql, step.kind, call)?;
         }

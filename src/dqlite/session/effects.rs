@@ -73,6 +73,12 @@ impl SchemaChanges {
             .then(|| UnansweredChange(Arc::clone(&self.committed)))
     }
 
+    /// Counts that change now, since the server has answered.
+    pub(super) fn note_answered(&mut self) {
+        drop(self.unanswered());
+        self.is_in_doubt = false;
+    }
+
     /// Reports whether a change of columns was committed since the statements of this session were prepared.
     pub(super) fn has_changed_elsewhere(&self) -> bool {
         self.committed.load(Ordering::Acquire) != self.followed
@@ -90,6 +96,15 @@ impl DqliteSession {
         self.transaction.apply(kind);
         if kind.facts.defines || !matches!(self.schema.uncommitted, Change::None) {
             self.note_schema(kind);
+        }
+    }
+
+    /// Corrects what the texts have told of the transaction by what the node has reported.
+    pub(super) fn follow_transaction(&mut self, is_open: bool) {
+        match (self.transaction.is_open(), is_open) {
+            (true, false) => self.apply(Kind::COMMIT),
+            (false, true) => self.transaction.open_by_savepoint(),
+            _ => {}
         }
     }
 
@@ -116,7 +131,7 @@ impl DqliteSession {
     fn forget_schema(&mut self) {
         self.statements.clear();
         self.savepoints.forget_traits();
-        self.guards.clear();
+        self.tables.clear();
     }
 
     /// Processes the effect of a statement on the schema, after its effect on the transaction.
@@ -132,7 +147,7 @@ impl DqliteSession {
         match change {
             Change::OfColumns => self.forget_schema(),
             _ if may_undo => self.forget_schema(),
-            _ => self.guards.clear(),
+            _ => self.tables.clear(),
         }
         self.schema.uncommitted = if self.transaction.is_open() {
             all

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use crate::dqlite::session::guard::may_crash_server;
 use crate::dqlite::session::operands::adapted;
-use crate::dqlite::session::savepoint_state::Savepoint;
+use crate::dqlite::session::others::guard::may_crash_server;
+use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::PARAMS_SCHEMA_U8;
+use crate::dqlite::wire::extensions::NEEDS_TRANSACTION;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::tuple::params_schema;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Idle;
@@ -27,24 +29,32 @@ const UNHEARD: Duration = Duration::from_secs(1);
 impl DqliteSession {
     /// Sends one request, after a FINALIZE for each statement that is no longer needed, and receives its answer.
     pub(super) fn converse(&mut self, request: &Request<'_>, call: &Call<'_>) -> Result<()> {
-        self.converse_within(None, "", request, call)
+        self.converse_within(None, None, request, call)
     }
 
-    /// Like [`converse`](Self::converse), for the request that runs `sql`, which has no `;` at its end, within a savepoint if there is one.
+    /// Like [`converse`](Self::converse), for the request that runs `statement`, within a savepoint if there is one.
     pub(super) fn converse_within(
         &mut self,
         savepoint: Option<Savepoint>,
-        sql: &str,
+        statement: Option<&Statement<'_>>,
         request: &Request<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
+        let stake = match (statement, request) {
+            (Some(statement), _) => Stake::of(statement.kind),
+            (None, Request::Prepare { .. } | Request::QuerySql { .. } | Request::Leader) => {
+                Stake::Nothing
+            }
+            (None, _) => Stake::Changes,
+        };
         let used = match request {
             Request::Exec { stmt, .. } | Request::Query { stmt, .. } => Some(*stmt),
             _ => None,
         };
         if let Some(end) = self.ahead.take_submitted(used) {
-            return self.await_answer(end, call);
+            return self.await_answer(end, stake, call);
         }
+        self.await_stopped(call)?;
         self.check_usable()?;
         if !matches!(request, Request::Leader) {
             self.check_heard(call)?;
@@ -59,7 +69,13 @@ impl DqliteSession {
                 stmt: prepared.id,
             })?;
         }
-        let end = match self.queue_within(savepoint, sql, request) {
+        let queued = match statement {
+            Some(statement) => {
+                self.queue_statement(statement, request, savepoint, self.transaction.is_open())
+            }
+            None => self.channel.queue(request),
+        };
+        let end = match queued {
             Ok(end) => end,
             Err(error) => {
                 self.channel.unqueue(start);
@@ -73,21 +89,35 @@ impl DqliteSession {
             // The second of several answers would wait for the acknowledgement of the first.
             self.channel.stream.expect(ResponsePattern::Many);
         }
-        self.await_answer(end, call)
+        self.await_answer(end, stake, call)
+    }
+
+    /// Queues the request that runs `statement`, and returns the position of its end.
+    #[inline]
+    pub(super) fn queue_statement(
+        &mut self,
+        statement: &Statement<'_>,
+        request: &Request<'_>,
+        savepoint: Option<Savepoint>,
+        in_transaction: bool,
+    ) -> Result<u64> {
+        let facts = statement.kind.facts;
+        let is_inner = !facts.has_several() && !matches!(facts.effect, Effect::Begin | Effect::End);
+        match savepoint {
+            Some(savepoint) => self.queue_within(savepoint, statement.without_end(), request),
+            None if in_transaction && is_inner && self.channel.is_native() => {
+                self.channel.queue_with(request, NEEDS_TRANSACTION)
+            }
+            None => self.channel.queue(request),
+        }
     }
 
     /// Sends what is left of the request that ends at `end`, and receives its answer.
-    fn await_answer(&mut self, end: u64, call: &Call<'_>) -> Result<()> {
-        let answered = match self.channel.flush(call) {
-            Ok(()) => self.receive(call),
-            failed => failed,
-        };
+    fn await_answer(&mut self, end: u64, stake: Stake, call: &Call<'_>) -> Result<()> {
+        let answered = (self.channel.flush(call)).and_then(|()| self.receive(call));
+        let answered = answered.or_else(|error| self.stop_or_break(error, stake, end, call));
         self.channel.stream.expect(ResponsePattern::One);
-        answered.map_err(|error| {
-            self.channel.set_broken();
-            let outcome = self.channel.outcome(end);
-            error.with_outcome(outcome)
-        })
+        answered
     }
 
     /// Waits for a word from a node that has not been heard for a while. If its machine is gone, the statement is then `NotSent`
@@ -96,7 +126,9 @@ impl DqliteSession {
     pub(super) fn check_heard(&mut self, call: &Call<'_>) -> Result<()> {
         if self.channel.stream.is_unheard_for(UNHEARD) && !self.channel.has_unanswered() {
             // A node that no longer leads refuses the statement, which is a proof as well.
-            self.channel.leader(call)?;
+            let end = self.channel.queue(&Request::Leader)?;
+            let answered = self.await_answer(end, Stake::Nothing, call);
+            answered.map_err(|error| error.with_outcome(Outcome::NotSent))?;
         }
         Ok(())
     }
@@ -129,7 +161,8 @@ impl DqliteSession {
     /// Reports whether no request is in progress and nothing has arrived unasked.
     pub(super) fn is_idle(&self) -> bool {
         let is_reading = self.reading.is_open() || !self.steps.is_empty();
-        !is_reading && !self.ahead.has_submitted() && self.channel.stream.unread().is_empty()
+        let is_owed = self.ahead.has_submitted() || self.stop.is_asked();
+        !is_reading && !is_owed && self.channel.stream.unread().is_empty()
     }
 
     /// Receives the answer to a request, after those to FINALIZE.
@@ -146,7 +179,9 @@ impl DqliteSession {
                 ));
             }
         }
-        self.receive_savepoint(call)?;
+        if self.savepoints.is_unanswered() {
+            self.receive_savepoint(call)?;
+        }
         self.channel.receive(call)
     }
 
@@ -169,7 +204,8 @@ impl DqliteSession {
         let prepared = self.statements.get(&sql).copied()?;
         let kind = prepared.kind;
         let statement = Statement::new(sql, kind, Some(&prepared), params, &self.texts).ok()?;
-        let is_alone = kind.may_fail_partly() && self.may_autocommit();
+        let is_native = self.channel.is_native();
+        let is_alone = !is_native && kind.may_fail_partly() && self.may_autocommit();
         let savepoint = match is_alone && self.abilities.needs_savepoints()? {
             true => Some(Savepoint::alone(kind, self.savepoints.traits()?)),
             false => None,
@@ -179,7 +215,7 @@ impl DqliteSession {
             || !self.is_harmless(kind)
             || self.setup.has_attached()
             || self.may_need_settings(kind)
-            || kind.has_counts() && may_crash_server(params) && !self.guards.needs_no_guard(prepared.id)
+            || !is_native && kind.has_counts() && may_crash_server(params) && !self.tables.needs_no_guard(prepared.id)
             || self.would_open_reader(&statement)
             || self.unchecked(&statement.sql, &statement, params).is_some()
             // Before the end of a transaction, the connection is checked.
@@ -202,7 +238,8 @@ impl DqliteSession {
             if self.channel.stream.is_unheard_for(UNHEARD) {
                 return Ok(None);
             }
-            let end = self.queue_within(savepoint, statement.without_end(), &request)?;
+            let end =
+                self.queue_statement(&statement, &request, savepoint, self.transaction.is_open())?;
             self.used = now;
             self.savepoints.expect(savepoint);
             self.ahead.note_submitted(prepared.id, end);

@@ -79,7 +79,7 @@ impl DqliteSession {
         let value = sql::pragma(sql).and_then(|pragma| pragma.argument);
         let is_wanted = matches!(value.as_deref(), Some("full" | "incremental" | "1" | "2"));
         if is_wanted != (self.integer("PRAGMA auto_vacuum", call)? != 0) && self.is_empty(call)? {
-            if self.needs_savepoints(call)? && !self.channel.has_own_engine() {
+            if self.is_since_1_18_2(call)? && !self.channel.has_own_engine() {
                 // `engine/changes/shrunk-database.change` has the reason.
                 let message = "with auto_vacuum, this build of dqlite may crash at a snapshot: leave the pragma out";
                 return Err(Error::new(ErrorKind::Unsupported, message));

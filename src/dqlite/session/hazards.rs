@@ -1,11 +1,10 @@
 //! Statements that would crash the server. They are made harmless, or refused before they are sent.
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::outcome::{SQLITE_ERROR, SQLITE_ROW};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::{Hazard, Kind};
 use crate::dqlite::session::statements::Statement;
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{ExecResult, Session};
 use crate::sql::Text;
@@ -13,11 +12,9 @@ use crate::value::params::ParamsRef;
 
 /// The value of `PRAGMA auto_vacuum` with which `PRAGMA incremental_vacuum` has an effect.
 const INCREMENTAL: i64 = 2;
-/// SQLite numbers the main database 0 and the temporary one 1.
-const FIRST_ATTACHED: i64 = 2;
 const NO_PARAMS: ParamsRef<'_> = ParamsRef::Positional(&[]);
 
-fn refused(message: &str) -> Result<()> {
+pub(super) fn refused(message: &str) -> Result<()> {
     Err(Error::new(ErrorKind::Unsupported, message))
 }
 
@@ -46,7 +43,7 @@ impl DqliteSession {
             Some(Hazard::VacuumInto) => refused(
                 "VACUUM INTO writes no file on a dqlite node: use `quorate backup` or `quorate dump`, or the dump method of the cluster client",
             ),
-            Some(Hazard::WideRows | Hazard::WritingQuery) => {
+            Some(Hazard::WideRows | Hazard::WritingQuery) if !self.channel.is_native() => {
                 // The buffer doubles for this row, and never shrinks.
                 self.run_internal("SELECT zeroblob(4096)", call)?;
                 self.abilities.note_large_buffer();
@@ -65,47 +62,10 @@ impl DqliteSession {
         }
     }
 
-    /// Fails if a statement would write to an attached database that has a name. Only 1.11 can attach one. It does not
-    /// replicate the write, and fails in the middle of it or aborts.
-    #[cold]
-    pub(super) fn check_attached(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
-        if self.is_since_1_15(call)? {
-            return Ok(());
-        }
-        let mut named = Vec::new();
-        self.each_row("PRAGMA database_list", call, |row| {
-            let (number, file) = (row.get::<i64>(0)?, row.get::<Option<&str>>(2)?);
-            if number >= FIRST_ATTACHED && file.is_some_and(|file| !file.is_empty()) {
-                named.push(number);
-            }
-            Ok(())
-        })
-        .map_err(|error| as_not_sent(error).with_outcome(Outcome::NotSent))?;
-        if named.is_empty() {
-            return Ok(());
-        }
-        let mut writes = false;
-        let listed = self.each_row(&format!("EXPLAIN {sql}"), call, |row| {
-            let (database, is_write) = (row.get::<i64>(2)?, row.get::<i64>(3)? != 0);
-            writes |= row.get::<&str>(1)? == "Transaction" && is_write && named.contains(&database);
-            Ok(())
-        });
-        match listed {
-            // The statement itself reports why it cannot be prepared.
-            Err(error) if error.primary_code() != Some(SQLITE_ERROR) => {
-                Err(as_not_sent(error).with_outcome(Outcome::NotSent))
-            }
-            _ if writes => refused(
-                "a write to an attached database may crash a dqlite node: open that database on a separate connection",
-            ),
-            _ => Ok(()),
-        }
-    }
-
     /// Reports whether the transaction makes `PRAGMA optimize` harmless. From 1.18.2 on, it must hold the lock.
     fn may_optimize(&mut self, call: &Call<'_>) -> Result<bool> {
         Ok(self.transaction.is_open()
-            && (self.transaction.holds_lock() || !self.needs_savepoints(call)?))
+            && (self.transaction.holds_lock() || !self.is_since_1_18_2(call)?))
     }
 
     /// Reports whether a statement needs [`run_in_steps`](Self::run_in_steps).
@@ -146,23 +106,5 @@ impl DqliteSession {
             self.channel.set_broken();
         }
         done
-    }
-
-    /// Reports whether a server of 1.15 or later can return rows of a write. One that cannot, as before 1.18.2, answers
-    /// RETURNING with an error in the middle of the write, and aborts. It gives the same error without harm for the rows
-    /// of an EXPLAIN of a write.
-    pub(super) fn returns_rows_of_writes(&mut self, call: &Call<'_>) -> Result<bool> {
-        if let Some(known) = self.abilities.has_returning() {
-            return Ok(known);
-        }
-        // From 1.18.2 on, the EXPLAIN would need the lock.
-        let has_returning = self.needs_savepoints(call)?
-            || match self.each_row("EXPLAIN BEGIN IMMEDIATE", call, |_| Ok(())) {
-                Ok(()) => true,
-                Err(error) if error.code() == Some(SQLITE_ROW) => false,
-                Err(error) => return Err(error.with_outcome(Outcome::NotSent)),
-            };
-        self.abilities.note_returning(has_returning);
-        Ok(has_returning)
     }
 }

@@ -105,6 +105,7 @@ impl DqliteSession {
             })?;
         self.channel.stream.expect(ResponsePattern::Many);
         let answer = (self.channel.flush(call)).and_then(|()| self.receive_answer(call));
+        let has_kept = self.has_kept_changes();
         let answers = answer.map(|answer| (answer, self.receive_own_text(call)));
         self.channel.stream.expect(ResponsePattern::One);
         let error = match answers {
@@ -126,6 +127,8 @@ impl DqliteSession {
             return Err(error);
         }
         match Doubt::of(&error, false) {
+            Some(_) if has_kept => Ok(Recorded::KeepsRows),
+            _ if self.channel.is_native() => Err(error),
             Some(doubt) if !self.has_undone(&statement.sql, &error, doubt, call) => {
                 Ok(Recorded::KeepsRows)
             }

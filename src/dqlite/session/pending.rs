@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::dqlite::program::Program;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::savepoint_state::Savepoint;
+use crate::dqlite::session::others::program::Program;
+use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::value::params::BatchItem;
 
 /// The requests that were sent ahead of the one that a call waits for.
@@ -29,6 +29,11 @@ impl Ahead {
 
     pub(super) fn note_finalized(&mut self) {
         self.finalizing -= 1;
+    }
+
+    /// Records that all answers have been received.
+    pub(super) fn clear(&mut self) {
+        self.finalizing = 0;
     }
 
     pub(super) fn has_submitted(&self) -> bool {

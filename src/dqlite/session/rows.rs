@@ -1,15 +1,15 @@
 //! The rows of a statement, which are read part by part, to their end or until they are abandoned.
 //!
-//! If a statement is cancelled or runs out of time before it is answered, its connection is closed. If rows are
-//! abandoned, up to 1 MiB of them is read and discarded; if more follow outside of a transaction, the connection is
-//! closed. INTERRUPT stops nothing (1.11.1, 1.18.6) and is sent only because its answer marks the end of the rows. It
-//! is sent only while rows are read; during an EXEC it would crash 1.11.
+//! Rows that are abandoned are ended by an INTERRUPT, whose answer marks their end. In the native protocol it stops the
+//! statement. On other servers it stops nothing (1.11.1, 1.18.6), so up to 1 MiB of rows is read and discarded; if more follow
+//! outside of a transaction, the connection is closed. There it is sent only while rows are read; during an EXEC it would
+//! crash 1.11.
 
 use crate::dqlite::channel::violation;
+use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::{DB, DqliteSession, own};
+use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::wire::error::WireError;
-use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::rows::{DecodedRows, RowCursor, RowStep, RowsPart, is_last_part};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -50,6 +50,10 @@ impl Reading {
             kind.facts.returning && matches!(kind.facts.verb, Keyword::Insert | Keyword::Replace);
     }
 
+    pub(super) fn lacks_last_id(&self) -> bool {
+        self.lacks_last_id
+    }
+
     pub(super) fn set_as_stored(&mut self, is_as_stored: bool) {
         self.is_as_stored = is_as_stored;
     }
@@ -62,7 +66,10 @@ impl Reading {
         statement: Option<u32>,
     ) -> Result<(), WireError> {
         let (names, cursor) = (part.columns()?, part.cursor());
-        self.columns = Columns::named(names);
+        self.columns = match part.declared_types()? {
+            Some(types) => Columns::declared(names.into_iter().zip(types.iter().map(|one| &**one))),
+            None => Columns::named(names),
+        };
         self.head.clear();
         let head = part.body().get(..cursor.offset).unwrap_or_default();
         self.head.extend_from_slice(head);
@@ -247,27 +254,30 @@ impl DqliteSession {
         }
     }
 
-    /// Asks for that id once the last rows have arrived, with a text that has no statement. Outside of a transaction, the
-    /// response to the RELEASE has told it.
+    /// Learns that id if the last response ends the rows of an INSERT.
     #[inline]
-    pub(super) fn ask_last_id(&mut self, call: &Call<'_>) -> Result<()> {
-        let is_due = self.reading.lacks_last_id
-            && self.channel.is_rows()
-            && self.channel.is_answered()
-            && self.steps.is_empty()
-            && !self.may_autocommit();
-        if !is_due {
-            return Ok(());
+    pub(super) fn learn_last_id(&mut self, call: &Call<'_>) -> Result<()> {
+        if !self.channel.is_native() {
+            return self.ask_last_id(call);
         }
-        let rows = self.channel.hold();
-        self.channel.stream.expect(ResponsePattern::One);
-        if let Err(error) = self.channel.request(&own::request("", &[]), call) {
-            self.give_up();
-            return Err(error.with_outcome(Outcome::Unknown));
+        if let Some(id) = self.channel.row_id()
+            && std::mem::take(&mut self.reading.lacks_last_id)
+        {
+            self.written.last_insert_id = id;
         }
-        self.take_last_id();
-        self.channel.restore(&rows);
         Ok(())
+    }
+
+    /// Reports whether the rows in progress can be stopped without harm to anything else.
+    fn has_stoppable_rows(&self) -> bool {
+        self.channel.is_native() && !self.reading.are_changed_rows() && self.steps.is_empty()
+    }
+
+    /// Ends rows whose call has failed with `error`, and does not wait for the node.
+    fn leave_rows(&mut self, error: &Error) {
+        if !(self.has_stoppable_rows() && self.abandon(error, Stake::Nothing)) {
+            self.give_up();
+        }
     }
 
     /// Reads the remaining rows and returns their number. After an error, no rows are in progress.
@@ -290,7 +300,7 @@ impl DqliteSession {
                 Ok(NextRow::Wait) => {}
                 Err(error) => {
                     if self.reading.is_open() {
-                        self.give_up();
+                        self.leave_rows(&error);
                     }
                     return Err(error);
                 }
@@ -310,34 +320,33 @@ impl DqliteSession {
         self.expect_steps();
     }
 
-    /// Tells the server to stop sending rows, and discards the rows in progress, or gives up the connection if they
-    /// are many.
+    /// Tells the server to stop sending rows, and discards those that have been sent.
     ///
-    /// No version up to 1.18.6 reads the request before its last row is sent (dqlite, `gateway__handle` in
-    /// `src/gateway.c`), so all rows arrive. A connection in a transaction is kept nevertheless.
+    /// No other server up to 1.18.6 reads the request before its last row is sent (dqlite, `gateway__handle` in
+    /// `src/gateway.c`). Its connection is given up if the rows are many, unless it has a transaction.
     fn interrupt(&mut self, call: &Call<'_>) -> Result<()> {
-        let stopped = self
-            .channel
-            .queue(&Request::Interrupt { db: u64::from(DB) })
-            .and_then(|_| self.channel.flush(call));
-        let mut answered = stopped;
+        let mut answered = self.ask_to_stop().and_then(|()| self.channel.flush(call));
         let mut dropped = 0;
         // The rest of the rows and the answer to the interrupt are separate writes.
         self.channel.stream.expect(ResponsePattern::Many);
         while answered.is_ok() {
             answered = self.receive_next(call);
             if answered.is_ok() && self.channel.is_acknowledgement() {
+                self.stop.clear();
                 break;
             }
             dropped += self.channel.body().len();
-            if dropped > DROP_LIMIT && !self.transaction.is_open() {
+            if dropped > DROP_LIMIT && !self.transaction.is_open() && !self.channel.is_native() {
                 self.give_up();
                 return Ok(());
             }
         }
         if let Err(error) = answered {
-            self.give_up();
-            return Err(error.with_outcome(Outcome::Unknown));
+            self.leave_rows(&error);
+            return match self.channel.is_broken() {
+                true => Err(error.with_outcome(Outcome::Unknown)),
+                false => Ok(()),
+            };
         }
         if self.abilities.since_1_15() != Some(true)
             && let Some(statement) = self.reading.statement()
@@ -384,10 +393,11 @@ impl DqliteSession {
             self.channel.stream.expect(ResponsePattern::Parts);
         }
         self.receive_next(call).map_err(|error| {
-            if error.kind() != ErrorKind::Cancelled {
+            let is_late = error.kind() == ErrorKind::Timeout && self.has_stoppable_rows();
+            if error.kind() != ErrorKind::Cancelled && !is_late {
                 self.give_up();
             }
-            error.with_outcome(Outcome::Unknown)
+            error.with_outcome(self.outcome_of_unfinished(Outcome::Unknown))
         })?;
         if let Some(savepoint) = self.savepoints.current()
             && self.channel.is_answered()
@@ -401,7 +411,7 @@ impl DqliteSession {
                 });
             }
         }
-        self.ask_last_id(call)?;
+        self.learn_last_id(call)?;
         let known = self.reading.known_part(self.channel.body());
         let cursor = match known.filter(|_| self.channel.is_rows()) {
             Some(cursor) => cursor,
@@ -411,6 +421,7 @@ impl DqliteSession {
                     self.end_rows();
                     let error = self.channel.unexpected("ROWS");
                     return Err(match self.reading.are_changed_rows() {
+                        true if self.channel.is_native() => self.with_leftovers(error),
                         true => error.with_outcome(Outcome::Unknown),
                         false => error,
                     });

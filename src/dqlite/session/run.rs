@@ -1,11 +1,12 @@
 //! Running one text: what is sent for it, and what its first response means.
 
-use crate::dqlite::outcome::{SQLITE_ROW, correct_tail_error};
+use crate::dqlite::outcome::{Doubt, SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::savepoint_state::Savepoint;
+use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::script::SOME_APPLIED;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::wire::extensions::HAS_KEPT_CHANGES;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -25,7 +26,7 @@ impl DqliteSession {
     ) -> Result<()> {
         let kind = statement.kind;
         let savepoint =
-            kind.may_fail_partly() && self.may_autocommit() && self.needs_savepoints(call)?;
+            kind.may_fail_partly() && self.may_autocommit() && self.wraps_writes(call)?;
         let savepoint = match savepoint {
             true => Some(Savepoint::alone(kind, self.schema_traits(call)?)),
             false => None,
@@ -33,7 +34,7 @@ impl DqliteSession {
         statement.bind(params, |params| {
             let request = statement.request(is_query, params);
             self.read_locally(statement, &request, call);
-            self.converse_within(savepoint, statement.without_end(), &request, call)
+            self.converse_within(savepoint, Some(statement), &request, call)
                 .inspect_err(|_| self.schema.note_unanswered(kind))
         })?;
         self.note_response();
@@ -55,9 +56,31 @@ impl DqliteSession {
                 }),
             None if self.channel.is_failure() => {
                 let error = self.statement_failure("RESULT", kind);
-                Err(self.settle(sql, error, self.transaction.is_open(), call))
+                Err(match self.channel.is_native() {
+                    true => self.with_leftovers(error),
+                    false => self.settle_by_bytecode(sql, error, self.transaction.is_open(), call),
+                })
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Reports whether the server may commit the next statement by itself. The end of a transaction that a savepoint
+    /// has opened is not always noticed.
+    pub(super) fn may_autocommit(&self) -> bool {
+        !self.transaction.is_open() || self.transaction.by_savepoint()
+    }
+
+    /// Reports whether the node has said that the statement whose failure is the last response has left changes.
+    pub(super) fn has_kept_changes(&self) -> bool {
+        self.channel.is_native() && self.channel.extra() & HAS_KEPT_CHANGES != 0
+    }
+
+    /// Returns the error of that statement, with the outcome that this gives it.
+    pub(super) fn with_leftovers(&self, error: Error) -> Error {
+        match self.has_kept_changes() {
+            true => (Doubt::of(&error, true).unwrap_or(Doubt::NoJournal)).unsettled(error),
+            false => error,
         }
     }
 
@@ -75,8 +98,8 @@ impl DqliteSession {
             };
         }
         if kind.facts.effect != Effect::None {
-            // It is unknown whether the transaction was begun or ended.
-            self.channel.set_broken();
+            // It is unknown which of its statements have begun or ended a transaction.
+            self.drop_transaction();
         }
         let yields_rows = error.code() == Some(SQLITE_ROW);
         error
@@ -126,6 +149,11 @@ impl DqliteSession {
         };
         self.abilities.note_run();
         self.apply(kind);
+        if let Some(is_open) = self.channel.in_transaction()
+            && (kind.facts.effect != Effect::None || kind.facts.has_several())
+        {
+            self.follow_transaction(is_open);
+        }
         Ok(ExecResult {
             // Row ids are signed, and sent as their two's complement.
             last_insert_id: last_insert_id as i64,
@@ -148,7 +176,7 @@ impl DqliteSession {
         }
         self.reading.expect(statement.kind);
         self.send(statement, true, params, call)?;
-        self.ask_last_id(call)?;
+        self.learn_last_id(call)?;
         self.begin_rows(statement.kind, statement.id)?;
         self.abilities.note_run();
         Ok(())

@@ -76,7 +76,7 @@ impl DqliteSession {
         };
         self.exec(&Text::new(first), NO_PARAMS, call)?;
         let mut run = || {
-            let lead = if self.needs_savepoints(call)? {
+            let lead = if self.is_since_1_18_2(call)? {
                 LEAD
             } else {
                 ""
@@ -95,7 +95,7 @@ impl DqliteSession {
     ) -> Result<ExecResult> {
         let kind = script.kind;
         let may_commit = self.may_autocommit() || kind.facts.effect != Effect::None;
-        let text = match may_commit && self.needs_savepoints(call)? {
+        let text = match may_commit && self.wraps_writes(call)? {
             true => self.with_savepoints(&script.sql)?,
             false => Cow::Borrowed(&*script.sql),
         };

@@ -12,14 +12,11 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::outcome::SQLITE_ERROR;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
-use crate::dqlite::wire::tuple::params_schema;
-use crate::dqlite::wire::{ERROR_PARSE, PARAMS_SCHEMA_U8, PREPARE_SCHEMA_SINGLE};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::sql::statement_cache::Cached;
@@ -258,7 +255,7 @@ impl DqliteSession {
             self.read_schema(call)?;
         }
         let kind = Kind::of(&sql, facts)?;
-        if !facts.has_several() {
+        if !facts.has_several() && !self.channel.is_native() {
             // This comes first, so that a program can ask with a statement that the server would not prepare.
             self.check_returning(kind, call)?;
         }
@@ -284,6 +281,7 @@ impl DqliteSession {
             };
             self.converse(&request, call).map_err(as_not_sent)?;
             match self.take_prepared(sql, kind) {
+                done if self.channel.is_native() => return done,
                 Err(error) if self.is_unknown_schema(&error) => {
                     self.abilities.note_schema_refused();
                 }
@@ -291,20 +289,6 @@ impl DqliteSession {
                 other => return other,
             }
         }
-    }
-
-    /// Reports whether a text may be valid despite an error. A new leader of 1.11 prepares statements before it has
-    /// applied its whole log, and does not find a table that was just created (dqlite, `handle_prepare` in
-    /// `src/gateway.c`).
-    pub(super) fn may_lag_behind(&self, error: &Error) -> bool {
-        !self.abilities.has_caught_up()
-            && !self.channel.is_broken()
-            && error.primary_code() == Some(SQLITE_ERROR)
-    }
-
-    /// Waits until the server has applied its whole log, which it does before it runs a statement.
-    pub(super) fn catch_up(&mut self, call: &Call<'_>) -> Result<()> {
-        self.run_internal("SELECT 1", call)
     }
 
     /// Runs a query of the driver's own, and discards its rows.
@@ -318,11 +302,6 @@ impl DqliteSession {
         .map_err(|error| as_not_sent(error).with_outcome(Outcome::NotSent))?;
         self.reading.clear();
         Ok(())
-    }
-
-    pub(super) fn is_unknown_schema(&self, error: &Error) -> bool {
-        self.abilities.prepare_schema() != PREPARE_SCHEMA_SINGLE
-            && error.code().is_some_and(|code| code as u64 == ERROR_PARSE)
     }
 
     /// Reads the answer to a PREPARE, and keeps the prepared statement.
@@ -343,7 +322,7 @@ impl DqliteSession {
             parameters: usize::try_from(parameters).unwrap_or(usize::MAX),
             kind,
         };
-        self.guards.forget(id);
+        self.tables.forget(id);
         if kind.has_counts() {
             // The write may be for a table that is new.
             self.savepoints.forget_traits();
@@ -352,13 +331,39 @@ impl DqliteSession {
         Ok(prepared)
     }
 
-    /// Reports whether the server is 1.15 or later. Asks the server if that is not known yet.
-    pub(super) fn is_since_1_15(&mut self, call: &Call<'_>) -> Result<bool> {
-        if self.abilities.since_1_15().is_none() {
-            // No statement has been prepared yet, or none could be.
-            self.prepare_text("SELECT 1", Kind::QUERY, call)?;
+    /// Reports whether the server is 1.18.2 or later, where a write waits for the lock in a queue.
+    pub(super) fn is_since_1_18_2(&mut self, call: &Call<'_>) -> Result<bool> {
+        match self.abilities.needs_savepoints() {
+            Some(known) => Ok(known),
+            None => self.ask_for_savepoints(call),
         }
-        Ok(self.abilities.since_1_15() == Some(true))
+    }
+
+    /// Reports whether a write outside of a transaction needs a savepoint around it (`others/savepoint`).
+    #[inline]
+    pub(super) fn wraps_writes(&mut self, call: &Call<'_>) -> Result<bool> {
+        Ok(!self.channel.is_native() && self.is_since_1_18_2(call)?)
+    }
+
+    /// Reports whether a statement needs settings that the server does not have yet.
+    pub(super) fn may_need_settings(&self, kind: Kind) -> bool {
+        !self.channel.is_native()
+            && (!kind.rows || kind.facts.returning)
+            && !self.setup.has_settings()
+    }
+
+    /// Fails if a value would harm a server that does not speak the native protocol.
+    #[inline]
+    pub(super) fn check_values(
+        &mut self,
+        statement: &Statement<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        match self.channel.is_native() {
+            true => Ok(()),
+            false => self.guard_values(statement, params, call),
+        }
     }
 
     /// Fails if the server does not support what a statement needs.
@@ -368,44 +373,13 @@ impl DqliteSession {
         parameters: usize,
         call: &Call<'_>,
     ) -> Result<()> {
-        // 1.11 ignores the schema of the parameters, and takes the low byte of their number for the whole: of 256
-        // parameters it binds none, and still runs the statement.
-        if params_schema(parameters) != PARAMS_SCHEMA_U8 && !self.is_since_1_15(call)? {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                format!(
-                    "this server accepts at most 255 parameters, not {parameters}; dqlite 1.15 accepts more"
-                ),
-            ));
+        if !self.channel.is_native() {
+            self.check_version(kind, parameters, call)?;
         }
-        self.check_returning(kind, call)?;
         match self.is_harmless(kind) {
             true => Ok(()),
             false => self.defuse(kind, call),
         }
-    }
-
-    /// Fails if a statement writes and returns rows, and the server does not support that.
-    fn check_returning(&mut self, kind: Kind, call: &Call<'_>) -> Result<()> {
-        if kind.facts.returning {
-            let fault = if !self.is_since_1_15(call)? {
-                Some(
-                    "runs a writing statement with RETURNING on the leader alone and does not replicate it",
-                )
-            } else {
-                (!self.returns_rows_of_writes(call)?)
-                    .then_some("may crash on a writing statement with RETURNING")
-            };
-            if let Some(fault) = fault {
-                return Err(Error::new(
-                    ErrorKind::Unsupported,
-                    format!(
-                        "this server {fault}; dqlite 1.18.2 supports it. Leave RETURNING out and use last_insert_id"
-                    ),
-                ));
-            }
-        }
-        Ok(())
     }
 }
 

@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::form_lookup::{Lookup, has_forms, scanned_table};
-use crate::dqlite::session::guard::Key;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::edits::{Edits, Layer};
 use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::tables::Key;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::sql::{self, Comparison, Dialect, Facts, Fate, Keyword, Target, Wrapping};
@@ -76,7 +76,7 @@ impl DqliteSession {
         let found = statement.bind(params, |values| {
             let key = key(sql, values);
             let is_needed = self
-                .guards
+                .tables
                 .lookups
                 .get(&key)
                 .is_none_or(|all| !all.is_empty());
@@ -137,7 +137,7 @@ impl DqliteSession {
                             .insert(index);
                     } else if lookup.refuses {
                         // The column may be no key by now.
-                        self.guards.clear();
+                        self.tables.clear();
                         return Err(one
                             .item
                             .into_iter()
@@ -220,7 +220,7 @@ impl DqliteSession {
         writes: bool,
         call: &Call<'_>,
     ) -> Result<Arc<[Lookup]>> {
-        if let Some(known) = self.guards.lookups.get(&one.key) {
+        if let Some(known) = self.tables.lookups.get(&one.key) {
             return Ok(Arc::clone(known));
         }
         let scanned = self.texts.get(one.sql);
@@ -259,11 +259,11 @@ impl DqliteSession {
                 }
             }
         }
-        if self.guards.lookups.len() >= MOST_TEXTS {
-            self.guards.lookups.clear();
+        if self.tables.lookups.len() >= MOST_TEXTS {
+            self.tables.lookups.clear();
         }
         Ok(Arc::clone(
-            self.guards.lookups.entry(one.key).or_insert(found.into()),
+            self.tables.lookups.entry(one.key).or_insert(found.into()),
         ))
     }
 

@@ -1,4 +1,4 @@
-//! The transaction of a session, which dqlite does not report.
+//! The transaction of a session. Only the native protocol reports whether one is open, and none how it was begun.
 
 use crate::dqlite::session::kind::Kind;
 use crate::sql::Effect;
@@ -61,6 +61,13 @@ impl Transaction {
 
     pub(super) fn note_examined(&mut self, sql: &str, may_roll_back: bool) {
         self.examined = Some((sql.to_owned(), may_roll_back));
+    }
+
+    /// Records a transaction that a savepoint of an unknown name has opened.
+    pub(super) fn open_by_savepoint(&mut self) {
+        (self.is_open, self.by_savepoint) = (true, true);
+        (self.holds_lock, self.has_snapshot) = (false, true);
+        self.savepoints.clear();
     }
 
     fn end(&mut self) {

@@ -80,7 +80,13 @@ impl SingleWriter for DqliteSession {
     }
 
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
-        self.may_end_transaction(sql, call)
+        Ok(!self.channel.is_native() && self.may_end_transaction(sql, call)?)
+    }
+
+    fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {
+        self.await_stopped(call)?;
+        let is_open = self.channel.in_transaction();
+        Ok(is_open.inspect(|is_open| self.follow_transaction(*is_open)))
     }
 
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {
@@ -98,7 +104,7 @@ impl SingleWriter for DqliteSession {
         recording: &Recording,
         call: &Call<'_>,
     ) -> Result<Recorded> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.record(sql, params, recording, call)
     }
 
@@ -108,7 +114,7 @@ impl SingleWriter for DqliteSession {
         recording: Option<&GroupRecording>,
         call: &Call<'_>,
     ) -> Result<Together> {
-        self.proof.obtain(self.transaction.is_open(), call)?;
+        self.begin_call(call)?;
         self.share_commit(writes, recording, call)
     }
 }

@@ -137,8 +137,18 @@ impl<'a> Reader<'a> {
     /// Reads a number of items of at least `item_size` bytes each, for which the rest of the body must have
     /// room.
     pub(super) fn count(&mut self, place: Place, item_size: usize) -> Result<usize, WireError> {
+        self.count_beside(0, place, item_size)
+    }
+
+    /// Like [`count`](Self::count), for a word that also has the bits `flags`.
+    pub(super) fn count_beside(
+        &mut self,
+        flags: u64,
+        place: Place,
+        item_size: usize,
+    ) -> Result<usize, WireError> {
         let start = self.clone();
-        let declared = self.u64(place)?;
+        let declared = self.u64(place)? & !flags;
         let fit = self.rest.len() / item_size.max(1);
         match usize::try_from(declared) {
             Ok(count) if count <= fit => Ok(count),

@@ -3,7 +3,7 @@
 use crate::dqlite::wire::error::{Message, Place, WireError};
 use crate::dqlite::wire::extensions::{COPY_LOAD, REQUEST_COPY};
 use crate::dqlite::wire::frame::frame;
-use crate::dqlite::wire::tuple::{encode_params, params_schema};
+use crate::dqlite::wire::tuple::{Nuls, encode_params, params_schema};
 use crate::dqlite::wire::{
     REQUEST_ADD, REQUEST_ASSIGN, REQUEST_CLIENT, REQUEST_CLUSTER, REQUEST_DESCRIBE, REQUEST_DUMP,
     REQUEST_EXEC, REQUEST_EXEC_SQL, REQUEST_FINALIZE, REQUEST_INTERRUPT, REQUEST_LEADER,
@@ -143,6 +143,11 @@ impl Request<'_> {
     /// A text with a NUL inside, a timestamp outside the years 0 to 9999, or a body over 4 GiB. `out` is
     /// then unchanged.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
+        self.encode_with(Nuls::Refused, out)
+    }
+
+    /// Like [`encode`](Self::encode), with a choice for the parameters that have a NUL.
+    pub(crate) fn encode_with(&self, nuls: Nuls, out: &mut Vec<u8>) -> Result<(), WireError> {
         let schema = match self {
             Request::Prepare { schema, .. } => *schema,
             Request::Exec { params, .. }
@@ -151,11 +156,16 @@ impl Request<'_> {
             | Request::QuerySql { params, .. } => params_schema(params.len()),
             _ => 0,
         };
-        self.encode_as(schema, out)
+        self.write(schema, nuls, out)
     }
 
     /// Appends the frame in the given schema.
+    #[cfg(test)]
     pub(super) fn encode_as(&self, schema: u8, out: &mut Vec<u8>) -> Result<(), WireError> {
+        self.write(schema, Nuls::Refused, out)
+    }
+
+    fn write(&self, schema: u8, nuls: Nuls, out: &mut Vec<u8>) -> Result<(), WireError> {
         frame(Message::Request(self.kind()), schema, out, |writer| {
             match *self {
                 Request::Leader => writer.u64(0),
@@ -174,7 +184,7 @@ impl Request<'_> {
                 Request::Exec { db, stmt, params } | Request::Query { db, stmt, params } => {
                     writer.u32(db);
                     writer.u32(stmt);
-                    encode_params(writer, schema, params)?;
+                    encode_params(writer, schema, params, nuls)?;
                 }
                 Request::Finalize { db, stmt } => {
                     writer.u32(db);
@@ -183,7 +193,7 @@ impl Request<'_> {
                 Request::ExecSql { db, sql, params } | Request::QuerySql { db, sql, params } => {
                     writer.u64(db);
                     writer.text(Place::Field("sql"), sql)?;
-                    encode_params(writer, schema, params)?;
+                    encode_params(writer, schema, params, nuls)?;
                 }
                 Request::Interrupt { db } => writer.u64(db),
                 Request::Add { id, address } => {

@@ -4,13 +4,18 @@
 //! columns, a `u64`, and their names. Then come the rows and, as the last word, an end marker: eight bytes 0xee
 //! if another part follows, or 0xff if none does. A row is a type code of four bits for each column, the first
 //! in the low half of a byte, padded to a whole word, and then the values. The types belong to the row: a
-//! column may change its type from one row to the next. No type code is above 11, so an end marker is never
+//! column may change its type from one row to the next. No type code is above 12, so an end marker is never
 //! taken for a row.
+//!
+//! In the native protocol, the number of columns has [`HAS_DECLARED_TYPES`], and these follow the names.
 //!
 //! The result set of a statement without columns (1.18 runs an INSERT sent as a query) is a count of 0 and the
 //! end marker.
 
+use std::borrow::Cow;
+
 use crate::dqlite::wire::error::{Message, Place, Problem, WireError};
+use crate::dqlite::wire::extensions::{HAS_DECLARED_TYPES, TYPE_SIZED_TEXT};
 use crate::dqlite::wire::frame::{Reader, find_nul_in_words};
 use crate::dqlite::wire::{
     RESPONSE_ROWS, TYPE_BLOB, TYPE_BOOL, TYPE_FLOAT, TYPE_INT, TYPE_ISO_8601, TYPE_NULL, TYPE_TEXT,
@@ -36,9 +41,14 @@ impl<'a> RowsPart<'a> {
     /// Reads the number of columns and skips their names, up to the first row.
     pub(crate) fn decode(body: &'a [u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(MESSAGE, body);
-        let columns = reader.count(Place::Field("number of columns"), WORD)?;
+        let types = has_declared_types(body).then_some(HAS_DECLARED_TYPES);
+        let place = Place::Field("number of columns");
+        let columns = reader.count_beside(types.unwrap_or(0), place, WORD)?;
         for index in 0..columns {
             reader.text_bytes(name_place(index))?;
+        }
+        for index in 0..types.map_or(0, |_| columns) {
+            reader.text_bytes(type_place(index))?;
         }
         let cursor = RowCursor {
             offset: reader.offset(),
@@ -58,6 +68,22 @@ impl<'a> RowsPart<'a> {
         (0..self.cursor.columns)
             .map(|index| reader.text(name_place(index)))
             .collect()
+    }
+
+    /// Returns the declared types of the columns, if the server has sent them. That of an expression is empty.
+    pub(crate) fn declared_types(&self) -> Result<Option<Vec<Cow<'a, str>>>, WireError> {
+        if !has_declared_types(self.body) {
+            return Ok(None);
+        }
+        let mut reader = Reader::new(MESSAGE, self.body);
+        reader.u64(Place::Field("number of columns"))?;
+        for index in 0..self.cursor.columns {
+            reader.text_bytes(name_place(index))?;
+        }
+        (0..self.cursor.columns)
+            .map(|index| (reader.text_bytes(type_place(index))).map(String::from_utf8_lossy))
+            .collect::<Result<_, _>>()
+            .map(Some)
     }
 
     /// Returns the body that the part was decoded from.
@@ -82,6 +108,18 @@ fn name_place(index: usize) -> Place {
         field: "name of column",
         index,
     }
+}
+
+fn type_place(index: usize) -> Place {
+    Place::Item {
+        field: "declared type of column",
+        index,
+    }
+}
+
+fn has_declared_types(body: &[u8]) -> bool {
+    let upper_half = |count: &[u8; WORD]| u64::from_le_bytes(*count) & !u64::from(u32::MAX);
+    body.first_chunk().map(upper_half) == Some(HAS_DECLARED_TYPES)
 }
 
 /// Reports whether a part of rows is the last one of its result set.
@@ -307,7 +345,7 @@ impl RowCursor {
                 left: 0,
             },
             (TYPE_TEXT | TYPE_ISO_8601, _) => Problem::Unterminated,
-            (TYPE_BLOB, Some(declared)) => Problem::CutShort {
+            (TYPE_BLOB | TYPE_SIZED_TEXT, Some(declared)) => Problem::CutShort {
                 needed: u64::from_le_bytes(*declared),
                 left,
             },
@@ -385,10 +423,14 @@ fn decode_value(kind: u8, words: &[[u8; WORD]], at: usize) -> Option<(Cell, usiz
             };
             return Some((value, at + last + 1));
         }
-        TYPE_BLOB => {
+        TYPE_BLOB | TYPE_SIZED_TEXT => {
             let bytes = usize::try_from(u64::from_le_bytes(*word)).ok()?;
             let after = (at + 1).checked_add(bytes.div_ceil(WORD))?;
-            let value = Cell::Blob(span((at + 1) * WORD, bytes));
+            let span = span((at + 1) * WORD, bytes);
+            let value = match kind {
+                TYPE_BLOB => Cell::Blob(span),
+                _ => Cell::Text(span),
+            };
             return (after <= words.len()).then_some((value, after));
         }
         _ => return None,

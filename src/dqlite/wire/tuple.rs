@@ -8,12 +8,20 @@ use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, Timelike};
 use uuid::Uuid;
 
 use crate::dqlite::wire::error::{Place, Problem, WireError};
+use crate::dqlite::wire::extensions::TYPE_SIZED_TEXT;
 use crate::dqlite::wire::frame::Writer;
 use crate::dqlite::wire::{
     PARAMS_SCHEMA_U8, PARAMS_SCHEMA_U32, TYPE_BLOB, TYPE_BOOL, TYPE_FLOAT, TYPE_INT, TYPE_ISO_8601,
     TYPE_NULL, TYPE_TEXT,
 };
 use crate::value::ValueRef;
+
+/// What becomes of a text with a NUL. Only the native protocol has a type for it.
+#[derive(Clone, Copy)]
+pub(crate) enum Nuls {
+    Refused,
+    Sent,
+}
 
 /// Returns the schema for `count` parameters: the oldest one that can count them.
 pub(crate) fn params_schema(count: usize) -> u8 {
@@ -32,7 +40,12 @@ pub(super) fn encode_params(
     writer: &mut Writer<'_>,
     schema: u8,
     params: &[ValueRef<'_>],
+    nuls: Nuls,
 ) -> Result<(), WireError> {
+    let sized = |param| match (nuls, param) {
+        (Nuls::Sent, &ValueRef::Text(text)) if text.contains('\0') => Some(text),
+        _ => None,
+    };
     if params.is_empty() {
         return Ok(());
     }
@@ -51,7 +64,7 @@ pub(super) fn encode_params(
         _ => writer.u32(count as u32),
     }
     for param in params {
-        writer.u8(type_code(param));
+        writer.u8(sized(param).map_or(type_code(param), |_| TYPE_SIZED_TEXT));
     }
     writer.align();
     for (index, param) in params.iter().enumerate() {
@@ -59,7 +72,10 @@ pub(super) fn encode_params(
             field: "parameter",
             index,
         };
-        encode_value(writer, place, param)?;
+        match sized(param) {
+            Some(text) => writer.blob(text.as_bytes()),
+            None => encode_value(writer, place, param)?,
+        }
     }
     Ok(())
 }
@@ -165,7 +181,7 @@ mod tests {
         let mut out = Vec::new();
         frame(Message::Request(5), schema, &mut out, |writer| {
             writer.u64(0);
-            encode_params(writer, schema, params)
+            encode_params(writer, schema, params, Nuls::Refused)
         })?;
         Ok(out.split_off(Header::SIZE + 8))
     }

@@ -514,6 +514,7 @@ mod tests {
             let known = Column {
                 name: Terminated::new("c"),
                 value_type: Some(kind),
+                declared_type: None,
                 server_type: Some(ServerType {
                     name: Terminated::new("t"),
                     number: 1,

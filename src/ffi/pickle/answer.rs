@@ -137,6 +137,14 @@ impl<'b> Pickle<'b> {
             self.out.put([TUPLE3]);
         }
         self.out.put([APPENDS, STOP]);
+        if columns.declared_type(0).is_some() {
+            self.out.put(PROTO);
+            self.out.put([MARK]);
+            for declared in (0..columns.len()).filter_map(|index| columns.declared_type(index)) {
+                self.out.sized(TEXT, declared.as_bytes());
+            }
+            self.out.put([TUPLE, STOP]);
+        }
     }
 
     /// Writes a row. Returns false if it does not fit.

@@ -77,6 +77,10 @@ impl SingleWriter for ReceiptSession {
         self.writer()?.may_roll_back(sql, call)
     }
 
+    fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {
+        self.writer()?.reports_transaction(call)
+    }
+
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {
         self.writer()?.roll_back(call)
     }

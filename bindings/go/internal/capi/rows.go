@@ -92,18 +92,20 @@ type heading struct {
 	// numbers for them.
 	declared []value.Kind
 	types    []uint32
-	// declarations are empty with dqlite.
+	// declarations are empty with dqlite, unless it runs the engine.
 	declarations []Declaration
 	// raw describes the columns of a raw pool.
 	raw []RawColumn
 }
 
-// Declaration is the type of a column as PostgreSQL or Picodata reports it.
+// Declaration is the type of a column as the server reports it.
 type Declaration struct {
 	// Name is one such as int4 or text[].
 	Name string
 	// Modifier encodes a length or a precision. It is -1 if there is none.
 	Modifier int32
+	// OfSQLite reports whether Name is a declared type of SQLite. That of an expression is empty.
+	OfSQLite bool
 }
 
 // freeBuffers holds the memory that is not in use. The last that was given back is taken first, because it is most likely
@@ -201,7 +203,8 @@ func (m *rowsMemory) readHeading() *heading {
 			h.raw = append(h.raw, newRawColumn(h.columns[len(h.raw)], column.raw))
 		}
 		head = head[size+uintptr(column.name_length):]
-		h.declarations = append(h.declarations, Declaration{string(head[:column.type_name_length]), int32(column.raw.type_modifier)})
+		name := string(head[:column.type_name_length])
+		h.declarations = append(h.declarations, Declaration{name, int32(column.raw.type_modifier), bool(column.is_declared)})
 		head = head[column.type_name_length:]
 	}
 	m.heading = h

@@ -302,6 +302,8 @@ typedef struct {
     uint32_t type_name_length;
     int32_t kind;
     uint32_t type_number;
+    // Whether the name of the type is what SQLite calls the declared type.
+    bool is_declared;
     quorate_raw_column raw;
 } qg_column;
 
@@ -343,7 +345,9 @@ static inline bool qg_take_names(const quorate_rows *rows, qg_rows_buffer *memor
         qg_describe(rows, column, memory->raw, &head);
         head.name_length = (uint32_t)len;
         size_t type_len = 0;
-        const char *type_name = head.type_number == 0 ? NULL : quorate_rows_column_type_name(rows, column, &type_len);
+        const char *type_name = head.type_number == 0 ? quorate_rows_column_declared_type(rows, column, &type_len)
+                                                      : quorate_rows_column_type_name(rows, column, &type_len);
+        head.is_declared = head.type_number == 0 && type_name != NULL;
         head.type_name_length = (uint32_t)type_len;
         size_t needed = memory->names_len + sizeof head + len + type_len;
         if (needed > memory->names_capacity) {

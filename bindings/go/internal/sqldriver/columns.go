@@ -34,6 +34,9 @@ func (r *Rows) kind(index int) (value.Kind, bool) {
 	if index < 0 || index >= len(declared) {
 		return value.Null, false
 	}
+	if index < len(kinds) && r.isLegacyBoolean(index) && (kinds[index] == value.Null || kinds[index] == value.Int) {
+		return value.Bool, true
+	}
 	if index < len(kinds) && kinds[index] != value.Null {
 		return kinds[index], true
 	}
@@ -41,8 +44,8 @@ func (r *Rows) kind(index int) (value.Kind, bool) {
 }
 
 // ColumnTypeDatabaseTypeName returns PostgreSQL's name for the type in upper case, such as INT8, or _TEXT for an array.
-// SQLite gives each value a type of its own, so on dqlite it is that of the value in the next row, or in the row that was
-// read last, and empty if there is no row.
+// On the engine it is the declared type of the column. For an expression, on other builds of dqlite and for go-dqlite's API,
+// it is the type of the value in the next row, or in the row that was read last, and empty if there is no row.
 func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 	if number, _ := r.declared(index); number != 0 {
 		name := strings.ToUpper(r.rows.Declaration(index).Name)
@@ -53,6 +56,9 @@ func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 			return "_" + strings.TrimSuffix(name, "[]")
 		}
 		return name
+	}
+	if declared, _ := r.declaredType(index); declared != "" && r.typeName == nil {
+		return declared
 	}
 	kind, known := r.kind(index)
 	if !known {
@@ -66,8 +72,11 @@ func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 
 // ColumnTypeScanType returns the Go type that suits the column's values best; see ColumnTypeDatabaseTypeName. It is pgx's,
 // except where that would lose something: a numeric is a string, with all its digits, and JSON and arrays are bytes, which
-// can be NULL.
+// can be NULL. On the engine it follows from the declared type, as in go-sqlite3.
 func (r *Rows) ColumnTypeScanType(index int) reflect.Type {
+	if declared, ok := r.declaredType(index); ok {
+		return scanTypeOf(declared)
+	}
 	switch number, _ := r.declared(index); number {
 	case value.TypeInt2:
 		return reflect.TypeOf(int16(0))

@@ -30,8 +30,9 @@ func (r *Result) RowsAffected() (int64, error) { return int64(r.result.RowsAffec
 
 // Rows is the result set of a query. It is read one message of the server at a time.
 type Rows struct {
-	rows     *capi.Rows
-	fail     func(error) error
+	rows *capi.Rows
+	fail func(error) error
+	// typeName is set for go-dqlite's API.
 	typeName func(value.Kind) string
 	// columns is the copy of the names that the program may change.
 	columns []string
@@ -75,6 +76,11 @@ func (r *Rows) Next(dest []driver.Value) error {
 
 // value returns a value of the current row. It stays valid.
 func (r *Rows) value(column int, cell *capi.Cell) (driver.Value, error) {
+	if r.typeName != nil {
+		if converted, ok := r.legacyValue(column, cell); ok {
+			return converted, nil
+		}
+	}
 	// Most values are of these kinds.
 	switch cell.Kind() {
 	case value.Null:

@@ -559,6 +559,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_rows_column_index": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_rows_column_type": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), POINTER(c_void_p)]),
     "quorate_rows_column_type_name": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
+    "quorate_rows_column_declared_type": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
     "quorate_rows_column_detail": (c_int32, [c_void_p, c_size_t, c_int32, POINTER(c_int64), POINTER(c_void_p)]),
     "quorate_rows_next": (c_int32, [c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_get_type": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), POINTER(c_void_p)]),

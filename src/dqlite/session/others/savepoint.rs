@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_AUTH, SQLITE_ERROR, correct_tail_error};
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::savepoint_state::{Release, Savepoint, SchemaTraits};
+use crate::dqlite::session::others::savepoint_state::{Release, Savepoint, SchemaTraits};
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -46,22 +46,13 @@ fn request(sql: &str) -> Request<'_> {
 }
 
 impl DqliteSession {
-    /// Reports whether the server may commit the next statement by itself. The end of a transaction that a savepoint
-    /// has opened is not always noticed.
-    pub(super) fn may_autocommit(&self) -> bool {
-        !self.transaction.is_open() || self.transaction.by_savepoint()
-    }
-
-    /// Reports whether the server is 1.18.2 or later, and so needs the savepoint. Asks it if that is not known yet.
-    pub(super) fn needs_savepoints(&mut self, call: &Call<'_>) -> Result<bool> {
-        match self.abilities.needs_savepoints() {
-            Some(known) => Ok(known),
-            None => self.ask_for_savepoints(call),
-        }
-    }
-
+    /// Asks the server whether it is 1.18.2 or later, and so needs the savepoint.
     #[cold]
-    fn ask_for_savepoints(&mut self, call: &Call<'_>) -> Result<bool> {
+    pub(in crate::dqlite::session) fn ask_for_savepoints(
+        &mut self,
+        call: &Call<'_>,
+    ) -> Result<bool> {
+        self.assert_other();
         if !self.is_since_1_15(call)? {
             return Ok(false);
         }
@@ -82,7 +73,10 @@ impl DqliteSession {
     }
 
     /// Returns the traits of the schema. Asks the server if a write was prepared or the schema changed since it last did.
-    pub(super) fn schema_traits(&mut self, call: &Call<'_>) -> Result<SchemaTraits> {
+    pub(in crate::dqlite::session) fn schema_traits(
+        &mut self,
+        call: &Call<'_>,
+    ) -> Result<SchemaTraits> {
         if let Some(known) = self.savepoints.traits() {
             return Ok(known);
         }
@@ -99,17 +93,15 @@ impl DqliteSession {
         Ok(traits)
     }
 
-    /// Queues the request that runs `sql`, which has no `;` at its end, within the savepoint if there is one, and returns
+    /// Queues the request that runs `sql`, which has no `;` at its end, within the savepoint, and returns
     /// the position of its end.
-    pub(super) fn queue_within(
+    pub(in crate::dqlite::session) fn queue_within(
         &mut self,
-        savepoint: Option<Savepoint>,
+        savepoint: Savepoint,
         sql: &str,
         statement: &Request<'_>,
     ) -> Result<u64> {
-        let Some(savepoint) = savepoint else {
-            return self.channel.queue(statement);
-        };
+        self.assert_other();
         let start = self.channel.stream.queued();
         let mut queue = || {
             self.channel.queue(&request(SAVEPOINT))?;
@@ -143,13 +135,11 @@ impl DqliteSession {
         queued.inspect_err(|_| self.channel.unqueue(start))
     }
 
-    /// Receives the answer to SAVEPOINT, if that is the next one.
-    pub(super) fn receive_savepoint(&mut self, call: &Call<'_>) -> Result<()> {
-        if self.savepoints.is_unanswered() {
-            self.channel.stream.expect(ResponsePattern::Many);
-            self.channel.receive(call)?;
-            self.savepoints.note_answer(!self.channel.is_failure());
-        }
+    /// Receives the answer to SAVEPOINT, which is the next one.
+    pub(in crate::dqlite::session) fn receive_savepoint(&mut self, call: &Call<'_>) -> Result<()> {
+        self.channel.stream.expect(ResponsePattern::Many);
+        self.channel.receive(call)?;
+        self.savepoints.note_answer(!self.channel.is_failure());
         Ok(())
     }
 
@@ -159,7 +149,7 @@ impl DqliteSession {
     /// # Errors
     ///
     /// The error of the write or of its commit, with its outcome.
-    pub(super) fn end_savepoint(
+    pub(in crate::dqlite::session) fn end_savepoint(
         &mut self,
         savepoint: Savepoint,
         sql: Option<&str>,
@@ -288,7 +278,11 @@ impl DqliteSession {
 
     /// Returns a text of several statements in which each write outside of a transaction has the savepoint. The server
     /// stops at the first error, after which [`end_script`](Self::end_script) is needed.
-    pub(super) fn with_savepoints<'a>(&self, script: &'a str) -> Result<Cow<'a, str>> {
+    pub(in crate::dqlite::session) fn with_savepoints<'a>(
+        &self,
+        script: &'a str,
+    ) -> Result<Cow<'a, str>> {
+        self.assert_other();
         let mut autocommits = self.may_autocommit();
         let (mut text, mut has_savepoint) = (String::new(), false);
         for statement in sql::statements(script, Dialect::Sqlite) {
@@ -315,7 +309,7 @@ impl DqliteSession {
     }
 
     /// Ends the savepoint that a text of several statements may have left when it failed.
-    pub(super) fn end_script(&mut self, error: &Error, call: &Call<'_>) {
+    pub(in crate::dqlite::session) fn end_script(&mut self, error: &Error, call: &Call<'_>) {
         let may_keep = matches!(Doubt::of(error, false), Some(Doubt::Fail(_)));
         if self.channel.is_broken() || may_keep && self.run_result(RELEASE, call).is_ok() {
             return;

@@ -21,13 +21,13 @@ const INFALLIBLE: [&str; 22] = [
 
 /// What the program of a write does after an error.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Program {
+pub(in crate::dqlite::session) struct Program {
     /// The extended codes of the conflicts that it resolves by FAIL.
     fails_with: Vec<i64>,
     /// Whether it may resolve any conflict by FAIL.
     may_always_fail: bool,
     /// Whether it may resolve a conflict by ROLLBACK.
-    pub(super) may_roll_back: bool,
+    pub(in crate::dqlite::session) may_roll_back: bool,
     /// Whether SQLite expects that it may fail, and that it may write several rows. It keeps a statement journal if both
     /// hold (`usesStmtJournal` in `vdbeaux.c`).
     may_abort: bool,
@@ -44,7 +44,7 @@ pub(super) struct Program {
 
 impl Program {
     /// Returns what is known without the instructions: whether the statement or the schema has FAIL anywhere.
-    pub(super) fn unlisted(has_fail: bool) -> Self {
+    pub(in crate::dqlite::session) fn unlisted(has_fail: bool) -> Self {
         Program {
             may_always_fail: has_fail,
             may_fail_after_write: true,
@@ -54,7 +54,11 @@ impl Program {
     }
 
     /// Adds the next instruction, with its address and its operands P1, P2 and P5.
-    pub(super) fn add(&mut self, opcode: &str, [address, p1, p2, p5]: [i64; 4]) {
+    pub(in crate::dqlite::session) fn add(
+        &mut self,
+        opcode: &str,
+        [address, p1, p2, p5]: [i64; 4],
+    ) {
         match opcode {
             "Halt" | "HaltIfNull" if p2 == FAIL => self.fails_with.push(p1),
             "Halt" | "HaltIfNull" if p2 == ROLLBACK => self.may_roll_back = true,
@@ -93,7 +97,7 @@ impl Program {
     }
 
     /// Reports whether the write has kept nothing, despite the doubt.
-    pub(super) fn has_undone(&self, doubt: Doubt) -> bool {
+    pub(in crate::dqlite::session) fn has_undone(&self, doubt: Doubt) -> bool {
         match doubt {
             Doubt::Fail(code) => !self.may_always_fail && !self.fails_with.contains(&code.into()),
             Doubt::NoJournal => self.may_abort && self.writes_several || !self.may_fail_after_write,

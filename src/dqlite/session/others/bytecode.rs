@@ -5,21 +5,18 @@
 use std::mem;
 
 use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
-use crate::dqlite::program::Program;
+use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::{DB, DqliteSession};
-use crate::dqlite::wire::request::Request;
+use crate::dqlite::session::others::program::Program;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::pool::driver::NextRow;
-use crate::sql::{self, Dialect, Effect, Facts, Keyword, Work, Writes};
-use crate::value::row::Row;
+use crate::sql::{self, Dialect, Effect};
 
 impl DqliteSession {
     /// Returns the error of the write `sql` with its outcome: `Unknown`, unless there is no doubt or the server has
     /// settled it.
     #[cold]
-    pub(super) fn settle(
+    pub(in crate::dqlite::session) fn settle_by_bytecode(
         &mut self,
         sql: &str,
         error: Error,
@@ -33,7 +30,7 @@ impl DqliteSession {
     }
 
     /// Reports whether the server proves that the write `sql`, which has just failed with `error`, has kept nothing.
-    pub(super) fn has_undone(
+    pub(in crate::dqlite::session) fn has_undone(
         &mut self,
         sql: &str,
         error: &Error,
@@ -84,12 +81,13 @@ impl DqliteSession {
 
     /// Returns the program of the statement that has just run, or `None` if the server does not tell it. One that
     /// has `failed` because it cannot be compiled has an empty program.
-    pub(super) fn program(
+    pub(in crate::dqlite::session) fn program(
         &mut self,
         sql: &str,
         failed: Option<&Error>,
         call: &Call<'_>,
     ) -> Option<Program> {
+        self.assert_other();
         let statement = sql::statements(sql, Dialect::Sqlite).next()?;
         let mut program = Program::default();
         let listed = self.each_row(&format!("EXPLAIN {statement}"), call, |row| {
@@ -123,7 +121,11 @@ impl DqliteSession {
     }
 
     /// Reports whether a table or a trigger resolves a conflict by `resolution`, which is in lower case.
-    pub(super) fn schema_has_clause(&mut self, resolution: &str, call: &Call<'_>) -> Result<bool> {
+    pub(in crate::dqlite::session) fn schema_has_clause(
+        &mut self,
+        resolution: &str,
+        call: &Call<'_>,
+    ) -> Result<bool> {
         let query = format!(
             "SELECT sql FROM sqlite_master WHERE instr(lower(sql), '{resolution}') \
              UNION ALL SELECT sql FROM sqlite_temp_master WHERE instr(lower(sql), '{resolution}')"
@@ -134,49 +136,5 @@ impl DqliteSession {
             Ok(())
         })?;
         Ok(has_clause)
-    }
-
-    /// Runs a query of the driver's own, whose parameters stay NULL, and calls `take` with each row. After an error, no
-    /// rows are in progress.
-    pub(super) fn each_row(
-        &mut self,
-        sql: &str,
-        call: &Call<'_>,
-        mut take: impl FnMut(&Row<'_>) -> Result<()>,
-    ) -> Result<()> {
-        call.check()?;
-        let request = Request::QuerySql {
-            db: u64::from(DB),
-            sql,
-            params: &[],
-        };
-        let kind = match sql.split_once(' ') {
-            Some(("EXPLAIN", _)) => Kind::of(
-                sql,
-                Facts::own(Keyword::Explain, Writes::Nothing, Work::Read),
-            )?,
-            Some(("PRAGMA", _)) => Kind::of(sql, Facts::PRAGMA)?,
-            _ => Kind::QUERY,
-        };
-        self.converse(&request, call)?;
-        self.begin_rows(kind, None)?;
-        let mut taken = Ok(());
-        let mut read = || loop {
-            match self.step_row()? {
-                NextRow::End => return Ok(()),
-                NextRow::Wait => self.receive_part(call)?,
-                NextRow::Row if taken.is_ok() => {
-                    let (columns, cells) = (self.reading.columns(), self.reading.cells());
-                    taken = take(&Row::new(columns, cells, self.channel.body()));
-                }
-                NextRow::Row => {}
-            }
-        };
-        let read = read();
-        if self.reading.is_open() {
-            self.channel.set_broken();
-        }
-        self.reading.clear();
-        read.and(taken)
     }
 }

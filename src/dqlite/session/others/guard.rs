@@ -5,35 +5,14 @@
 //! of the column crashes a server that another library runs, and then the next leader. Each session therefore reads the declared types of a
 //! table once, when it first writes a value into it that could do harm.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-
-use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::Lookup;
-use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::tables::{Guarded, columns};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
-use crate::pool::driver::NextRow;
-use crate::sql::{Fate, Target, Wrapping, Writes};
+use crate::sql::{Fate, Wrapping, Writes};
 use crate::value::ValueRef;
-use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
-use crate::value::row::Row;
-
-/// The name of each column, its type, and the number of columns in the smallest unique key that has it.
-const TYPES: &str = "SELECT name, upper(type), (SELECT min((SELECT count(*) FROM pragma_index_info(list.name))) \
-                     FROM pragma_index_list(?1) AS list, pragma_index_info(list.name) AS part \
-                     WHERE list.`unique` AND NOT list.partial AND part.name = one.name) FROM pragma_table_info(?1) AS one";
-
-/// How much of a unique key a column is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Key {
-    No,
-    Part,
-    Whole,
-}
 
 /// The values that dqlite expects in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,49 +22,6 @@ enum Holds {
     IntegersAndTexts,
 }
 
-/// A column of a table.
-#[derive(Clone)]
-pub(super) struct Column {
-    pub(super) name: String,
-    declared: String,
-    pub(super) key: Key,
-}
-
-/// A parameter that is written to a column which does not accept every value.
-struct Guarded {
-    parameter: usize,
-    column: Column,
-}
-
-/// What a session knows about the tables that it has written to.
-#[derive(Default)]
-pub(super) struct Guards {
-    tables: HashMap<String, Vec<Column>>,
-    /// The guarded parameters, by the id of the statement. The list of a statement that needs no guard is empty.
-    statements: HashMap<u32, Vec<Guarded>>,
-    /// Where the UUIDs and times of a statement are looked up, by its hash.
-    pub(super) lookups: HashMap<u64, Arc<[Lookup]>>,
-}
-
-impl Guards {
-    /// Forgets a statement's parameters, because the server has assigned its id, perhaps for the second time.
-    pub(super) fn forget(&mut self, statement: u32) {
-        self.statements.remove(&statement);
-    }
-
-    /// Reports whether a statement is known to write only to columns that accept every value.
-    pub(super) fn needs_no_guard(&self, statement: u32) -> bool {
-        self.statements.get(&statement).is_some_and(Vec::is_empty)
-    }
-
-    /// Forgets everything, because the schema may have changed.
-    pub(super) fn clear(&mut self) {
-        self.tables.clear();
-        self.statements.clear();
-        self.lookups.clear();
-    }
-}
-
 impl DqliteSession {
     /// Fails if a parameter would crash the server when it is read back, or a write would go to an attached database.
     ///
@@ -93,12 +29,13 @@ impl DqliteSession {
     ///
     /// [`ErrorKind::Conversion`], which names the parameter, the column and the values that the column accepts.
     #[inline]
-    pub(super) fn check_values(
+    pub(in crate::dqlite::session) fn guard_values(
         &mut self,
         statement: &Statement<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
+        self.assert_other();
         let kind = statement.kind;
         if self.setup.has_attached()
             && kind.facts.writes != Writes::Nothing
@@ -124,7 +61,7 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<()> {
         let (sql, id) = (&*statement.sql, statement.id);
-        let known = id.and_then(|id| self.guards.statements.get(&id));
+        let known = id.and_then(|id| self.tables.statements.get(&id));
         let found = match known {
             Some(guarded) => find_crashing_value(statement, guarded, params)?,
             None => {
@@ -133,7 +70,7 @@ impl DqliteSession {
                 };
                 let found = find_crashing_value(statement, &guarded, params)?;
                 if let Some(id) = id {
-                    self.guards.statements.insert(id, guarded);
+                    self.tables.statements.insert(id, guarded);
                 }
                 found
             }
@@ -142,7 +79,7 @@ impl DqliteSession {
             return Ok(());
         }
         // Another session may have changed the table since its types were read.
-        self.guards.clear();
+        self.tables.clear();
         let guarded = self.guarded(sql, call)?.unwrap_or_default();
         find_crashing_value(statement, &guarded, params)?.map_or(Ok(()), Err)
     }
@@ -165,7 +102,7 @@ impl DqliteSession {
         };
         let targets: Vec<_> = written.iter().map(|(_, (_, target))| target).collect();
         // Reading within a deferred transaction would fix its snapshot, and its first write could fail for that reason.
-        let columns = match self.guards.tables.get(table) {
+        let columns = match self.tables.columns.get(table) {
             _ if !self.transaction.is_open() || self.transaction.holds_lock() => {
                 self.find_columns(table, &targets, call)?
             }
@@ -181,97 +118,6 @@ impl DqliteSession {
             });
         Ok(Some(guarded.collect()))
     }
-
-    /// Returns columns of a table. Asks the server unless all are known: the table may be new, or have new columns.
-    pub(super) fn find_columns(
-        &mut self,
-        table: &str,
-        targets: &[&Target],
-        call: &Call<'_>,
-    ) -> Result<Vec<Option<Column>>> {
-        let known = columns(
-            self.guards.tables.get(table).map_or(&[], Vec::as_slice),
-            targets,
-        );
-        if known.iter().all(Option::is_some) {
-            return Ok(known);
-        }
-        let statement = Statement::plain(TYPES, Kind::QUERY);
-        let rows = self.ask_about(table, statement, &[ValueRef::Text(table)], call)?;
-        let column = |(name, declared, width): (_, _, Option<i64>)| Column {
-            name,
-            declared,
-            key: width.map_or(
-                Key::No,
-                |width| if width == 1 { Key::Whole } else { Key::Part },
-            ),
-        };
-        let all: Vec<_> = rows.into_iter().map(column).collect();
-        let found = columns(&all, targets);
-        self.guards.tables.insert(table.to_owned(), all);
-        Ok(found)
-    }
-
-    /// Like [`ask_about`](Self::ask_about), for a query that is worth preparing.
-    pub(super) fn ask_often<T: for<'r> FromRow<'r>>(
-        &mut self,
-        table: &str,
-        sql: &str,
-        params: &[ValueRef<'_>],
-        call: &Call<'_>,
-    ) -> Result<Vec<T>> {
-        let mut statement = Statement::plain(sql, Kind::QUERY);
-        statement.id = self.statements.get(sql).map(|one| one.id);
-        if statement.id.is_none() && self.statements.size() > 1 {
-            match self.prepare_text(sql, Kind::QUERY, call) {
-                Ok(prepared) => statement.id = Some(prepared.id),
-                Err(error) => return self.unanswered(table, error),
-            }
-        }
-        self.ask_about(table, statement, params, call)
-    }
-
-    /// Returns the rows of a query about a table, or none if the server refuses it.
-    pub(super) fn ask_about<T: for<'r> FromRow<'r>>(
-        &mut self,
-        table: &str,
-        mut statement: Statement<'_>,
-        params: &[ValueRef<'_>],
-        call: &Call<'_>,
-    ) -> Result<Vec<T>> {
-        statement.parameters = params.len();
-        let asked = self.query_statement(&statement, ParamsRef::Positional(params), call);
-        let mut rows = Vec::new();
-        let read = asked.and_then(|()| {
-            loop {
-                match self.step_row()? {
-                    NextRow::End => return Ok(()),
-                    NextRow::Wait => self.receive_part(call)?,
-                    NextRow::Row => {
-                        let (columns_read, cells) = (self.reading.columns(), self.reading.cells());
-                        let row = Row::new(columns_read, cells, self.channel.body());
-                        rows.extend(T::from_row(&row));
-                    }
-                }
-            }
-        });
-        read.map_or_else(|error| self.unanswered(table, error), |()| Ok(rows))
-    }
-
-    fn unanswered<T>(&self, table: &str, error: Error) -> Result<Vec<T>> {
-        use ErrorKind::{Busy, Cancelled, NotLeader, Timeout};
-        if self.channel.is_broken()
-            || matches!(error.kind(), Busy | Cancelled | NotLeader | Timeout)
-        {
-            // The statement itself has not been sent.
-            return Err(as_not_sent(error));
-        }
-        self.logger.debug(format_args!(
-            "{}: the values for {table} are not checked: {error}",
-            self.address
-        ));
-        Ok(Vec::new())
-    }
 }
 
 /// Returns what dqlite asserts of a column with this declared type, which is compared as a whole.
@@ -284,7 +130,7 @@ fn holds(declared: &str) -> Holds {
 }
 
 /// Reports whether any of the values is one that some columns do not accept.
-pub(super) fn may_crash_server(params: ParamsRef<'_>) -> bool {
+pub(in crate::dqlite::session) fn may_crash_server(params: ParamsRef<'_>) -> bool {
     params.any(|value| !matches!(value, ValueRef::Null | ValueRef::Bool(_) | ValueRef::Int(_)))
 }
 
@@ -349,15 +195,4 @@ fn as_number(text: &str) -> Option<f64> {
     let text = text.trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c']);
     let is_number = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.' | 'e' | 'E');
     text.chars().all(is_number).then(|| text.parse().ok())?
-}
-
-/// Returns the columns that parameters meet.
-fn columns(table: &[Column], targets: &[&Target]) -> Vec<Option<Column>> {
-    let find = |target: &&Target| match target {
-        Target::At(index) => table.get(*index),
-        Target::Named(name) => table
-            .iter()
-            .find(|column| column.name.eq_ignore_ascii_case(name)),
-    };
-    targets.iter().map(|one| find(one).cloned()).collect()
 }

@@ -10,7 +10,12 @@ use crate::sql::{self, Text, Writes};
 
 impl DqliteSession {
     /// See [`SingleWriter::may_roll_back`](crate::pool::capabilities::SingleWriter::may_roll_back).
-    pub(super) fn may_end_transaction(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
+    pub(in crate::dqlite::session) fn may_end_transaction(
+        &mut self,
+        sql: &Text<'_>,
+        call: &Call<'_>,
+    ) -> Result<bool> {
+        self.assert_other();
         if let Some(known) = self.transaction.may_roll_back(sql) {
             return Ok(known);
         }

@@ -4,7 +4,7 @@ use crate::dqlite::session::kind::Kind;
 use crate::sql;
 
 #[derive(Default)]
-pub(super) struct Savepoints {
+pub(in crate::dqlite::session) struct Savepoints {
     current: Option<Savepoint>,
     /// What the form of a savepoint depends on, once it was asked.
     traits: Option<SchemaTraits>,
@@ -14,29 +14,29 @@ pub(super) struct Savepoints {
 
 impl Savepoints {
     /// Returns the savepoint around the write whose answer is being received.
-    pub(super) fn current(&self) -> Option<Savepoint> {
+    pub(in crate::dqlite::session) fn current(&self) -> Option<Savepoint> {
         self.current
     }
 
     /// Sets that for the next answer.
-    pub(super) fn expect(&mut self, savepoint: Option<Savepoint>) {
+    pub(in crate::dqlite::session) fn expect(&mut self, savepoint: Option<Savepoint>) {
         self.current = savepoint;
     }
 
-    pub(super) fn traits(&self) -> Option<SchemaTraits> {
+    pub(in crate::dqlite::session) fn traits(&self) -> Option<SchemaTraits> {
         self.traits
     }
 
-    pub(super) fn keep_traits(&mut self, traits: SchemaTraits) {
+    pub(in crate::dqlite::session) fn keep_traits(&mut self, traits: SchemaTraits) {
         self.traits = Some(traits);
     }
 
     /// Reports whether the next answer is that to SAVEPOINT.
-    pub(super) fn is_unanswered(&self) -> bool {
+    pub(in crate::dqlite::session) fn is_unanswered(&self) -> bool {
         self.current.is_some_and(|one| one.is_set.is_none())
     }
 
-    pub(super) fn note_answer(&mut self, is_set: bool) {
+    pub(in crate::dqlite::session) fn note_answer(&mut self, is_set: bool) {
         if let Some(current) = &mut self.current {
             current.is_set = Some(is_set);
         }
@@ -44,23 +44,23 @@ impl Savepoints {
 
     /// Records that the write is answered, and whether its savepoint may still be open. The queries that follow are not
     /// within one of their own.
-    pub(super) fn note_written(&mut self, may_be_open: bool) {
+    pub(in crate::dqlite::session) fn note_written(&mut self, may_be_open: bool) {
         (self.current, self.is_ending) = (None, may_be_open);
     }
 
-    pub(super) fn forget_traits(&mut self) {
+    pub(in crate::dqlite::session) fn forget_traits(&mut self) {
         self.traits = None;
     }
 
     /// Reports whether a savepoint may hold the write lock while the server sends rows, or after its write.
-    pub(super) fn may_keep_lock(&self) -> bool {
+    pub(in crate::dqlite::session) fn may_keep_lock(&self) -> bool {
         self.is_ending || self.current.is_some_and(|savepoint| savepoint.has_rows)
     }
 }
 
 /// The requests that surround a write, while their answers are outstanding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Savepoint {
+pub(in crate::dqlite::session) struct Savepoint {
     has_rows: bool,
     release: Release,
     /// Whether SAVEPOINT has succeeded, once it is answered.
@@ -69,7 +69,7 @@ pub(super) struct Savepoint {
 
 /// When RELEASE is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Release {
+pub(in crate::dqlite::session) enum Release {
     /// In the text of the write, so that it runs only if the write succeeds, in the same round trip.
     Joined,
     /// After the answer. A text with rows has only one statement, and DROP TABLE IF EXISTS may take no lock.
@@ -81,7 +81,7 @@ pub(super) enum Release {
 
 /// What the schema has that a joined RELEASE does not go with.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SchemaTraits {
+pub(in crate::dqlite::session) struct SchemaTraits {
     /// Full-text search writes at a RELEASE, after which SQLite counts those changes instead of the statement's.
     has_virtual_table: bool,
     /// The rows before a FAIL are to be kept.
@@ -90,12 +90,12 @@ pub(super) struct SchemaTraits {
 
 impl SchemaTraits {
     /// Adds those of a definition.
-    pub(super) fn add(&mut self, definition: &str) {
+    pub(in crate::dqlite::session) fn add(&mut self, definition: &str) {
         self.has_virtual_table |= definition.starts_with("CREATE VIRTUAL ");
         self.has_fail |= sql::has_conflict_clause(definition, "fail");
     }
 
-    pub(super) const UNKNOWN: Self = SchemaTraits {
+    pub(in crate::dqlite::session) const UNKNOWN: Self = SchemaTraits {
         has_virtual_table: true,
         has_fail: true,
     };
@@ -103,7 +103,7 @@ impl SchemaTraits {
 
 impl Savepoint {
     /// Returns the savepoint of a write that is sent by itself.
-    pub(super) fn alone(kind: Kind, schema: SchemaTraits) -> Self {
+    pub(in crate::dqlite::session) fn alone(kind: Kind, schema: SchemaTraits) -> Self {
         match kind.has_counts() && !kind.rows && !schema.has_virtual_table {
             true => Savepoint::new(kind, Release::Joined),
             false => Savepoint::new(kind, Release::Later),
@@ -111,7 +111,11 @@ impl Savepoint {
     }
 
     /// Returns the savepoint of the write `sql` in a batch.
-    pub(super) fn in_batch(sql: &str, kind: Kind, schema: SchemaTraits) -> Self {
+    pub(in crate::dqlite::session) fn in_batch(
+        sql: &str,
+        kind: Kind,
+        schema: SchemaTraits,
+    ) -> Self {
         let has_fail = || sql::names(sql, "fail") && sql::has_conflict_clause(sql, "fail");
         match Savepoint::alone(kind, schema).release {
             Release::Joined if !schema.has_fail && !has_fail() => {
@@ -121,17 +125,17 @@ impl Savepoint {
         }
     }
 
-    pub(super) fn release(self) -> Release {
+    pub(in crate::dqlite::session) fn release(self) -> Release {
         self.release
     }
 
     /// Reports whether SAVEPOINT has succeeded.
-    pub(super) fn is_set(self) -> bool {
+    pub(in crate::dqlite::session) fn is_set(self) -> bool {
         self.is_set == Some(true)
     }
 
     /// Reports whether no other statement may be sent before the write is answered.
-    pub(super) fn awaits_answer(self) -> bool {
+    pub(in crate::dqlite::session) fn awaits_answer(self) -> bool {
         self.release == Release::Later
     }
 

@@ -1,0 +1,148 @@
+/* Runs the statements of a native connection, and tells its client what they have left: see PROTOCOL.md. */
+#include "node.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "src/protocol.h"
+#include "src/response.h"
+
+/* Returns what dqlite's work returns for a statement that has failed. */
+static int fail(struct exec *exec, bool is_query)
+{
+	leader_exec_result(exec, RAFT_ERROR);
+	return is_query ? SQLITE_ERROR : RAFT_OK;
+}
+
+/* SQLite commits the rows before a conflict that FAIL resolves, and dqlite replicates only what has succeeded. So the statement counts
+ * as a success, and as the last of its text, until it is answered. */
+static bool commit_before_failing(struct client *client, struct exec *exec)
+{
+	struct report *report = &client->report;
+	report->message = strdup(sqlite3_errmsg(client->db));
+	if (report->message == NULL) {
+		return false;
+	}
+	report->code = sqlite3_extended_errcode(client->db);
+	exec->status = RAFT_OK;
+	exec->tail = NULL;
+	return true;
+}
+
+int quorate_step(struct client *client, struct raft_io_async_work *work)
+{
+	if (!client->is_native) {
+		return work->work(work);
+	}
+	struct exec *exec = work->data;
+	struct report *report = &client->report;
+	sqlite3 *db = client->db;
+	bool is_query = IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL);
+	if (sqlite3_stmt_busy(exec->stmt)) {
+		if (quorate_stops_between_rows(client)) {
+			quorate_undo_write(exec->stmt);
+			return fail(exec, is_query);
+		}
+	} else if (quorate_stops_at_start(client, exec->stmt)) {
+		return fail(exec, is_query);
+	} else if (report->needs_transaction && sqlite3_get_autocommit(db)) {
+		client->denial = TRANSACTION_ENDED;
+		return fail(exec, is_query);
+	}
+	if (sqlite3_stmt_readonly(exec->stmt)) {
+		return work->work(work);
+	}
+	/* A write with RETURNING makes all its changes in its first step. */
+	bool has_written = sqlite3_stmt_busy(exec->stmt);
+	uint64_t writes = quorate_count_writes(db);
+	report->has_committed = false;
+	int code = work->work(work);
+	if (is_query ? IN(code, SQLITE_ROW, SQLITE_DONE) : exec->status == RAFT_OK) {
+		report->has_row_id = is_query && code == SQLITE_DONE;
+		return code;
+	}
+	if (!has_written && quorate_count_writes(db) == writes) {
+		return code;
+	}
+	if (!sqlite3_get_autocommit(db)) {
+		report->has_kept_changes = !quorate_was_undone(exec->stmt);
+	} else if (report->has_committed && (sqlite3_errcode(db) & 0xff) == SQLITE_CONSTRAINT && commit_before_failing(client, exec)) {
+		return is_query ? SQLITE_DONE : RAFT_OK;
+	}
+	return code;
+}
+
+int quorate_run_step(struct raft_io_async_work *work)
+{
+	struct client *client = quorate_running;
+	quorate_turn_into(work->data, client->gateway->req->type);
+	return quorate_step(client, work);
+}
+
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[2])
+{
+	size_t count = 0;
+	if (quorate_has_new_state(client, gateway)) {
+		header->extra |= HAS_STATE;
+		words[count++] = client->told_state;
+	}
+	if (!client->is_native) {
+		return count;
+	}
+	header->extra |= sqlite3_get_autocommit(client->db) ? IS_NATIVE : IS_NATIVE | IN_TRANSACTION;
+	if (header->type == DQLITE_RESPONSE_FAILURE && client->report.has_kept_changes) {
+		header->extra |= HAS_KEPT_CHANGES;
+	}
+	if (header->type == DQLITE_RESPONSE_ROWS && client->report.has_row_id) {
+		header->extra |= HAS_ROW_ID;
+		words[count++] = (uint64_t)sqlite3_last_insert_rowid(client->db);
+	}
+	return count;
+}
+
+/* Puts the error of a statement whose changes are now committed in the place of its answer. */
+static bool turn_into_failure(struct conn *connection, struct report *report)
+{
+	struct response_failure failure = { .code = (uint64_t)report->code, .message = report->message };
+	connection->write.offset = sizeof connection->response;
+	char *place = buffer__advance(&connection->write, response_failure__sizeof(&failure));
+	if (place == NULL) {
+		return false;
+	}
+	response_failure__encode(&failure, &place);
+	connection->response.type = DQLITE_RESPONSE_FAILURE;
+	report->has_kept_changes = true;
+	report->code = 0;
+	return true;
+}
+
+bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
+{
+	struct client *client = quorate_client_of(&connection->gateway);
+	struct message *header = &connection->response;
+	struct buffer *buffer = &connection->write;
+	if (client == NULL) {
+		return true;
+	}
+	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
+		return false;
+	}
+	uint64_t words[2];
+	size_t count = quorate_report(client, &connection->gateway, header, words), body = buffer->offset - sizeof *header;
+	if (buffer__advance(buffer, count * sizeof *words) == NULL) {
+		return false;
+	}
+	char *place = buffer->data;
+	if (count > 0) {
+		memmove(place + sizeof *header + count * sizeof *words, place + sizeof *header, body);
+	}
+	*answer = (uv_buf_t){ .base = place, .len = buffer->offset };
+	header->words = (uint32_t)(body / 8 + count);
+	message__encode(header, &place);
+	for (size_t i = 0; i < count; i++) {
+		uint64__encode(&words[i], &place);
+	}
+	return true;
+}
