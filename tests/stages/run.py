@@ -44,8 +44,13 @@ def main() -> int:
     # The steps of a stage run in their order.
     for name in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL"):
         os.environ.pop(name, None)
+    # Without bytecode, each start of Python compiles its packages again, which takes seconds for Django.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    os.environ["PYTHONPYCACHEPREFIX"] = str(ROOT / "target/bytecode")
     processors = len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1
-    limits = {Kind.BUILD: 2, Kind.TEST: 2 * processors, Kind.ALONE: processors}
+    # The tests of the first tier mostly wait. The others compute, and more of them at a time would only starve their servers.
+    tests = 2 * processors if arguments.tiers == ["test"] else processors + 1
+    limits = {Kind.BUILD: 2, Kind.TEST: tests, Kind.ALONE: processors}
     began = time.monotonic()
     results = scheduler.run(stages, dict.fromkeys(limits, arguments.jobs) if arguments.jobs else limits, LOGS)
 

@@ -78,6 +78,8 @@ class Site(ExitStack):
         for address, directory in zip(addresses, ("db", "db2", "db3")):
             name = f"dqlite://{self.folder}/{directory}/main?address={address}{joins}&exactly_once=on"
             machines[address], joins = self.serve(*options, NAME=name, **database), f"&join={addresses[0]}"
+        for address, machine in machines.items():
+            machine.wait_for_node(address)
         with quorate.Cluster(f"dqlite://{','.join(addresses)}/main", acquire_timeout=30) as cluster:
             wait_for(lambda: [node.role for node in cluster.nodes()] == [quorate.NodeRole.VOTER] * 3, 90)
             return [machines.pop(cluster.leader()), *machines.values()]
@@ -111,6 +113,17 @@ class Machine:
             return response.status, response.read().decode()
         finally:
             connection.close()
+
+    def wait_for_node(self, address: str) -> None:
+        """Wait until Django has loaded, and has started the node. The search for a leader is limited, and begins after that."""
+        host, _, port = address.partition(":")
+
+        def listens() -> bool:
+            assert self.process.poll() is None, "gunicorn has ended"
+            with socket.socket() as probe:
+                return probe.connect_ex((host, int(port))) == 0
+
+        wait_for(listens, 90)
 
     def lead(self) -> None:
         """Make sure that this machine has the leader. On a starved host, the cluster may have elected another one."""
