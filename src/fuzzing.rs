@@ -64,6 +64,9 @@ pub fn response(data: &[u8]) {
         match Response::decode(&header, body, context) {
             Ok(Response::Rows(mut part)) => {
                 let columns = part.columns();
+                if let (Ok(columns), Ok(Some(types))) = (&columns, part.declared_types()) {
+                    assert_eq!(types.len(), columns.len());
+                }
                 let mut decoded = DecodedRows::default();
                 let mut behind = Ok(RowStep::Row);
                 while behind == Ok(RowStep::Row) {

@@ -306,7 +306,6 @@ impl RecoveringSession {
             NeedsCheck::Statement => Lost::Ended,
             NeedsCheck::Batch => Lost::InDoubt,
         });
-        let ended_before = session.transactions_ended();
         let reported =
             (session.single_writer()).map_or(Ok(None), |one| one.reports_transaction(call));
         if let Ok(Some(is_open)) = reported {
@@ -315,9 +314,6 @@ impl RecoveringSession {
             } else {
                 lost
             };
-            if self.begun == Begun::At(ended_before) {
-                self.begun = Begun::At(session.transactions_ended());
-            }
             return Ok(());
         }
         let begun =

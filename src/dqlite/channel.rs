@@ -229,10 +229,15 @@ impl Channel {
 
     /// Resets the connection if its ordinary end might wait behind requests that the node does not read yet.
     fn reset_if_congested(&mut self) {
-        let sent = self.stream.sent();
-        if (self.unanswered.front()).is_some_and(|first| sent > first + SURELY_DELIVERED) {
+        if self.may_be_congested() {
             self.stream.socket().raw().abort();
         }
+    }
+
+    /// Reports whether what is sent next might not reach the node before it has run the requests that it has.
+    pub(super) fn may_be_congested(&self) -> bool {
+        let sent = self.stream.sent();
+        (self.unanswered.front()).is_some_and(|first| sent > first + SURELY_DELIVERED)
     }
 
     pub(crate) fn idle(&mut self) -> Idle {

@@ -27,6 +27,7 @@ pub struct Cluster {
     nodes: Vec<Process>,
     options: Vec<String>,
     version: (u32, u32, u32),
+    has_patches: bool,
 }
 
 struct Process {
@@ -45,12 +46,22 @@ impl Cluster {
 
     /// Like [`start`](Cluster::start), with further options of `quorate node`.
     pub fn start_with(count: usize, options: &[&str]) -> Cluster {
+        Cluster::start_nodes(count, options, true)
+    }
+
+    /// Starts a node that speaks only dqlite's own protocol, so that the driver needs its workarounds.
+    pub fn unpatched() -> Cluster {
+        Cluster::start_nodes(1, &[], false)
+    }
+
+    fn start_nodes(count: usize, options: &[&str], has_patches: bool) -> Cluster {
         let mut cluster = Cluster {
             directory: TempDir::new(),
             host: loopback(),
             nodes: Vec::new(),
             options: options.iter().map(ToString::to_string).collect(),
             version: (0, 0, 0),
+            has_patches,
         };
         for index in 0..count {
             cluster.add();
@@ -111,6 +122,7 @@ impl Cluster {
             .arg(self.data_directory(index))
             .args(latency.iter().take(if has_latency { 0 } else { 2 }))
             .args(&self.options)
+            .envs((!self.has_patches).then_some(("QUORATE_PATCHES", "off")))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(self.log_path(index)).unwrap());

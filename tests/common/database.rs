@@ -21,7 +21,15 @@ pub struct TestDatabase {
 impl TestDatabase {
     /// Creates a database and opens a pool on it with the options of `query`, such as `pool_max_conns=1`.
     pub fn new(query: &str) -> TestDatabase {
-        let cluster = shared_node();
+        TestDatabase::on(shared_node(), query)
+    }
+
+    /// Like [`new`](TestDatabase::new), on a node for which the driver needs its workarounds.
+    pub fn unpatched(query: &str) -> TestDatabase {
+        TestDatabase::on(Arc::new(Cluster::unpatched()), query)
+    }
+
+    fn on(cluster: Arc<Cluster>, query: &str) -> TestDatabase {
         let name = format!("test-{}", unique());
         TestDatabase {
             pool: open(&cluster, &name, query),
@@ -71,6 +79,11 @@ impl TestDatabase {
     /// See [`Cluster::has_own_engine`].
     pub fn has_own_engine(&self) -> bool {
         self.cluster.has_own_engine()
+    }
+
+    /// Reports whether the driver wraps each write in a savepoint.
+    pub fn needs_savepoints(&self) -> bool {
+        self.is_new() && !self.has_own_engine()
     }
 
     /// Runs `body` and checks that the pool has not dialled: its connections stayed usable and in step.

@@ -46,11 +46,16 @@ fn busy_threads(cluster: &Cluster) -> usize {
     states.filter(|state| state.contains(") R ")).count()
 }
 
+#[track_caller]
+fn wait_until_idle(cluster: &Cluster) {
+    let is_idle = || (busy_threads(cluster) == 0).then_some(());
+    wait_for("the node is idle", SOON, is_idle);
+}
+
 /// Checks that the node stops computing, has released the lock, and has kept no row.
 #[track_caller]
 fn assert_ended(cluster: &Cluster, pool: &Pool) {
-    let is_idle = || (busy_threads(cluster) == 0).then_some(());
-    wait_for("the node is idle", SOON, is_idle);
+    wait_until_idle(cluster);
     assert_eq!(pool.exec("DELETE FROM t", ()).unwrap().rows_affected, 0);
 }
 
@@ -74,8 +79,8 @@ fn a_statement_ends_with_its_call() {
 fn its_transaction_is_rolled_back() {
     let (cluster, pool) = start();
     let mut texts = vec![endless_write()];
-    // Another 1.18 has to be left to send its rows.
-    if cluster.is_old() || cluster.has_own_engine() {
+    // The engine keeps the transaction of a query, and another 1.18 has to be left to send its rows.
+    if cluster.is_old() {
         texts.extend([endless_read(), format!("{ENDLESS} SELECT i FROM n")]);
     }
     for sql in texts {
@@ -111,6 +116,12 @@ fn a_connection_that_is_kept_does_not_keep_its_statement() {
             }
         };
         assert_eq!(ended.unwrap_err().kind(), ErrorKind::Timeout);
+        if !in_batch && cluster.has_own_engine() {
+            // The transaction of a query stays.
+            wait_until_idle(&cluster);
+            connection.set_timeout(Some(SOON));
+            connection.exec("COMMIT", ()).unwrap();
+        }
         assert_ended(&cluster, &pool);
     }
 }

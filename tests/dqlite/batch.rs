@@ -291,7 +291,7 @@ fn an_invalid_statement_is_refused_before_anything_is_sent() {
             "takes 2 parameters",
         ),
         ("SELECT 1", &[&1], "takes 0 parameters"),
-        ("INSERT INTO t (n) VALUES (?)", &[&"a\0b"], "NUL"),
+        ("INSERT INTO t (n) VALUES ('a\0b')", &[], "NUL"),
         ("SELECT 1; SELECT 2", &[], "one statement is expected"),
     ];
     for pool in [db.pool_with(""), db.pool_with("statement_cache=0")] {
@@ -693,8 +693,8 @@ fn an_error_names_its_row_among_many() {
     let db = database();
     let mut connection = db.acquire().unwrap();
     let insert = "INSERT INTO t VALUES (?, ?)";
-    let rows = |wrong: i64| (1..=600).map(move |id| (id, if id == wrong { "a\0b" } else { "a" }));
-    let error = connection.exec_many(insert, rows(300)).unwrap_err();
+    let rows = (1..=600).map(|id| vec![id; if id == 300 { 3 } else { 2 }]);
+    let error = connection.exec_many(insert, rows).unwrap_err();
     assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "row 300: ");
     let rows = (1..=600).map(|id| (if id == 300 { 299 } else { id }, "a"));
     let error = connection.exec_many(insert, rows).unwrap_err();

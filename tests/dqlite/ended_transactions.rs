@@ -130,7 +130,10 @@ fn a_body_that_was_applied_in_part_is_not_retried() {
     );
     assert_eq!(count(&db), 0);
 
-    // In a batch, the statements after a failed one have run before the client learns of the error.
+    // In a batch, other servers have run the statements after a failed one before the client learns of the error.
+    if db.has_own_engine() {
+        return;
+    }
     let mut runs = 0;
     let result: Result<()> = db.transaction(TransactionMode::Immediate, |connection| {
         runs += 1;
@@ -168,14 +171,15 @@ fn nothing_is_applied_after_a_batch_with_unread_errors() {
         drop(transaction.send_batch(&batch).unwrap());
         let insert = "INSERT INTO log VALUES (2)";
         let error = transaction.exec(insert, ()).unwrap_err();
-        let text = if and_more {
+        let is_applied = and_more && !db.has_own_engine();
+        let text = if is_applied {
             "some of it may have been applied"
         } else {
             "nothing of it was applied"
         };
         assert_error(&error, ErrorKind::Database, Outcome::NotSent, text);
         drop(transaction);
-        assert_eq!(count(&db), i64::from(and_more));
+        assert_eq!(count(&db), i64::from(is_applied));
     }
 }
 
@@ -209,7 +213,10 @@ const LOG: &str = "INSERT INTO log VALUES (1)";
 /// Runs `commit` in the body of a transaction. The COMMIT that it sends reaches
 /// the server, but the response is lost.
 fn with_lost_commit(commit: impl Fn(&mut Connection) -> Result<()>) {
-    let cluster = Cluster::start(1);
+    with_lost_commit_on(&Cluster::start(1), commit);
+}
+
+fn with_lost_commit_on(cluster: &Cluster, commit: impl Fn(&mut Connection) -> Result<()>) {
     let proxy = Proxy::start(cluster.address(0));
     let direct = Pool::open(&format!("dqlite://{}/app", cluster.address(0))).unwrap();
     direct.exec("CREATE TABLE log (n INTEGER)", ()).unwrap();
@@ -271,7 +278,7 @@ fn a_body_whose_own_commit_had_no_response_is_not_retried() {
 
 #[test]
 fn a_batch_that_may_have_rolled_back_is_not_retried() {
-    with_lost_commit(|connection| {
+    with_lost_commit_on(&Cluster::unpatched(), |connection| {
         let mut batch = Batch::new();
         batch.queue(COLLIDE, ()).unwrap();
         batch.queue(LOG, ()).unwrap();

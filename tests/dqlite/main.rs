@@ -21,6 +21,7 @@ mod leadership;
 mod lookup;
 mod malformed;
 mod mapped;
+mod native;
 mod partial_writes;
 mod pool;
 mod repeated_transactions;

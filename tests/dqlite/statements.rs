@@ -128,7 +128,11 @@ fn a_statement_is_prepared_once_and_the_oldest_is_finalized() {
     pool.exec("INSERT INTO t VALUES (?, ?)", (1, 1)).unwrap();
     pool.exec("INSERT INTO t VALUES (?, ?)", (2, 2)).unwrap();
     // A newer server gets the text, with the end of its savepoint.
-    let write = if db.is_new() { EXEC_SQL } else { EXEC };
+    let write = if db.needs_savepoints() {
+        EXEC_SQL
+    } else {
+        EXEC
+    };
     assert_eq!(tap.take(), [PREPARE, FINALIZE, write, write]);
     pool.exec("CREATE TABLE u (x)", ()).unwrap();
     assert_eq!(tap.take(), [EXEC_SQL]);
@@ -545,11 +549,14 @@ fn a_nul_is_refused_before_anything_is_sent() {
         "NUL at byte 27",
     );
     let sql = "INSERT INTO t VALUES (?, ?)";
-    let error = db.exec(sql, (1, "a\0b")).unwrap_err();
-    assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "parameter 2");
-    assert!(error.message().contains("NUL after 1 byte"), "{error}");
-    let error = db.query("SELECT :x", [(":x", "\0")]).unwrap_err();
-    assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "parameter 1");
+    // The engine takes one in a parameter (`native.rs`).
+    if !db.has_own_engine() {
+        let error = db.exec(sql, (1, "a\0b")).unwrap_err();
+        assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "parameter 2");
+        assert!(error.message().contains("NUL after 1 byte"), "{error}");
+        let error = db.query("SELECT :x", [(":x", "\0")]).unwrap_err();
+        assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "parameter 1");
+    }
     assert_eq!(count(&db, "t"), 0);
     db.exec(sql, (1, b"a\0b")).unwrap();
     let back = db.query_row::<(Vec<u8>,)>("SELECT n FROM t", ());

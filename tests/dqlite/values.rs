@@ -178,9 +178,12 @@ fn booleans_are_integers_except_in_a_column_declared_boolean() {
     let db = table("BOOLEAN");
     assert_eq!(store(&db, true), Value::Bool(true));
     assert_eq!(store(&db, false), Value::Bool(false));
-    assert_eq!(store(&db, 7), Value::Bool(true));
-    // In this column NULL cannot be distinguished from false, in either version.
-    assert_eq!(store(&db, None::<bool>), Value::Bool(false));
+    // Only the engine keeps other values apart from these two.
+    let expected = match db.has_own_engine() {
+        true => [Value::Int(7), Value::Null],
+        false => [Value::Bool(true), Value::Bool(false)],
+    };
+    assert_eq!([store(&db, 7), store(&db, None::<bool>)], expected);
     let is_null = db.query_row::<(bool,)>("SELECT x IS NULL FROM v", ());
     assert_eq!(is_null.unwrap(), (true,));
     // An expression has no declared type, so it preserves NULL.
@@ -275,9 +278,10 @@ fn every_time_format_of_the_original_is_read() {
                 "the text itself is to be had as bytes"
             );
         }
-        // A text that is not a time stays text. An empty one cannot be distinguished from NULL.
+        // A text that is not a time stays text. Only the engine keeps an empty one apart from NULL.
         assert_eq!(store(&db, "soon"), Value::Text("soon".into()));
-        assert_eq!(store(&db, ""), Value::Null);
+        let empty = db.has_own_engine().then(|| Value::Text("".into()));
+        assert_eq!(store(&db, ""), empty.unwrap_or(Value::Null));
     }
     // In other columns they are text, which is converted when a time is requested.
     let db = table("TEXT");
@@ -429,12 +433,13 @@ fn text_that_is_not_utf_8_names_its_column_and_byte() {
 }
 
 #[test]
-fn text_with_a_nul_that_sql_has_made_is_cut_there() {
-    // The protocol ends a text at its first NUL. A blob carries all bytes.
+fn only_the_engine_sends_a_text_beyond_its_first_nul() {
+    // dqlite's protocol ends a text at its first NUL. A blob carries all bytes.
     let db = TestDatabase::new("");
     let sql = "SELECT CAST(x'610062' AS TEXT) AS t, x'610062' AS b, 'next'";
     let row = db.query_row::<(String, Vec<u8>, String)>(sql, ()).unwrap();
-    assert_eq!(row, ("a".into(), b"a\0b".to_vec(), "next".into()));
+    let text = if db.has_own_engine() { "a\0b" } else { "a" };
+    assert_eq!(row, (text.into(), b"a\0b".to_vec(), "next".into()));
 }
 
 #[test]

@@ -100,8 +100,9 @@ fn each_writer_that_gives_up_has_the_error_of_the_server() {
 fn with_each_cut_of_the_refusal(options: &str, write: impl Fn(&Pool) -> Result<()> + Sync) {
     /// More than the answers to a write that is refused and rolled back.
     const ANSWERS: u64 = 160;
-    let db = database("");
-    if !db.is_new() {
+    let db = TestDatabase::unpatched("");
+    db.exec("CREATE TABLE t (n)", ()).unwrap();
+    if !db.needs_savepoints() {
         return quorate_testing::not_run("before dqlite 1.18.2, a write has no savepoint");
     }
     let proxy = Proxy::start(db.address());

@@ -21,6 +21,8 @@ ALL_RUST = (*FIRST_RUST, *LATER_RUST)
 # servers that play a script.
 BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "guarded_values", "hazards"]
 BY_VERSION += ["large_writes", "partial_writes", "statements", "transactions", "values"]
+# Those of the savepoint around a write, which neither the engine nor 1.11.1 needs.
+AROUND_WRITES = ["partial_writes", "ended_transactions"]
 # Where the library has other code for macOS.
 PORTABLE = ("platform", "process", "net")
 
@@ -113,6 +115,11 @@ REST = [
     test("packages", f"{RELEASE} {MAKE} package-test", "release"),
     test("c-threads", f"{RELEASE} {MAKE} ffi-threads", "release", "thread-sanitizer"),
     test("go-libraries", f"{MAKE} libraries-quick-go", "go-compile"),
+    test(
+        "unpatched-dqlite",
+        f"export QUORATE_PATCHES=off; {rust('dqlite', modules(AROUND_WRITES), without('alone'))}",
+        "test-programs",
+    ),
     test(
         "old-dqlite",
         f"{OLD}; {rust('dqlite', modules(BY_VERSION), '--skip ed_transactions::', without('engine', 'alone'))}; "

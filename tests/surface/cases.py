@@ -48,6 +48,8 @@ class Case:
     must_fail: bool = False
     # Whether the next case needs another database.
     damages: bool = False
+    # In the native protocol: for each request, its `extra`, and whether an INTERRUPT follows it at once.
+    native: list[tuple[int, bool]] | None = None
 
 
 def names(kind: str, decision: str = r"\w+") -> list[str]:
@@ -69,7 +71,13 @@ class Generator:
         cases = [*self.functions(), *self.pragmas(), *self.modules(), *self.databases(), *self.messages(), *self.sessions()]
         cases += self.slow() if self.is_heavy else []
         self.random.shuffle(cases)
+        for case in cases[::2]:
+            case.native = [self.native_form(kind) for kind, _, _ in case.requests]
         return cases
+
+    def native_form(self, kind: int) -> tuple[int, bool]:
+        extra = self.random.choice([wire.NEEDS_TRANSACTION, wire.OPENS_NATIVE, *[0] * 18])
+        return extra, kind != wire.CONNECT and self.random.random() < 0.1
 
     def values(self, count: int) -> list[str]:
         pool = HUGE if self.is_heavy and self.random.random() < 0.01 else VALUES
@@ -116,7 +124,7 @@ class Generator:
         choice = self.random.choice
         parts = [*map(word, NUMBERS), text("SELECT ?"), text("other"), b"no end!!", self.random.randbytes(8)]
         body = b"".join(self.random.choices(parts, k=self.random.randrange(5)))
-        types = bytes([choice([1, 1, 2, 255]), *self.random.choices(range(12), k=7)])
+        types = bytes([choice([1, 1, 2, 255]), *self.random.choices(range(wire.SIZED_TEXT + 2), k=7)])
         # A valid change of the members is administration, which any client may do.
         if kind in (wire.ADD, wire.ASSIGN, wire.REMOVE):
             body = word(0) + body
@@ -137,6 +145,9 @@ class Generator:
             # What follows CONNECT is raft's protocol, which trusts its peers.
             own = [self.message(kind) for _ in range(1 if kind == wire.CONNECT else 4)]
             yield Case(f"message {kind}", before + own, opens=choice([True, True, False]))
+        for size in [*NUMBERS, 3, 8]:
+            value = bytes([1, wire.SIZED_TEXT, 0, 0, 0, 0, 0, 0]) + word(size) + b"a\0b\xff\0\0\0c"
+            yield Case("sized text", [(wire.QUERY_SQL, word(0) + text("SELECT ?1, upper(?1)") + value, 0)])
         for words in (0, 9, 2**27, 2**27 + 1, 2**28 + 1, 2**32 - 1):
             yield Case(f"header of {words} words", [], rest=wire.header(words, wire.EXEC_SQL) + bytes(choice([0, 3, 70000])))
 

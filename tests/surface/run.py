@@ -135,13 +135,15 @@ class Cluster(ExitStack):
     def send(self, case: Case, database: str, counts: Counter[str]) -> None:
         with closing(Client(self.address, DEADLINE)) as client:
             if case.opens:
-                client.open(database)
+                client.open(database, is_native=case.native is not None)
             client.patience = PATIENCE
             try:
-                for request in case.requests:
+                for request, form in zip(case.requests, case.native or [(0, False)] * len(case.requests)):
                     counts["requests"] += 1
+                    counts["native"] += client.is_native
+                    counts["interrupted"] += client.is_native and form[1]
                     with suppress(Failure):
-                        client.ask(*request)
+                        client.ask(*request, *form)
                         counts["succeeded"] += 1
                         if case.must_fail:
                             raise Fault("a function that is refused has run")

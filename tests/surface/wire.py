@@ -7,10 +7,12 @@ import struct
 import time
 
 OPEN, PREPARE, EXEC, QUERY, FINALIZE, EXEC_SQL, QUERY_SQL = range(3, 10)
-CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 11, 12, 13, 14, 17, 100
+INTERRUPT, CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 10, 11, 12, 13, 14, 17, 100
 # Actions of COPY.
 SESSIONS, END_SESSION = 6, 7
 FAILURE, ROWS = 0, 7
+# Of the native protocol: two values of `extra` in a request, a bit of it in an answer, and a type of value.
+OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, SIZED_TEXT = 0x4E31, 0x4E32, 4, 12
 MORE_ROWS = b"\xee" * 8
 
 
@@ -23,8 +25,8 @@ def text(string: str) -> bytes:
     return data + bytes(8 - len(data) % 8)
 
 
-def header(words: int, kind: int, schema: int = 0) -> bytes:
-    return struct.pack("<IBBH", words, kind, schema, 0)
+def header(words: int, kind: int, schema: int = 0, extra: int = 0) -> bytes:
+    return struct.pack("<IBBH", words, kind, schema, extra)
 
 
 class Failure(Exception):
@@ -39,7 +41,7 @@ class Client:
         self.socket = socket.create_connection((host, int(port)), timeout=patience)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.sendall(word(1))
-        self.patience = patience
+        self.patience, self.is_native = patience, False
 
     def close(self) -> None:
         self.socket.close()
@@ -54,21 +56,29 @@ class Client:
             data += part
         return data
 
-    def ask(self, kind: int, body: bytes, schema: int = 0) -> bytes:
-        """Return the last message of the answer."""
+    def ask(self, kind: int, body: bytes, schema: int = 0, extra: int = 0, interrupts: bool = False) -> bytes:
+        """Return the last message of the answer. `interrupts` sends an INTERRUPT behind the request."""
         deadline = time.monotonic() + self.patience
         self.socket.settimeout(self.patience)
-        self.socket.sendall(header(len(body) // 8, kind, schema) + body)
-        while True:
-            words, kind, _, _ = struct.unpack("<IBBH", self._read(8, deadline))
-            answer = self._read(words * 8, deadline)
-            if kind == FAILURE:
-                raise Failure(answer[8:].split(b"\0")[0].decode(errors="replace"))
-            if kind != ROWS or not answer.endswith(MORE_ROWS):
-                return bytes(answer)
+        behind = header(1, INTERRUPT) + word(0) if interrupts else b""
+        self.socket.sendall(header(len(body) // 8, kind, schema, extra) + body + behind)
+        kind, answer = self._receive(deadline)
+        if interrupts:
+            self._receive(deadline)
+        if kind == FAILURE:
+            raise Failure(answer[8:].split(b"\0")[0].decode(errors="replace"))
+        return answer
 
-    def open(self, name: str) -> Client:
-        self.ask(OPEN, text(name) + word(0) + text(""))
+    def _receive(self, deadline: float) -> tuple[int, bytes]:
+        while True:
+            words, kind, _, extra = struct.unpack("<IBBH", self._read(8, deadline))
+            self.is_native = bool(extra & IS_NATIVE)
+            answer = self._read(words * 8, deadline)
+            if kind != ROWS or not answer.endswith(MORE_ROWS):
+                return kind, bytes(answer)
+
+    def open(self, name: str, is_native: bool = False) -> Client:
+        self.ask(OPEN, text(name) + word(0) + text(""), extra=OPENS_NATIVE * is_native)
         return self
 
     def exec(self, sql: str) -> None:

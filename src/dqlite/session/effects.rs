@@ -99,7 +99,15 @@ impl DqliteSession {
         }
     }
 
-    /// Corrects what the texts have told of the transaction by what the node has reported.
+    /// Processes a rollback by the node or the driver.
+    pub(super) fn lose_transaction(&mut self) {
+        self.transaction.lose();
+        if self.schema.has_uncommitted() {
+            self.note_schema(Kind::COMMIT);
+        }
+    }
+
+    /// Corrects what a text has told of the transaction by what the node has reported with its success.
     pub(super) fn follow_transaction(&mut self, is_open: bool) {
         match (self.transaction.is_open(), is_open) {
             (true, false) => self.apply(Kind::COMMIT),

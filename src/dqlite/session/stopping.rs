@@ -112,11 +112,12 @@ impl DqliteSession {
     fn send_stop(&mut self, stake: Stake) -> bool {
         let rollback = own::request(own::ROLLBACK, &[]);
         let is_sent = self.can_stop()
+            && !self.channel.may_be_congested()
             && self.ask_to_stop().is_ok()
             && (stake == Stake::Nothing || self.channel.queue(&rollback).is_ok())
             && self.send_at_once();
         if is_sent && stake != Stake::Nothing {
-            self.follow_transaction(false);
+            self.lose_transaction();
         }
         is_sent
     }

@@ -70,11 +70,16 @@ impl Transaction {
         self.savepoints.clear();
     }
 
-    fn end(&mut self) {
+    /// Records that it was rolled back, and not by a statement of its user.
+    pub(super) fn lose(&mut self) {
         self.is_open = false;
         self.has_written = false;
         self.has_snapshot = false;
         self.by_savepoint = false;
+    }
+
+    fn end(&mut self) {
+        self.lose();
         self.ended += 1;
     }
 

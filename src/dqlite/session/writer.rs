@@ -86,7 +86,10 @@ impl SingleWriter for DqliteSession {
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {
         self.await_stopped(call)?;
         let is_open = self.channel.in_transaction();
-        Ok(is_open.inspect(|is_open| self.follow_transaction(*is_open)))
+        if is_open == Some(false) {
+            self.lose_transaction();
+        }
+        Ok(is_open)
     }
 
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool> {

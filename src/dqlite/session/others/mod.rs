@@ -1,5 +1,6 @@
 //! The workarounds for servers that do not speak the native protocol: other builds of dqlite, and earlier releases of the
-//! engine. A native session never enters them. The stage `old-dqlite` of the tests runs them on 1.11.1.
+//! engine. A native session never enters them. The stages `old-dqlite` and `unpatched-dqlite` of the tests run them on 1.11.1 and
+//! 1.18.7.
 //!
 //! | file | the driver | the engine instead |
 //! | --- | --- | --- |

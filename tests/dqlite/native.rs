@@ -1,0 +1,217 @@
+//! The native protocol: a session outlasts its statements, and the node tells what they have left.
+
+use std::thread;
+use std::time::Duration;
+
+use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, ValueRef};
+
+use crate::common::TempDir;
+use crate::common::cluster::Cluster;
+
+const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
+
+/// Runs a test on a connection that has a setting and a temporary table, over TCP and in a directory, and checks that it
+/// still has both.
+fn in_session(test: impl Fn(&mut Connection)) {
+    let (cluster, directory) = (Cluster::start(1), TempDir::new());
+    if !cluster.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let places = [
+        cluster.address(0).to_string(),
+        directory.path().display().to_string(),
+    ];
+    for place in places {
+        let pool = Pool::open(&format!("dqlite://{place}/test?timeout=60s")).unwrap();
+        let mut connection = pool.acquire().unwrap();
+        for sql in [
+            "CREATE TABLE t (a UNIQUE)",
+            "CREATE TEMP TABLE own AS SELECT 7 AS a",
+            "PRAGMA recursive_triggers = on",
+        ] {
+            connection.exec(sql, ()).unwrap();
+        }
+        test(&mut connection);
+        let state = "SELECT a, recursive_triggers FROM own, pragma_recursive_triggers";
+        let state: (i64, i64) = connection.query_row(state, ()).unwrap();
+        assert_eq!(state, (7, 1), "{place}");
+    }
+}
+
+fn count(connection: &mut Connection) -> i64 {
+    let (count,) = connection.query_row("SELECT count(*) FROM t", ()).unwrap();
+    count
+}
+
+/// Makes a call that never ends by itself, and ends it by a cancel or by its deadline.
+fn ended(
+    connection: &mut Connection,
+    by: ErrorKind,
+    call: impl FnOnce(&mut Connection) -> Result<(), Error>,
+) -> Error {
+    let (handle, brief) = (connection.cancel_handle(), Duration::from_millis(100));
+    connection.set_timeout((by == ErrorKind::Timeout).then_some(brief));
+    let (done, is_done) = std::sync::mpsc::channel::<()>();
+    let error = thread::scope(|scope| {
+        scope.spawn(move || {
+            let is_running = || is_done.recv_timeout(brief).is_err();
+            while is_running() {
+                if by == ErrorKind::Cancelled {
+                    handle.cancel();
+                }
+            }
+        });
+        let ended = call(connection);
+        done.send(()).unwrap();
+        ended.unwrap_err()
+    });
+    connection.set_timeout(None);
+    assert_eq!(error.kind(), by, "{error}");
+    error
+}
+
+const ENDS: [ErrorKind; 2] = [ErrorKind::Cancelled, ErrorKind::Timeout];
+
+#[test]
+fn a_query_that_is_ended_leaves_its_transaction() {
+    let queries = [
+        format!("{NUMBERS} SELECT count(*) FROM n"),
+        format!("{NUMBERS} SELECT i FROM n"),
+        format!("{NUMBERS} SELECT hex(zeroblob(i % 5000)) AS a FROM n WHERE a = 'x'"),
+        format!("{NUMBERS} SELECT i FROM n WHERE i REGEXP 'x'"),
+    ];
+    in_session(|connection| {
+        let mut rows = 0;
+        for (sql, by) in queries.iter().flat_map(|sql| ENDS.map(|by| (sql, by))) {
+            ended(connection, by, |one| one.exec(sql, ()).map(drop));
+            connection.exec("BEGIN", ()).unwrap();
+            connection
+                .exec("INSERT INTO t VALUES (?)", (rows,))
+                .unwrap();
+            let error = ended(connection, by, |one| one.exec(sql, ()).map(drop));
+            assert_ne!(error.outcome(), Outcome::Unknown, "{sql}: {error}");
+            connection.exec("COMMIT", ()).unwrap();
+            rows += 1;
+            assert_eq!(count(connection), rows, "{sql}");
+        }
+    });
+}
+
+#[test]
+fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of_that() {
+    let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
+    let mut batch = Batch::new();
+    batch.queue(&write, ()).unwrap();
+    batch.queue("INSERT INTO t VALUES (-1)", ()).unwrap();
+    batch.queue("COMMIT", ()).unwrap();
+    in_session(|connection| {
+        for (form, by) in (0..4).flat_map(|form| ENDS.map(|by| (form, by))) {
+            let run = |one: &mut Connection| match form {
+                0 => one.exec(&write, ()).map(drop),
+                1 => one.exec(format!("{write} RETURNING a"), ()).map(drop),
+                2 => one
+                    .exec(format!("{write}; INSERT INTO t VALUES (-1)"), ())
+                    .map(drop),
+                _ => one.send_batch(&batch)?.close(),
+            };
+            ended(connection, by, run);
+            assert_eq!(count(connection), 0, "{form} {by:?}");
+            connection.exec("BEGIN", ()).unwrap();
+            connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
+            // On a busy machine, the node may stop it before it has begun, and keep the transaction.
+            ended(connection, by, run);
+            let _ = connection.exec("INSERT INTO t VALUES (-2)", ());
+            connection.exec("ROLLBACK", ()).unwrap();
+            assert_eq!(count(connection), 0, "{form} {by:?}");
+        }
+    });
+}
+
+#[test]
+fn rows_without_an_end_can_be_closed() {
+    in_session(|connection| {
+        for (read, statement) in [
+            (0, "BEGIN"),
+            (1, "INSERT INTO t VALUES (1)"),
+            (20_000, "COMMIT"),
+        ] {
+            let mut rows = connection
+                .query(format!("{NUMBERS} SELECT i FROM n"), ())
+                .unwrap();
+            for number in 1..=read {
+                assert_eq!(rows.next().unwrap().unwrap().get::<i64>(0).unwrap(), number);
+            }
+            rows.close().unwrap();
+            connection.exec(statement, ()).unwrap();
+        }
+        assert_eq!(count(connection), 1);
+    });
+}
+
+#[test]
+fn no_statement_of_a_batch_runs_after_its_transaction_has_ended() {
+    in_session(|connection| {
+        connection.exec("BEGIN", ()).unwrap();
+        let mut batch = Batch::new();
+        for value in [1, 1, 2] {
+            batch
+                .queue("INSERT OR ROLLBACK INTO t VALUES (?)", (value,))
+                .unwrap();
+        }
+        let error = connection.send_batch(&batch).unwrap().close().unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Constraint, "{error}");
+        connection.exec("ROLLBACK", ()).unwrap();
+        assert_eq!(count(connection), 0);
+    });
+}
+
+#[test]
+fn a_script_that_fails_amid_its_transaction_keeps_the_session() {
+    in_session(|connection| {
+        let script = "BEGIN; INSERT INTO t VALUES (1); INSERT INTO t VALUES (1); SAVEPOINT more";
+        connection.exec(script, ()).unwrap_err();
+        assert!(!connection.in_transaction());
+        assert_eq!(count(connection), 0);
+    });
+}
+
+#[test]
+fn each_value_comes_back_from_each_column_with_the_declared_type() {
+    use ValueRef::{Blob, Float, Int, Null, Text};
+    let values = [
+        Null,
+        Int(7),
+        Float(1.5),
+        Text(""),
+        Text("a\0b"),
+        Text("\0"),
+        Blob(b""),
+        Blob(b"\0"),
+    ];
+    in_session(|connection| {
+        for declared in ["BOOLEAN", "timestamp", "DATE", "DECIMAL(10, 2)", ""] {
+            let create = format!("DROP TABLE t; CREATE TABLE t (a {declared})");
+            connection.exec(create, ()).unwrap();
+            for value in values {
+                let insert = "REPLACE INTO t (rowid, a) VALUES (5, ?) RETURNING a, +a";
+                for (sql, params) in [(insert, &[value][..]), ("SELECT a, +a FROM t", &[])] {
+                    let mut rows = connection.query(sql, params).unwrap();
+                    let types = [0, 1].map(|index| rows.columns().declared_type(index));
+                    assert_eq!(types, [Some(declared), Some("")], "{sql}");
+                    let row = rows.next().unwrap().unwrap();
+                    assert_eq!(row.value(1).unwrap(), value, "{declared}: {sql}");
+                    match value {
+                        // In a column of times it is read as one.
+                        Int(number) => assert_eq!(row.get::<i64>(0).unwrap(), number),
+                        _ => assert_eq!(row.value(0).unwrap(), value, "{declared}: {sql}"),
+                    }
+                    assert!(rows.next().unwrap().is_none());
+                    assert_eq!(
+                        rows.result().last_insert_id,
+                        if sql == insert { 5 } else { 0 }
+                    );
+                }
+            }
+        }
+    });
+}
