@@ -456,7 +456,7 @@ def test_a_signal_as_a_call_takes_its_turn_does_not_leave_the_connection_locked(
                     signal.getitimer(signal.ITIMER_REAL)
                 except KeyboardInterrupt:
                     interrupted += 1
-                    orphaned += turn.busy.locked() and turn._owner is None
+                    orphaned += turn.busy.locked()
         print(interrupted > 0, orphaned)
     """
     output, errors = run(program, "").communicate(timeout=120)

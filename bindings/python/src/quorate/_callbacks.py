@@ -74,9 +74,7 @@ _LEVELS = {
     c.LOG_LEVEL_INFO: logging.INFO,
     c.LOG_LEVEL_DEBUG: logging.DEBUG,
 }
-_KINDS = {
-    value: name.removeprefix("EVENT_KIND_").lower() for name, value in vars(c).items() if name.startswith("EVENT_KIND_")
-}
+_KINDS = {value: name.removeprefix("EVENT_KIND_").lower() for name, value in vars(c).items() if name.startswith("EVENT_KIND_")}
 _numbers = itertools.count(1)
 
 
@@ -171,6 +169,8 @@ def give(config: c_void_p, setter: Any, function: Any) -> None:
     number = next(_numbers)
     end.functions[number] = function
     invoke(setter, config, function, number, end.destroy)
+    if end.last_thread is not None:
+        end.revoke()
 
 
 def set_log(config: c_void_p, log: LogFunction, setter: Any = library.quorate_config_set_log) -> None:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-from contextlib import suppress
 from typing import Any
 from weakref import WeakSet
 
-from quorate._errors import Error, OperationalError, invoke
+from quorate._ending import LastCall
+from quorate._errors import OperationalError, invoke
 from quorate._interrupt import run_in_thread
 from quorate._library import library, milliseconds
 from quorate._owner import ConnectionHandle, Owner, PoolHandle
@@ -73,7 +73,5 @@ class DirectoryPool(Pool):
         if handle is not None and read_stats(handle)["in_use"] == 0:
             run_in_thread(lambda: invoke(library.quorate_pool_close, handle, milliseconds(None)))
 
-    def _close_early(self) -> None:
-        if self._opened is not None:
-            with suppress(Error):
-                super()._close_early()
+    def _prepare_end(self) -> LastCall | None:
+        return None if self._opened is None else super()._prepare_end()

@@ -289,7 +289,7 @@ def _read(error: int) -> Error:
 
 def take(error: c_void_p, status: int) -> Error:
     """Create an exception from the library's error, and free the latter."""
-    if end.has_begun and status == c.STATUS_CLOSED:
+    if status == c.STATUS_CLOSED:
         end.delay_thread()
     if not error:
         made = _BY_STATUS.get(status, OperationalError)(KINDS.get(status, f"status {status}"))
@@ -343,5 +343,3 @@ def invoke(function: Any, *arguments: Any) -> None:
     """Call a function of the library, whose last argument receives an error, and raise that error."""
     error = c_void_p()
     check(function(*arguments, byref(error)), error)
-
-

@@ -18,26 +18,32 @@ from __future__ import annotations
 import os
 import sys
 import threading
+import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Generator
-from ctypes import byref, c_void_p
+from collections.abc import Callable, Generator, Iterable
+from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from functools import partial
-from threading import get_ident
 from time import monotonic
-from types import TracebackType
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
-from quorate import _gevent
+from quorate import _gevent, _hold
 from quorate._ending import end
-from quorate._errors import OperationalError, invoke, take
+from quorate._errors import Error, OperationalError, invoke, take
 from quorate._gevent import thrown
 from quorate._library import library, milliseconds
 from quorate._owner import CancelHandle
 
 T = TypeVar("T")
 _raised: list[BaseException] = []
+get_ident: Callable[[], int] = threading.get_ident
+"""Returns the number of this thread, or under gevent of this greenlet."""
+_is_fired = PYFUNCTYPE(c_bool, c_void_p)(("quorate_cancel_is_fired", library))
+"""Keeps the interpreter's lock, which a busy thread would take for milliseconds."""
+# How many seconds the end of the interpreter lets the calls of other threads go on, and how long it waits for cancelled ones.
+_END_GRACE = 0.25
+_END_TIMEOUT = 1.0
 
 
 def _check_signals() -> Generator[bool, object, None]:
@@ -68,11 +74,13 @@ class _SignalCheck:
         """It is running while a signal handler runs that has interrupted a call."""
         next(self.generator)
         self._ask = c.InterruptFn(self.generator.send)
-        self.renew()
-
-    def renew(self) -> None:
-        """Replace the handle. A handle that was fired stays fired."""
         self.handle = self.new_handle()
+
+    def unfired_handle(self) -> CancelHandle:
+        """Return the handle for the next call. One that was fired stays fired, so it is replaced."""
+        if _is_fired(self.handle):
+            self.handle = self.new_handle()
+        return self.handle
 
     def new_handle(self) -> CancelHandle:
         """Return a cancel handle that asks."""
@@ -83,22 +91,26 @@ class _SignalCheck:
 
 class _Inside(threading.local):
     def __init__(self) -> None:
-        self.locks: list[ConnectionLock] = []
-        """The locks that accept errands, and that this thread holds."""
+        self.locks: list[weakref.ref[ConnectionLock]] = []
+        """The locks that accept errands, and that this thread holds or has held."""
 
 
 _inside = _Inside()
 
 
+def _held(references: Iterable[weakref.ref[ConnectionLock]]) -> list[ConnectionLock]:
+    return [lock for reference in references if (lock := reference()) is not None and get_ident() in lock.owners]
+
+
 def _run_errands(_: object = None) -> bool:
     # An errand may wait for another connection, and must not be entered again meanwhile.
-    locks = _inside.locks
+    own = _inside.locks
     try:
         _inside.locks = []
-        for lock in locks:
+        for lock in _held(own):
             lock.run_errands()
     finally:
-        _inside.locks = locks
+        _inside.locks = own
     return False
 
 
@@ -113,13 +125,17 @@ class _Main:
     def __init__(self) -> None:
         self.thread = None if _gevent.gevent else threading.main_thread().ident
         self.askers = [_SignalCheck()]
-        self.first = self.askers[0]
+        self._ended: list[_SignalCheck] = []
 
     def asker(self) -> _SignalCheck:
         """Return the asker for the calls that are made now."""
-        for asker in self.askers:
+        for depth, asker in enumerate(self.askers):
+            if asker.generator.gi_frame is None:
+                # A handler has raised while the generator was noting the exception of another.
+                self._ended.append(asker)
+                self.askers[depth] = _SignalCheck()
             if not asker.generator.gi_running:
-                return asker
+                return self.askers[depth]
         self.askers.append(_SignalCheck())
         return self.askers[-1]
 
@@ -146,7 +162,7 @@ def cooperate() -> None:
 
 def _cancel_own_calls() -> bool:
     """Cancel the calls of the connections that this thread or greenlet is using. Return whether there are any."""
-    own = [lock for held in _locks.copy() if (lock := held()) is not None and lock._owner == get_ident()]
+    own = _held(_locks.copy())
     for lock in own:
         lock.cancel()
     return bool(own)
@@ -161,7 +177,7 @@ def cancel_handle() -> c_void_p | None:
     """Return the cancel handle for a call of this thread."""
     if _gevent.gevent:
         return _plain_handle()
-    return _main.asker().handle if threading.get_ident() == _main.thread else None
+    return _main.asker().unfired_handle() if threading.get_ident() == _main.thread else None
 
 
 def raise_later(error: BaseException) -> bool:
@@ -185,7 +201,6 @@ def raise_pending() -> None:
 def _take_raised() -> BaseException:
     raised = _raised.pop()
     _raised.clear()
-    _main.asker().renew()
     return raised
 
 
@@ -244,11 +259,18 @@ def _record(work: Callable[[], T], answers: list[T], failures: list[BaseExceptio
         failures.append(error)
 
 
+def _stay(kind: object, error: object, trace: object) -> None:
+    """The `__exit__` of an inner block."""
+
+
 class ConnectionLock:
     """Lets one thread at a time use a connection, while others wait, and lets any thread end the call in progress.
-    The thread that is inside may enter again."""
+    The thread that is inside may enter again. It is only for the `with` statement, which cannot leave it held; see
+    `_hold`. Whatever else a call leaves behind is put right when the next one begins."""
 
-    def __init__(self, wait_limit: Callable[[], float | None]) -> None:
+    def __init__(self, wait_limit: Callable[[], float | None], repair: Callable[[], None] | None = None) -> None:
+        """Both arguments are methods of the connection, which is not kept alive. `wait_limit` returns the seconds that a thread
+        may wait; None is no limit. `repair` runs first in the call after one that was cut short."""
         self.busy = threading.Lock()
         """Held by the thread inside."""
         if _gevent.gevent:
@@ -256,18 +278,13 @@ class ConnectionLock:
         _locks.add(weakref.ref(self, _locks.discard))
         self.began = 0.0
         """The time at which the thread inside began its call, by the monotonic clock."""
-        # A method of the connection, which is not kept alive. It returns the seconds that a thread may wait; None is
-        # no limit.
         self._wait_limit = weakref.WeakMethod(wait_limit)
+        self._repair = repair and weakref.WeakMethod(repair)
+        self._is_whole = True
         self._process = os.getpid()
-        self._owner: int | None = None
-        self._depth = 0
-        # Held to cancel, and to replace the handles afterwards. A signal handler may run while its thread holds it,
-        # and cancel.
-        self._lock = threading.RLock()
+        self.owners: _hold.Owners = {}
         # Each asker of the main thread has a handle that asks. All other threads use one that does not.
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
-        self._fired = False
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
         self.rows_handle: CancelHandle | None = None
@@ -280,7 +297,7 @@ class ConnectionLock:
         """Allow `post` and `ask_after`, from the next call on."""
         if self._errands is None and not _gevent.gevent:
             with self:
-                self._errands, self._fired = deque(), True
+                self._errands, self._handles = deque(), {}
 
     def post(self, errand: Callable[[], None]) -> None:
         """Have a function run by the thread that waits for the connection, now or next. Any thread may call this."""
@@ -307,57 +324,66 @@ class ConnectionLock:
     @property
     def is_cancelled(self) -> bool:
         """Whether the call of the thread inside was cancelled."""
-        return bool(library.quorate_cancel_is_fired(self.handle))
+        return bool(_is_fired(self.handle))
+
+    if TYPE_CHECKING:
+
+        def __exit__(self, kind: object, error: object, trace: object) -> None: ...
+
+    else:
+
+        @property
+        def __exit__(self) -> Callable[..., None]:
+            # The statement fetches this before it calls `__enter__`. The result must get no name here.
+            thread = get_ident()
+            return _stay if thread in self.owners else _hold.until_dropped(self.owners, thread, self._leave)
 
     def __enter__(self) -> None:
-        thread = get_ident()
-        if self._owner == thread:
-            self._depth += 1
+        thread, owners = get_ident(), self.owners
+        if thread in owners:
             return
+        if end.last_thread is not None:
+            end.delay_thread()
         began = monotonic()
-        # A signal handler may raise as soon as `acquire` returns, before its result is stored. Within `extend`, none runs.
-        taken: list[bool] = []
-        try:
-            taken.extend(map(self.busy.acquire, (False,)))
-            if not taken[0]:
-                self._wait(taken)
-            if self._fired:
-                self._renew()
-            asker = None
-            if thread == _main.thread:
-                asker = _main.first
-                if asker.generator.gi_running:
-                    asker = _main.asker()
-            self.handle = self._handles.get(asker)
-            if self.handle is None:
-                self.handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
-            if self._errands is not None:
-                _inside.locks.append(self)
-                if self._errands:
-                    self.ask_after(0)
-        except BaseException:
-            if any(taken):
-                self.busy.release()
-            raise
-        self._owner, self._depth, self.began = thread, 1, began
+        _hold.acquire(owners, thread, self.busy, False)
+        if thread not in owners:
+            self._wait(thread)
+        asker = _main.asker() if thread == _main.thread else None
+        handle = self._handles.get(asker)
+        # A handle that was fired stays fired.
+        if handle is None or _is_fired(handle):
+            handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
+        self.handle, self.began = handle, began
+        if self._errands is not None:
+            _inside.locks = [weakref.ref(one) for one in {*_held(_inside.locks), self}]
+            if self._errands:
+                self.ask_after(0)
+        was_whole, self._is_whole = self._is_whole, False
+        if not was_whole and thread in owners:
+            self.watch = None
+            if repair := self._repair and self._repair():
+                repair()
 
     def _new_handle(self) -> CancelHandle:
-        if self._errands is None:
+        if self._errands is None or end.last_thread not in (None, threading.get_ident()):
             return _plain_handle()
         handle = CancelHandle()
-        invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, _no_destroy, byref(handle))
+        invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, end.destroy_nothing, byref(handle))
         return handle
 
-    def _wait(self, taken: list[bool]) -> None:
+    def _wait(self, thread: int) -> None:
         # In a forked child there may be no thread left that would release the lock. The library refuses the call
         # there.
         if self._process != os.getpid():
             return
         method = self._wait_limit()
         wait_limit = method() if method else None
+        if end.last_thread is not None:
+            # The thread inside may never run again.
+            wait_limit = _END_TIMEOUT
         timeout = -1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
-        taken.extend(map(self.busy.acquire, (True,), (timeout,)))
-        if not taken[-1]:
+        _hold.acquire(self.owners, thread, self.busy, True, timeout)
+        if thread not in self.owners:
             error = OperationalError(
                 f"timeout: another thread has used the connection for {wait_limit:g} s; give each thread a "
                 "connection of its own (Pool.connection)"
@@ -369,42 +395,49 @@ class ConnectionLock:
                 # See check_call.
                 del error
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._depth -= 1
-        if self._depth:
-            return
-        if self._errands is not None:
-            _inside.locks = [lock for lock in _inside.locks if lock is not self]
-        late = kind is None and _raised and self._owner == _main.thread
-        self._owner = None
-        if late or kind is not None:
-            # Ctrl-C may have fired the handle.
-            self._renew()
-        self.busy.release()
-        if thrown and get_ident() in thrown:
-            raise thrown.pop(get_ident())
-        if late:
-            # The reply had already arrived when the handler raised.
+    def _leave(self, release: Callable[[], None], kind: type[BaseException] | None, error: object, trace: object) -> None:
+        # See check_call.
+        del error, trace
+        thread = get_ident()
+        if thread in self.owners:
+            self._is_whole = kind is None or issubclass(kind, Error)
+        release()
+        if end.last_thread is not None:
+            end.delay_thread()
+        if thrown and thread in thrown:
+            raise thrown.pop(thread)
+        if kind is None:
+            # The reply may have arrived already when a handler raised.
             raise_pending()
-
-    def _renew(self) -> None:
-        """Give the next call another handle. A handle that was fired stays fired."""
-        with self._lock:
-            self._fired = False
-            self._handles.clear()
 
     def cancel(self) -> bool:
         """End the call of the thread inside. Return false if there is none."""
-        with self._lock:
-            if self._owner is None:
-                return False
-            self._fired = True
-            for handle in (*self._handles.values(), self.rows_handle):
-                if handle is not None:
-                    invoke(library.quorate_cancel_fire, handle)
-            return True
+        if not self.owners:
+            return False
+        for handle in (self.handle, self.rows_handle):
+            if handle is not None:
+                invoke(library.quorate_cancel_fire, handle)
+        return True
+
+
+def _end_calls() -> None:
+    """Get other threads out of all connections, which finalizers may need."""
+    found = (reference() for reference in _locks.copy())
+    locks = [lock for lock in found if lock is not None and lock._process == os.getpid()]
+    began = monotonic()
+    while (used := [lock for lock in locks if lock.owners.keys() - {get_ident()}]) and (
+        waited := monotonic() - began
+    ) < _END_GRACE + _END_TIMEOUT:
+        if waited > _END_GRACE:
+            for lock in used:
+                lock.cancel()
+        time.sleep(0.005)
+    for lock in locks:
+        # Those of other threads are about to be revoked.
+        lock._handles = {}
+
+
+end.end_calls = _end_calls
 
 
 def _plain_handle() -> CancelHandle:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from ctypes import c_void_p
+from ctypes import PYFUNCTYPE, c_void_p, py_object, pythonapi
+from functools import partial
+from types import MethodType
 from typing import Any, NoReturn, SupportsIndex
 
-from quorate._ending import end
 from quorate._library import library
+
+_untrack = PYFUNCTYPE(None, py_object)(("PyObject_GC_UnTrack", pythonapi))
 
 
 class Handle(c_void_p):
@@ -19,8 +22,11 @@ class Handle(c_void_p):
     _free: Any
     cancel: CancelHandle | None = None
     """Under gevent, the cancel handle of the call that has made the object."""
-    # Names of the module may no longer exist when the last handles are freed.
-    _end = end
+
+    def __init__(self) -> None:
+        # The garbage collector calls the finalizers of a cycle in any order, and one of the program may still need the
+        # object. A handle that the collector does not know is freed after all of them. It is part of no cycle itself.
+        _untrack(self)
 
     def free(self) -> None:
         """Free the object that the handle refers to. Further calls do nothing."""
@@ -29,35 +35,42 @@ class Handle(c_void_p):
             self._free(address)
 
     def __del__(self) -> None:
-        if not self._end.keeps_handles():
-            self.free()
+        self.free()
+
+
+class SureHandle(Handle):
+    """A handle that statements use. Its finalizer has no Python code, in which a signal handler could raise: that would lose
+    the exception, and the connection or lock that the object holds."""
+
+    def __init_subclass__(cls) -> None:
+        cls.__del__ = property(partial(MethodType, cls._free))  # type: ignore[assignment]
 
 
 class ConfigHandle(Handle):
     _free = library.quorate_config_free
 
 
-class PoolHandle(Handle):
+class PoolHandle(SureHandle):
     _free = library.quorate_pool_free
 
 
-class ConnectionHandle(Handle):
+class ConnectionHandle(SureHandle):
     _free = library.quorate_connection_free
 
 
-class TransactionHandle(Handle):
+class TransactionHandle(SureHandle):
     _free = library.quorate_transaction_free
 
 
-class RowsHandle(Handle):
+class RowsHandle(SureHandle):
     _free = library.quorate_rows_free
 
 
-class BatchHandle(Handle):
+class BatchHandle(SureHandle):
     _free = library.quorate_batch_free
 
 
-class ResultsHandle(Handle):
+class ResultsHandle(SureHandle):
     _free = library.quorate_results_free
 
 
@@ -81,7 +94,7 @@ class BufferHandle(Handle):
     _free = library.quorate_buffer_free
 
 
-class CancelHandle(Handle):
+class CancelHandle(SureHandle):
     _free = library.quorate_cancel_free
 
 

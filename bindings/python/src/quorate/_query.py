@@ -6,6 +6,7 @@ that gets its reply at once, creating them would cost more than the call.
 
 from __future__ import annotations
 
+import weakref
 from ctypes import byref, c_void_p, sizeof
 from typing import Any
 
@@ -35,6 +36,7 @@ class Query:
         self._bounds: tuple[CancelHandle | None, int] | None = None
         self._memory: Any = None
         self._error = c_void_p()
+        self._last_rows: weakref.ref[RowsHandle] | None = None
         self._renew()
 
     def _renew(self) -> None:
@@ -74,6 +76,7 @@ class Query:
             check_call(status, self._error)
         if not rest:
             return Reader(None, buffer, connection)
+        self._last_rows = weakref.ref(rest)
         self._renew()
         return Reader(rest, buffer, connection)
 
@@ -81,6 +84,12 @@ class Query:
         """Release the last values."""
         self._values = None
         self._asked.params, self._asked.params_len = None, 0
+
+    def free_last_rows(self) -> None:
+        """Free the rows of the last statement, whether a reader has taken them or not."""
+        self.free()
+        if self._last_rows is not None and (rows := self._last_rows()) is not None:
+            rows.free()
 
     def free(self) -> None:
         """Free rows that were not taken."""

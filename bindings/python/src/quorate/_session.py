@@ -13,6 +13,7 @@ import quorate._errors as errors
 from quorate import _declarations as c
 from quorate._blocks import TransactionBlocks
 from quorate._converters import Converters
+from quorate._ending import LastCall
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
 from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
 from quorate._library import library, milliseconds
@@ -55,6 +56,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         # Whether a statement may call a function of the program, which must not happen twice.
         self._calls_back = False
         self._transaction: TransactionHandle | None = None
+        self._last_transaction = TransactionHandle()
         self._open = None
         if transaction_mode is None:
             transaction_mode = pool._transaction_mode
@@ -68,7 +70,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
         self._query = Query()
-        self._turn = ConnectionLock(self._limit)
+        self._turn = ConnectionLock(self._limit, self._repair)
         # Whether a statement of the open transaction may have written something, as far as its text tells.
         self._may_write = False
         # Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
@@ -124,7 +126,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
                 self._is_implicit = False
                 return
             self._free_transaction()
-            begin = library.quorate_connection_begin
+            begin, self._last_transaction = library.quorate_connection_begin, handle
             invoke_interruptible(begin, self._handle, number, self._timeout(), self._turn.handle, byref(handle))
             self._transaction, self._is_deferred = handle, is_deferred
             if self._characteristics:
@@ -379,8 +381,22 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         if transaction is not None:
             transaction.free()
 
-    def _close_early(self) -> None:
-        """Close the connection because the interpreter ends."""
+    def _repair(self) -> None:
+        """Free what a call has left half done when an exception cut it short. Its traceback may still refer to it."""
+        if self._handle is None:
+            return
+        if self._open is None:
+            self._query.free_last_rows()
+        self._end_cancelled_rows()
+        if self._transaction is None:
+            self._last_transaction.free()
+            return
+        # The call that follows gets the error itself.
+        with suppress(errors.Error):
+            if not self._has_transaction():
+                self._free_transaction()
+
+    def _prepare_end(self) -> LastCall | None:
         raise NotImplementedError
 
     def _plain_rows(self, operation: str, parameters: tuple[Any, ...]) -> Iterable[tuple[Any, ...]]:

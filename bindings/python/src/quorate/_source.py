@@ -38,7 +38,7 @@ class Source(Owner):
     _adapters: Mapping[type, Callable[[Any], Any]] | None = None
     """What `parameter_types=value` converts, if it is set."""
     _ends_early: bool
-    """Whether the pool and its connections have to be closed before the interpreter ends."""
+    """Whether the pool and its connections have to be closed when the interpreter ends."""
 
     @property
     def inherited(self) -> bool:
@@ -54,7 +54,7 @@ class Source(Owner):
         return handle
 
     def _close_at_exit(self, one: Closable) -> None:
-        """Have the pool, or one of its connections, closed before the interpreter ends, if that is necessary."""
+        """Have the pool, or one of its connections, closed when the interpreter ends, if that is necessary."""
         if self._ends_early:
             end.close_at_exit(one)
 

@@ -7,13 +7,14 @@ import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ctypes import byref, c_void_p
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate._callbacks import DialFunction, LogFunction, give, guarded, set_dial, set_log
 from quorate._closing import Closing
 from quorate._config import OwnUrl, set_option
 from quorate._declarations import RolesFn
-from quorate._ending import end
+from quorate._ending import LastCall, end
 from quorate._errors import Error, invoke
 from quorate._interrupt import cancel_handle, invoke_interruptible, run_in_thread
 from quorate._keywords import CheckoutArguments, ClusterArguments, PoolArguments
@@ -38,9 +39,8 @@ class AppConfigHandle(Handle):
 class AppHandle(Handle):
     _free = library.quorate_app_free
 
-    def _close_early(self) -> None:
-        with suppress(Error):
-            invoke(library.quorate_app_close, self)
+    def _prepare_end(self) -> LastCall:
+        return partial(library.quorate_app_close, self, None)
 
 
 class App(Owner, Closing):

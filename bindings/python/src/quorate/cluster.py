@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import os
+import weakref
 from ctypes import byref, c_int32, c_size_t, c_uint64, c_void_p, string_at
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -11,7 +12,7 @@ from quorate import _declarations as c
 from quorate._callbacks import DialFunction, LogFunction
 from quorate._closing import Closing
 from quorate._config import configured, runs_here
-from quorate._ending import end
+from quorate._ending import LastCall, end
 from quorate._errors import DataError, InterfaceError, ProgrammingError, invoke
 from quorate._interrupt import cancel_handle, cooperate, invoke_interruptible, run_in_thread
 from quorate._library import library, milliseconds, shown, text_at
@@ -214,7 +215,14 @@ class Cluster(Owner, Closing):
         # A call holds the handle while it runs. The handle is freed when it is no longer referenced.
         self._handle = None
 
-    _close_early = close
+    def _prepare_end(self) -> LastCall:
+        reference = weakref.ref(self)
+
+        def last_call() -> None:
+            if (cluster := reference()) is not None:
+                cluster.close()
+
+        return last_call
 
     def _call(self, function: Any, arguments: tuple[Any, ...], timeout: float | None, *places: Any) -> None:
         invoke_interruptible(function, self._usable(), *arguments, milliseconds(timeout), cancel_handle(), *places)

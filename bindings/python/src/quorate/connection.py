@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import warnings
+import weakref
 from collections.abc import Iterable
-from contextlib import nullcontext, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from ctypes import byref, c_size_t, c_void_p
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 import quorate._errors as errors
-from quorate._ending import end
+from quorate._ending import LastCall, end
 from quorate._errors import invoke
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library, text_at
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
     # Only the type of the public attribute `pool`. What a connection needs of its pool is in Source.
     from quorate.pool import Pool
 
-# How long the end of the interpreter waits for a connection, in seconds.
+# How long the end of the interpreter waits for a statement with unread rows, in seconds.
 _END_TIMEOUT = 1.0
 _UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
@@ -151,19 +153,23 @@ class Connection(SqliteMethods):
         finally:
             self.pool._connection_closed(self)
 
-    def _close_early(self) -> None:
-        # Another thread may be in the middle of a call.
-        self.timeout = _END_TIMEOUT
+    def _prepare_end(self) -> LastCall | None:
+        if self._handle is None or self._turn.owners:
+            return None
         with suppress(errors.Error):
-            self._turn.cancel()
-            self.close()
+            timeout, self.timeout = self.timeout, _END_TIMEOUT
+            try:
+                self._finish_statement()
+            finally:
+                self.timeout = timeout
+        # If the program drops the connection, its locks are released at once.
+        close, handle = library.quorate_connection_close, weakref.ref(self._handle)
+        return lambda: close(handle(), None)
 
     def __enter__(self) -> Connection:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         if self.closed:
             return
         self._end_waits()
@@ -204,11 +210,35 @@ class Connection(SqliteMethods):
                 self.execute("PRAGMA foreign_keys = ON")
 
     def __del__(self) -> None:
-        if self._handle is not None:
-            loses_writes = self._has_uncommitted()
-            self._give_back_settings()
-            if not end.has_begun:
-                # Python prints an error that is raised here.
-                self._finish_statement()
-            if loses_writes:
+        if self._handle is None:
+            return
+        if end.last_thread is not None:
+            # The finalizer of an object of the program may still commit.
+            if self._has_uncommitted():
                 self._warn_of_lost_writes(stacklevel=3)
+        elif gc.is_finalized(self) and self._has_uncommitted():
+            # Only the garbage collector sets that mark before the call. Another finalizer of the cycle may still commit.
+            if not _collected:
+                gc.callbacks.append(_after_collection)
+            _collected.append(self)
+        else:
+            self._abandon()
+
+    def _abandon(self) -> None:
+        loses_writes = self._has_uncommitted()
+        self._give_back_settings()
+        # Python prints an error that is raised here.
+        self._finish_statement()
+        if loses_writes:
+            self._warn_of_lost_writes(stacklevel=4)
+
+
+# Connections with uncommitted writes that the running garbage collection has found.
+_collected: list[Connection] = []
+
+
+def _after_collection(phase: str, details: object) -> None:
+    gc.callbacks.remove(_after_collection)
+    with ExitStack() as connections:
+        while _collected:
+            connections.callback(_collected.pop()._abandon)

@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from ctypes import byref, c_size_t, c_uint64, c_void_p
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate._callbacks import DialFunction, set_dial
 from quorate._closing import Closing
 from quorate._config import set_option
-from quorate._ending import end
-from quorate._errors import Error, invoke
+from quorate._ending import LastCall, end
+from quorate._errors import invoke
 from quorate._interrupt import run_in_thread
 from quorate._library import library, text_at
 from quorate._options import NodeOptions
@@ -129,12 +130,9 @@ class Node(Owner, Closing):
 
     close = stop
 
-    def _close_early(self) -> None:
-        try:
-            self.stop()
-        except Error:
-            # The node is given up, and its data is on disk.
-            return
+    def _prepare_end(self) -> LastCall | None:
+        # If that fails, the node is given up, and its data is on disk.
+        return None if self._handle is None else partial(library.quorate_node_stop, self._handle, None)
 
     def __enter__(self) -> Node:
         self.start()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from ctypes import byref, c_bool, c_void_p
+from ctypes import byref, c_bool, c_uint64, c_void_p, py_object, pythonapi
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -22,6 +23,7 @@ from quorate._callbacks import (
 from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
 from quorate._decode import Buffer
+from quorate._ending import LastCall, end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
 from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending, run_in_thread
@@ -145,11 +147,20 @@ class Pool(Source, Closing):
         self._ends_early = self._runs_here or self._reports or any(functions)
         self._close_at_exit(self)
 
-    def _close_early(self) -> None:
-        with suppress(Error):
-            # Threads that never end may continue, and the connections of unread rows are not returned.
-            is_used = self.stats()["in_use"] > 0
-            self.close(timeout=_USED_TIMEOUT if is_used else _END_TIMEOUT)
+    def _prepare_end(self) -> LastCall | None:
+        handle, in_use = self._handle, c_uint64()
+        count = partial(library.quorate_pool_stat, handle, c.STAT_IN_USE, byref(in_use), None)
+        close, short, long = library.quorate_pool_close, milliseconds(_USED_TIMEOUT), milliseconds(_END_TIMEOUT)
+        if end.functions:
+            # To free the pool would wait for its threads, and one may be held up in such a function.
+            pythonapi.Py_IncRef(py_object(handle))
+
+        def last_call() -> None:
+            count()
+            # Threads that never end may have connections, and those of unread rows are not returned.
+            close(handle, short if in_use.value else long, None)
+
+        return last_call
 
     def _encode(self, parameters: Parameters, sql: str) -> Any:
         return encode(adapted(parameters, sql, self._is_dqlite, self._adapters), sql, self._is_dqlite)
@@ -393,9 +404,7 @@ class Pool(Source, Closing):
         else:
             invoke_interruptible(library.quorate_pool_close, self._handle, limit)
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         if kind is None:
             self.close()
             return

@@ -114,7 +114,7 @@ class Rows(Owner, ArrowRows, Closing):
 
     def __del__(self) -> None:
         # Freeing the rows could undo their statement in silence. Python prints an error that is raised here.
-        if self._reader.awaits_commit and not end.has_begun:
+        if self._reader.awaits_commit and end.last_thread is None:
             with suppress(InterfaceError):
                 self._reader.close()
 

@@ -4,7 +4,7 @@ The other end is engine/src/requests/callbacks.c, which describes the messages. 
 and each connection has its own functions, in whichever process it is.
 
 A thread reads the socket, and passes each call to the thread that waits for the statement. Under gevent, it
-makes the call itself.
+makes the call itself. After the exit handlers no other thread runs, and the one that waits reads the socket.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import enum
 import hmac
 import operator
 import os
+import select
 import socket
 import struct
 import threading
@@ -26,6 +27,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import quorate
 from quorate import _gevent
+from quorate._ending import end
 from quorate._errors import Error, NotSupportedError, OperationalError, Outcome
 from quorate._interrupt import ConnectionLock, raise_later
 from quorate._statements import changes_session, read
@@ -44,6 +46,10 @@ _HEAD, _WHOLE, _REAL = struct.Struct("=4Q"), struct.Struct("=2q"), struct.Struct
 _SOCKET_PREFIX = "\0quorate-callbacks-"
 _MARK = "PRAGMA quorate_callbacks = 1"
 _SQLITE_DETERMINISTIC = 0x800
+# In seconds: how long the end of the interpreter waits for the reading thread, and how long an errand waits for a call.
+_END_TIMEOUT = 1.0
+_LOOK_FOR = 0.001
+_Served = tuple["weakref.ref[Callbacks]", ConnectionLock, socket.socket]
 _NO_NODE = (
     "user-defined functions need an embedded database without a cluster, or :memory:, and work only on quorate's "
     "own engine: compute the value in Python and pass it as a parameter"
@@ -102,6 +108,7 @@ class Callbacks:
         self._aggregates: dict[int, Any] = {}
         # None while the node's connection may lack the functions.
         self._socket: socket.socket | None = None
+        self._reader: threading.Thread | None = None
         self._code: int | None = None
         self._was_called = False
         self._raised: BaseException | None = None
@@ -119,7 +126,8 @@ class Callbacks:
     def restore(self, native: quorate.Connection, sql: str) -> None:
         """Define the functions again before a statement."""
         # A connection whose transaction is lost accepts nothing else.
-        if self.are_defined and read(sql, True).command != "ROLLBACK":
+        is_too_late = _gevent.gevent and end.last_thread is not None
+        if self.are_defined and read(sql, True).command != "ROLLBACK" and not is_too_late:
             with native._inside():
                 self._connect(native)
 
@@ -201,12 +209,32 @@ class Callbacks:
         self._aggregates.clear()
         try:
             served = weakref.ref(self), native._turn, self._socket
-            threading.Thread(None, _serve, "quorate-functions", served, daemon=True).start()
+            self._start_reading(served)
             for number, definition in self._definitions.items():
                 self._send(native, number, definition)
         except BaseException:
             self._hang_up()
             raise
+
+    def _start_reading(self, served: _Served) -> None:
+        if end.last_thread is None:
+            reader = threading.Thread(None, _serve, "quorate-functions", served, daemon=True)
+            # Python 3.12 and later start no threads for exit handlers.
+            with suppress(*(() if _gevent.gevent else (RuntimeError,))):
+                reader.start()
+                if self._reader is None:
+                    end.close_at_exit(self)
+                self._reader = reader
+                return
+        if _gevent.gevent:
+            raise _not_supported("under gevent, a function cannot be defined after the exit handlers: define it earlier")
+        served[1].post(partial(_serve_in_turn, *served))
+
+    def _prepare_end(self) -> None:
+        self._hang_up()
+        if self._reader is not None and not _gevent.gevent:
+            # Its frames would keep this module alive, and with it the program's adapters and the names of their modules.
+            self._reader.join(_END_TIMEOUT)
 
     def _send(self, native: quorate.Connection, number: int, one: Definition) -> None:
         self._code, flags = None, _SQLITE_DETERMINISTIC * one.is_deterministic
@@ -309,6 +337,32 @@ def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket
                 turn.post(reply)
     if (callbacks := reference()) is not None and callbacks._socket is link:
         callbacks._socket, callbacks.is_cut_off = None, True
+
+
+def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
+    """An errand that answers a call, if there is one, and posts itself again until the node's connection ends."""
+    calls = select.poll()
+    calls.register(link, select.POLLIN)
+    if calls.poll(_LOOK_FOR * 1000):
+        try:
+            size, method, number, run = _HEAD.unpack(_receive(link, _HEAD.size))
+            values = _receive(link, size)
+        except OSError:
+            link.close()
+            if (callbacks := reference()) is not None and callbacks._socket is link:
+                callbacks._socket, callbacks.is_cut_off = None, True
+            return
+        _reply(reference, turn, link, (method, number, run, values))
+    turn.post(partial(_serve_in_turn, reference, turn, link))
+
+
+def _receive(link: socket.socket, size: int) -> bytes:
+    found = bytearray()
+    while len(found) < size:
+        if not (part := link.recv(min(size - len(found), 1 << 16))):
+            raise ConnectionResetError
+        found += part
+    return bytes(found)
 
 
 def _reply(

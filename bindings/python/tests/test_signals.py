@@ -1,0 +1,108 @@
+"""Exceptions of signal handlers at random moments leave each connection and pool usable."""
+
+from __future__ import annotations
+
+import os
+import textwrap
+
+import pytest
+
+import programs
+
+SIGNALS = 10_000 if os.environ.get("QUORATE_TEST_LONG") else 100
+
+# Each defines `db`, `work`, which the signals interrupt, and `check`.
+CONNECTION = """
+    def work():
+        db.execute("SELECT 1").fetchall()
+        db.execute("INSERT INTO signals VALUES (?)", (1,))
+        db.execute(MANY).fetchmany(100)
+        db.in_transaction
+        db.commit() if random.random() < 0.5 else db.rollback()
+    def check():
+        with suppress(quorate.OperationalError):
+            db.rollback()
+        # The loss of a session with settings is reported once.
+        with suppress(quorate.InterfaceError, quorate.OperationalError):
+            db.execute("SELECT 1").fetchall()
+        db.execute("INSERT INTO signals VALUES (2)")
+        db.rollback()
+        assert db.execute("SELECT count(*) FROM signals WHERE n = 2").fetchall() == [(0,)]
+        db.rollback()
+    db.execute("DROP TABLE IF EXISTS signals")
+    db.execute("CREATE TABLE signals (n INTEGER)")
+    db.execute("CREATE INDEX signals_n ON signals (n)")
+    db.commit()
+"""
+INTERFACES = {
+    "sqlite3": "    db = sqlite3.connect(url, timeout=100, check_same_thread=False)" + CONNECTION,
+    "connect": "    db = quorate.connect(url, timeout=100)" + CONNECTION,
+    "pool": """
+    pool = quorate.Pool(url, pool_max_conns=1, timeout=100)
+    def work():
+        pool.query_row("SELECT 1")
+        next(pool.query(MANY))
+        with pool.transaction() as db:
+            db.execute("SELECT 1").fetchall()
+    def check():
+        assert pool.query_row("SELECT 1") == (1,)
+    """,
+}
+PROGRAM = """
+import gc, random, sys, time, quorate
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from quorate import sqlite3
+url, count = sys.argv[1], int(sys.argv[2])
+MANY = "WITH RECURSIVE n (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 300) SELECT x FROM n"
+{}
+class Stop(BaseException):
+    pass
+left = 0
+def stop(*_):
+    global left
+    if left:
+        left -= 1
+        raise Stop
+signal.signal(signal.SIGALRM, stop)
+# Python reports and drops an exception that a handler raises in a finalizer.
+sys.unraisablehook = id
+other = ThreadPoolExecutor(1)
+began = time.monotonic()
+work()
+span = min(time.monotonic() - began, 0.005)
+for number in range(count):
+    kept = None
+    try:
+        try:
+            # Every other time, a second signal meets the code that cleans up after the first.
+            left = 1 + number % 2
+            signal.setitimer(signal.ITIMER_REAL, random.uniform(1e-5, span), random.uniform(5e-5, 3e-4))
+            while left:
+                work()
+        finally:
+            left = 0
+    except (Stop, quorate.Error) as error:
+        # An interactive session keeps the last traceback. A connection of a pool that it refers to is still in use.
+        kept = None if "pool" in globals() else error
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    if "pool" in globals() and pool.stats()["in_use"]:
+        gc.collect()
+    assert "db" not in globals() or not getattr(db, "_native", db)._turn.busy.locked(), number
+    try:
+        check() if number % 4 < 2 else other.submit(check).result()
+    except Stop:
+        # The exception of a handler is raised by the next call, if another has taken its place.
+        check()
+print("usable")
+"""
+
+
+@pytest.mark.parametrize(
+    ("interface", "database"),
+    [("sqlite3", ""), ("connect", "dqlite"), ("connect", "picodata"), ("pool", ""), ("pool", "picodata")],
+)
+def test_no_lock_is_lost(interface: str, database: str, request: pytest.FixtureRequest) -> None:
+    url = request.getfixturevalue(database) if database else ":memory:"
+    program = PROGRAM.format(textwrap.dedent(INTERFACES[interface]))
+    assert programs.run(program, url, SIGNALS, timeout=300 + SIGNALS) == "usable\n"
