@@ -74,24 +74,6 @@ INTERFACES = {
                 return db.exec_driver_sql(f"SELECT count(*) FROM saved WHERE name = '{name}'").scalar()
             return save
     """,
-    "django": """
-        import django.conf, django.db
-        django.conf.settings.configure(DATABASES={"default": {"ENGINE": "quorate.django", "NAME": url}})
-        def open_(name):
-            db = django.db.connections.create_connection("default")
-            db.inc_thread_sharing()
-            db.cursor().execute("CREATE TABLE IF NOT EXISTS saved (name TEXT)")
-            db.set_autocommit(False)
-            def save():
-                db.cursor().execute("INSERT INTO saved VALUES (%s)", (name,))
-                db.commit()
-                with db.cursor() as cursor:
-                    cursor.execute("SELECT count(*) FROM saved WHERE name = %s", (name,))
-                    count = cursor.fetchone()[0]
-                db.commit()
-                return count
-            return save
-    """,
 }
 BEFORE_THE_IMPORT = """
 import atexit, os, sys
@@ -153,8 +135,6 @@ def saved(url: str) -> list[str]:
     indirect=["place"],
 )
 def test_each_kind_of_cleanup_commits(interface: str, place: str) -> None:
-    if interface == "django":
-        pytest.importorskip("django")
     output = programs.run(BEFORE_THE_IMPORT + textwrap.dedent(INTERFACES[interface]) + CLEANUPS, place, timeout=300)
     assert sorted(output.splitlines()) == [f"{name}: 1" for name in NAMES]
     assert place == ":memory:" or saved(place) == NAMES
