@@ -76,6 +76,19 @@ WALK = {
     """,
     "set_trace_callback": """
         db.set_trace_callback(log.append) | x("DELETE FROM t") | db.commit() | db.set_trace_callback(None) | x("SELECT 1") | log
+        db.set_trace_callback(log.append) | x("SELECT ?, '?', ?3, ?, ?2", [None, "it's", 1e100, b"a"]).fetchall()
+        x("SELECT :a, @a, :b", {"a": 1.0, "b": True}).fetchall() | c.executemany("INSERT INTO t (s) VALUES (?)", "pq") | log
+    """,
+    "blobopen": """
+        x("CREATE TABLE b (v, w)") | x("INSERT INTO b VALUES (x'00ff0102', 'héllo'), (1, NULL)") | db.commit()
+        db.blobopen("b", "v", 2) | db.blobopen("b", "v", 3) | db.blobopen("b", "z", 1) | db.blobopen("z", "v", 1)
+        db.blobopen("t", "s", 1) | db.blobopen("t", "s", 1, readonly=True).read() | m.Blob()
+        db.blobopen("b", "v", 1, readonly=True).write(b"a") | log.append(db.blobopen("B", "V", 1)) | len(log[0])
+        log[0].read(3) | log[0].write(b"ab") | log[0].write(bytes(1)) | log[0].tell() | log[0].seek(-3, 2) | log[0].read()
+        log[0].seek(1, 1) | log[0][-3] | log[0][4] | log[0][::2] | log[0].__setitem__(slice(0, 4, 2), b"xy") | log[0][:]
+        log[0].__setitem__(0, 256) | log[0].close() | log.pop().read() | log.append(db.blobopen("b", "w", 1))
+        log[0].write(b"j") | log.pop().close() | db.in_transaction | db.total_changes | x("SELECT * FROM b").fetchall()
+        log.append(db.blobopen("b", "v", 1)) | x("DELETE FROM b") | log[0].read() | log.pop().close()
     """,
     "iterdump backup serialize deserialize": """
         list(db.iterdump()) | db.serialize()[:16] | db.backup(db) | db.backup(None) | log.append(m.connect(":memory:"))
@@ -95,7 +108,7 @@ WALK = {
     """,
 }
 CALLBACKS = {"create_function", "create_aggregate", "create_window_function", "create_collation", "set_progress_handler"}
-REFUSED = {"blobopen", "set_authorizer", "enable_load_extension", "load_extension"}
+REFUSED = {"set_authorizer", "enable_load_extension", "load_extension"}
 REFUSED |= {"getlimit", "setlimit", "getconfig", "setconfig"}
 
 
@@ -119,6 +132,34 @@ def test_the_same_calls_give_the_same_results(names: str, tmp_path: Path) -> Non
     # An older sqlite3 has no codes, and other exceptions.
     if sys.version_info >= (3, 11):
         assert [pair for pair in zip(found, wanted) if pair[0] != pair[1]] == []
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="an older sqlite3 has other words")
+def test_mistakes_have_the_same_words() -> None:
+    def told(module: Any) -> Iterator[tuple[str, str]]:
+        with closing(module.connect(":memory:")) as db:
+            db.create_function("large", 0, lambda: 2**63)
+            db.create_aggregate("empty", 0, object)
+            for sql, parameters in [
+                *[(sql, given) for sql in ("SELECT ?, ?", "SELECT ?3") for given in ((), (1, 2, 3, 4), {"a": 1})],
+                *[("SELECT :a, @b", given) for given in ({}, {"a": 1}, {"a": 1, "b": object()})],
+                ("SELECT ?, ?", (1, object())),
+                *[(sql, ()) for sql in ("SELECT 1; SELECT 2", "SELECT 1\0", "SELECT large()", "SELECT empty()")],
+            ]:
+                with pytest.raises(module.Error) as caught:
+                    db.execute(sql, parameters).fetchall()
+                yield type(caught.value).__name__, str(caught.value)
+
+    assert list(told(ours)) == list(told(sqlite3))
+
+
+def test_a_blob_fires_no_trigger() -> None:
+    with closing(ours.connect(":memory:")) as db:
+        db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'01')")
+        db.execute("CREATE TRIGGER gone AFTER UPDATE ON t BEGIN DELETE FROM t; END")
+        with pytest.raises(ours.NotSupportedError, match="triggers"):
+            db.blobopen("t", "v", 1)
+        assert db.blobopen("t", "v", 1, readonly=True).read() == b"\1"
 
 
 class Computed(dict[str, Any]):

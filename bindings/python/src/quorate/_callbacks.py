@@ -83,10 +83,11 @@ def guarded(function: Callable[..., object], *arguments: object) -> None:
     try:
         call_back(function, *arguments)
     except BaseException as error:
-        _report(error, function)
+        report_ignored(error, function)
 
 
-def _report(error: BaseException, function: object) -> None:
+def report_ignored(error: BaseException, function: object) -> None:
+    """Pass an exception of a function of the program to `sys.unraisablehook`."""
     # Ctrl-C must end the call during which the function was called.
     if isinstance(error, Exception) or not raise_later(error):
         told = _Unraisable(error, function)
@@ -141,7 +142,7 @@ class Entry(threading.local):
             except BaseException as error:
                 answer = 0
                 if not raise_later(error):
-                    _report(error, function)
+                    report_ignored(error, function)
 
 
 def with_pointer(function: Callable[[Any], object]) -> Callable[..., int]:
@@ -205,7 +206,7 @@ def set_balance(config: c_void_p, balance: BalanceFunction) -> None:
         try:
             return call_back(balance, [_candidate(candidates[index]) for index in range(length)])
         except BaseException as error:
-            _report(error, balance)
+            report_ignored(error, balance)
             return 0
 
     give(config, library.quorate_config_set_balance, c.BalanceFn(call))
@@ -234,7 +235,7 @@ def set_dial(config: c_void_p, dial: DialFunction, setter: Any = library.quorate
         except OSError as error:
             return -(error.errno or errno.ETIMEDOUT)
         except BaseException as error:
-            _report(error, dial)
+            report_ignored(error, dial)
             return -errno.ECONNABORTED
 
     give(config, setter, c.DialFn(call))

@@ -42,7 +42,7 @@ class SqliteMethods(Session):
     set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
     enable_load_extension = _refused("enable_load_extension", "build the extension into the SQLite of every node")
     load_extension = _refused("load_extension", "build the extension into the SQLite of every node")
-    blobopen = _refused("blobopen", "read a part with substr(column, start, length), and write the value whole")
+    blobopen = _refused("blobopen", "use the module quorate.sqlite3, or read a part with substr(column, start, length)")
     getlimit = _refused("getlimit", "read PRAGMA compile_options")
     setlimit = _refused("setlimit", "check the sizes in your application")
     getconfig = _refused("getconfig", "read the corresponding pragma, such as PRAGMA foreign_keys")
@@ -93,7 +93,7 @@ class SqliteMethods(Session):
         if target is self:
             raise ValueError("the target of a backup cannot be its source")
         if progress is not None and not callable(progress):
-            raise TypeError(f"progress must be a function, not {shown(progress)}")
+            raise TypeError("progress argument must be a callable")
         if isinstance(target, SqliteMethods):
             target._check_target("backup")
         elif not isinstance(target, sqlite3.Connection):

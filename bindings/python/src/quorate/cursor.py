@@ -62,6 +62,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """Whether the cursor is the driver's own, to which no adapters and converters apply."""
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
+    _trace: Callable[[Parameters], None] | None = None
+    """Is told the parameters of a statement that is about to be sent, after the adapters."""
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
@@ -177,6 +179,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             parameters = self._adapted(parameters, operation)
             self._make = None
         values, alone = self._slots.encode(parameters, operation, connection.pool._is_dqlite), False
+        if self._trace is not None:
+            self._trace(parameters)
         try:
             with connection._turn:
                 if connection._open is not None:

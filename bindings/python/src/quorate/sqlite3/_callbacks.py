@@ -17,7 +17,6 @@ import select
 import socket
 import struct
 import threading
-import traceback
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -27,10 +26,12 @@ from typing import Any, NamedTuple, TypeVar
 
 import quorate
 from quorate import _gevent
+from quorate._callbacks import report_ignored
 from quorate._ending import end
-from quorate._errors import Error, NotSupportedError, OperationalError, Outcome
+from quorate._errors import Error, NotSupportedError, OperationalError, Outcome, ProgrammingError
 from quorate._interrupt import ConnectionLock, raise_later
 from quorate._statements import changes_session, read
+from quorate.sqlite3._exceptions import NO_MEMORY, TOO_BIG
 
 T = TypeVar("T")
 
@@ -73,10 +74,10 @@ def enable_callback_tracebacks(enable: bool, /) -> None:
     _prints_tracebacks = bool(enable)
 
 
-def report(error: BaseException) -> None:
-    """Print the exception of a callback, if the program has asked for that."""
+def report(error: BaseException, function: object) -> None:
+    """Report the exception of a callback, if the program has asked for that."""
     if _prints_tracebacks:
-        traceback.print_exception(type(error), error, error.__traceback__)
+        report_ignored(error, function)
 
 
 class Definition(NamedTuple):
@@ -241,7 +242,8 @@ class Callbacks:
         values = int(one.kind), one.name, max(-2, min(one.arguments, 1 << 20)), flags, 0 if one.function is None else number
         native._plain_list("SELECT quorate_callback(?, ?, ?, ?, ?)", values)
         if self._code != 0:
-            error = OperationalError(f"Error creating function {one.name}: check the number of its arguments, and its name")
+            kind = ProgrammingError if one.kind == Kind.WINDOW else OperationalError
+            error = kind(f"Error creating function {one.name}: check the number of its arguments, and its name")
             error.kind, error.code = "misuse", self._code
             raise error
 
@@ -262,7 +264,7 @@ class Callbacks:
             return self._call(method, number, run, values)
         except _Failed as failure:
             if isinstance(cause := failure.__cause__, Exception):
-                report(cause)
+                report(cause, getattr(self._definitions.get(number), "function", None))
             elif cause is not None:
                 # Ctrl-C, or the exit of a signal handler.
                 raise_later(cause)
@@ -272,7 +274,7 @@ class Callbacks:
 
     def _call(self, method: int, number: int, run: int, values: bytes) -> bytes:
         outer = _serving.set((*serving(), self))
-        name = _METHODS.get(method)
+        name, problem = _METHODS.get(method), "raised error"
         try:
             function, arguments = self._definitions[number].function, _decode(values)
             if method == _COMPARE:
@@ -288,11 +290,14 @@ class Callbacks:
             if aggregate is None:
                 # As in sqlite3, an aggregate of no rows is NULL, and a window without rows is asked for its value.
                 return _encode(function().value() if method == _VALUE else None)
+            problem = problem if hasattr(aggregate, name) else "not defined"
             result = getattr(aggregate, name)(*arguments)
             return _encode(result if method in (_FINALIZE, _VALUE) else None)
         except BaseException as error:
+            if isinstance(error, (OverflowError, MemoryError)) and method != _COMPARE:
+                raise _Failed(TOO_BIG if isinstance(error, OverflowError) else NO_MEMORY) from error
             what = "collation" if method == _COMPARE else "function"
-            text = f"aggregate's '{name}' method raised error" if name else f"{what} raised exception"
+            text = f"aggregate's '{name}' method {problem}" if name else f"{what} raised exception"
             raise _Failed(f"user-defined {text}") from error
         finally:
             _serving.reset(outer)
@@ -397,6 +402,8 @@ def _decode(values: bytes) -> Iterator[Any]:
 
 
 def _encode(value: Any) -> bytes:
+    if isinstance(value, int) and not -(2**63) <= value < 2**63:
+        raise OverflowError("Python int too large to convert to SQLite INTEGER")
     if value is None or isinstance(value, int):
         return _WHOLE.pack(_NULL if value is None else _INTEGER, value or 0)
     if isinstance(value, float):

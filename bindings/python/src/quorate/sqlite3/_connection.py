@@ -19,6 +19,7 @@ from quorate._converters import Converters
 from quorate._library import shown
 from quorate._standard import sqlite3
 from quorate._values import Parameters
+from quorate.sqlite3._blob import Blob, open_blob
 from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
@@ -151,7 +152,7 @@ class Connection(Session):
         """Return a new cursor, created by `factory`."""
         self._open()
         cursor = factory(self)
-        if not isinstance(cursor, Cursor):
+        if not issubclass(type(cursor), Cursor):
             raise TypeError(f"the factory must return a Cursor, not {shown(cursor)}")
         if self.row_factory is not None:
             cursor.row_factory = self.row_factory
@@ -186,7 +187,7 @@ class Connection(Session):
                 self._keep_open()
 
     def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
-        """Register a callback that receives each SQL statement before it is sent. Parameters are not expanded."""
+        """Register a callback that receives each SQL statement, with the values of its parameters."""
         self._open()
         self._trace = trace_callback and (lambda sql: guarded(trace_callback, sql))
 
@@ -219,14 +220,19 @@ class Connection(Session):
     def backup(self, target: Connection | sqlite3.Connection, **options: Any) -> None:
         """Copy the committed data to a connection of the standard sqlite3 module, or to an empty database of this module."""
         with translated:
+            if isinstance(target, Connection) and target is not self and target.in_transaction:
+                raise errors.OperationalError("destination database is in use; commit or roll back its transaction")
             self._open().backup(target._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
+
+    def blobopen(self, table: str, column: str, row: int, /, *, readonly: bool = False, name: str = "main") -> Blob:
+        """Open a BLOB or TEXT value of the row with the rowid `row`. Each write to it stores the whole value again."""
+        return open_blob(self, name, table, column, row, bool(readonly))
 
     serialize = _forwarded("serialize")
     deserialize = _forwarded("deserialize")
     set_authorizer = _forwarded("set_authorizer")
     enable_load_extension = _forwarded("enable_load_extension")
     load_extension = _forwarded("load_extension")
-    blobopen = _forwarded("blobopen")
     getlimit = _forwarded("getlimit")
     setlimit = _forwarded("setlimit")
     getconfig = _forwarded("getconfig")
@@ -267,9 +273,9 @@ def _checked_level(level: object) -> str | None:
         return None
     if not isinstance(level, str):
         raise TypeError(f"isolation_level must be a str or None, not {shown(level)}")
-    if level.upper() not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+    if str.upper(level) not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
         raise ValueError("isolation_level string must be '', 'DEFERRED', 'IMMEDIATE', or 'EXCLUSIVE'")
-    return level.upper()
+    return str.upper(level)
 
 
 def _checked_autocommit(value: object) -> bool | int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import quorate
@@ -11,7 +12,8 @@ from quorate._library import shown
 from quorate._statements import read, statements
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
-from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._bindings import explain, with_prefixes
+from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._many import Many
 from quorate.sqlite3._session import Session
 
@@ -68,15 +70,22 @@ class Cursor:
         native = self._open()
         if not isinstance(sql, str):
             raise TypeError(f"a statement must be a str, not {shown(sql)}")
-        if ";" in sql and len(statements(sql.encode(), True)) > 1:
-            raise ProgrammingError("You can only execute one statement at a time. Run several with executescript.")
+        if ";" in sql and len(statements(_without_comment_start(sql).encode(), True)) > 1:
+            raise misuse("You can only execute one statement at a time.", "run several with executescript")
+        if "\0" in sql:
+            raise misuse("the query contains a null character", "pass such a value as a parameter")
+        native._trace = self._connection._trace and partial(self._connection._tell, sql)
         self._description, self._maker = None, (None, tuple)
         return native
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
         native = self._prepare(sql)
-        self._connection._run(native.execute, sql, _checked(parameters))
+        try:
+            self._connection._run(native.execute, _without_comment_start(sql), with_prefixes(sql, _checked(parameters)))
+        except ProgrammingError as error:
+            explain(error, sql, parameters)
+            raise
         with translated:
             self._connection._note_rowid(native, sql)
         self._lastrowid = self._connection._last_rowid
@@ -88,14 +97,14 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(Many(native, self._connection, _checked_set).run, sql, seq_of_parameters)
+        self._connection._run(Many(native, self._connection, _checked_set).run, _without_comment_start(sql), seq_of_parameters)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Run several statements, and return the cursor. Unless `autocommit` is set, an open transaction is committed
         first."""
         native, script = self._open(), _script.encode(sql_script)
-        self._description = None
+        self._description, native._trace = None, None
         self._connection._run_script(native, script)
         return self
 
@@ -150,6 +159,11 @@ class Cursor:
 
     def setoutputsize(self, size: object, column: object = None, /) -> None:
         """Do nothing, as PEP 249 allows."""
+
+
+def _without_comment_start(sql: str) -> str:
+    """Remove a last `/*` after a statement. It is a comment to sqlite3, and two operators to SQLite."""
+    return sql[:-2] if sql.endswith("/*") and sql[:-2].rstrip().endswith(";") else sql
 
 
 def _checked(parameters: Any) -> Any:

@@ -51,7 +51,9 @@ _CLASSES: dict[type, type[errors.Error]] = {
 # SQLite's codes for which the driver has another class: a statement that it cannot compile or run, and a rowid that is no
 # integer.
 _BY_CODE: dict[int, type[errors.Error]] = {1: OperationalError, 20: IntegrityError}
-_INTERRUPT = 9
+_INTERRUPT, _TOO_BIG = 9, 18
+# SQLite's messages for a function that has raised OverflowError or MemoryError. The node reports them with the code 1.
+TOO_BIG, NO_MEMORY = "string or blob too big", "out of memory"
 
 
 def _as_in_sqlite3(error: errors.Error) -> errors.Error:
@@ -61,8 +63,11 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
         # Programs compare SQLite's message, and show it to their users.
         text = re.sub(rf"{re.escape(error.node)}: [a-z ]+: ", "", text, count=1) if error.node else text
         text = text.partition("; roll the transaction back")[0]
-    made = kind(text)
+    is_too_big = error._code_message == TOO_BIG
+    made = (DataError if is_too_big else kind)(text)
     vars(made).update(vars(error))
+    if is_too_big:
+        made.code = _TOO_BIG
     if error.kind == "cancelled":
         made.args, made.code = ("interrupted",), _INTERRUPT
     elif error.kind in ("database", "constraint", "busy") and error._code_message:
@@ -71,6 +76,19 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
         # From Python 3.11 on, a traceback shows what the driver has added.
         vars(made)["__notes__"] = [text]
     return made
+
+
+def reword(error: errors.Error, text: str) -> None:
+    """Give an error sqlite3's text, and keep the driver's as a note."""
+    vars(error)["__notes__"] = [str(error)]
+    error.args = (text,)
+
+
+def misuse(text: str, cure: str) -> ProgrammingError:
+    """Return an error with sqlite3's text, and a note."""
+    error = ProgrammingError(cure)
+    reword(error, text)
+    return error
 
 
 class _Translation:
@@ -85,6 +103,8 @@ class _Translation:
             raise OverflowError("Python int too large to convert to SQLite INTEGER") from None
         if kind is errors.DataError and isinstance(cause, (OverflowError, UnicodeEncodeError)):
             raise cause from None
+        if error._code_message == NO_MEMORY and isinstance(cause, MemoryError):
+            raise MemoryError from cause
         raise _as_in_sqlite3(error).with_traceback(trace) from error.__cause__
 
 

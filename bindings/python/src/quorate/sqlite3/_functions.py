@@ -39,7 +39,7 @@ class Functions:
     def create_collation(self, name: str, callback: Callable[[str, str], int] | None, /) -> None:
         """Define a collation by a function that compares two texts; see `create_function`. None removes it."""
         if callback is not None and not callable(callback):
-            raise TypeError(f"a collation must be a function, not {shown(callback)}")
+            raise TypeError("parameter must be callable")
         self._define(Kind.COLLATION, name, 2, callback)
 
     def _define(self, kind: Kind, name: str, arguments: int, function: Any, is_deterministic: bool = False) -> None:

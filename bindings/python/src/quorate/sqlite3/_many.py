@@ -15,6 +15,7 @@ from quorate._many import are_plain, take
 from quorate._script import OF_A_ROW
 from quorate._values import Parameters, as_given
 from quorate.cursor import Cursor
+from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._session import Session
 
 _PART = 1024
@@ -67,9 +68,15 @@ class Many:
             can_undo = len(part) > 1 and "rollback" not in sql.lower()
             can_repeat = can_undo and not self._session._callbacks.may_be_called(self._cursor.connection, sql)
             if can_repeat and self._run_together(sql, part):
+                for parameters in part if self._cursor._trace else ():
+                    self._session._tell(sql, parameters)
                 return
             for parameters in part:
-                self._count(sql, self._cursor.execute(sql, parameters))
+                try:
+                    self._count(sql, self._cursor.execute(sql, with_prefixes(sql, parameters)))
+                except Error as error:
+                    explain(error, sql, parameters)
+                    raise
         finally:
             self._cursor._is_plain = False
 

@@ -51,7 +51,7 @@ class Progress:
             try:
                 stops = bool(self._handler())
             except Exception as error:
-                report(error)
+                report(error, self._handler)
                 stops = True
             if stops:
                 self._turn.cancel()

@@ -12,8 +12,9 @@ from typing import Any, Final, TypeVar
 import quorate
 import quorate._errors as errors
 from quorate._statements import read
+from quorate.sqlite3._bindings import expanded
 from quorate.sqlite3._callbacks import acts_for, serving
-from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._functions import Functions
 from quorate.sqlite3._progress import Progress
 
@@ -44,6 +45,8 @@ class Session(Functions):
     _trace: Callable[[str], object] | None
     _progress: Progress | None
     _last_rowid: int
+    _changes_before: int
+    """The part of the session's `total_changes()` that sqlite3 would not count."""
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native = self._initialized(in_any_thread)
@@ -60,7 +63,11 @@ class Session(Functions):
             self._check_not_called_back()
         # A function acts for the thread whose statement waits for it.
         if thread and thread[0] != threading.get_ident() and thread[1] != threading.get_native_id() and not acts_for(thread[0]):
-            raise ProgrammingError("the connection was opened in another thread; to share it, pass check_same_thread=False")
+            raise misuse(
+                "SQLite objects created in a thread can only be used in that same thread. The object was created in thread "
+                f"id {thread[0]} and this is thread id {threading.get_ident()}.",
+                "the connection was opened in another thread; to share it, pass check_same_thread=False",
+            )
         return self._native
 
     def _check_not_called_back(self) -> None:
@@ -108,7 +115,6 @@ class Session(Functions):
     def _send(self, execute: Execute, sql: str, parameters: object) -> None:
         if self._owes_begin:
             self._begin_deferred()
-        self._tell(sql)
         if found := _SETS_JOURNAL.fullmatch(sql):
             sql = found[1]
         if self._progress is not None:
@@ -152,6 +158,7 @@ class Session(Functions):
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
         def run(sql: str) -> None:
+            self._tell(sql)
             self._send(cursor.execute, sql, ())
             self._note_rowid(cursor, sql)
 
@@ -170,6 +177,6 @@ class Session(Functions):
         if read(sql, True).command in ("INSERT", "REPLACE") and cursor.rowcount > 0:
             self._last_rowid = cursor.lastrowid or 0
 
-    def _tell(self, sql: str) -> None:
+    def _tell(self, sql: str, parameters: object = ()) -> None:
         if self._trace is not None:
-            self._trace(sql)
+            self._trace(expanded(sql, parameters) if parameters else sql)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 import time
+import warnings
 from typing import TYPE_CHECKING, Any, Final
 
 from quorate._adapters import (
@@ -28,6 +30,7 @@ from quorate._errors import (
     Warning,
 )
 from quorate._standard import sqlite3 as _standard
+from quorate.sqlite3._blob import Blob
 from quorate.sqlite3._callbacks import enable_callback_tracebacks
 from quorate.sqlite3._connection import Connection, connect
 from quorate.sqlite3._cursor import Cursor
@@ -44,6 +47,7 @@ __all__ = [
     "PARSE_COLNAMES",
     "PARSE_DECLTYPES",
     "Binary",
+    "Blob",
     "Connection",
     "Cursor",
     "DataError",
@@ -94,6 +98,9 @@ def __getattr__(name: str) -> Any:
     """Return SQLite's constants, and the SQLite version that embedded databases use."""
     if name.startswith(("SQLITE_", "version")) and hasattr(_standard, name):
         return getattr(_standard, name)
+    if name == "OptimizedUnicode" and sys.version_info < (3, 12):
+        warnings.warn("OptimizedUnicode is another name of str, which Python 3.12 has removed", DeprecationWarning, 2)
+        return str
     if name not in ("sqlite_version", "sqlite_version_info"):
         raise AttributeError(f"module 'quorate.sqlite3' has no attribute {name!r}")
     if not _versions:

@@ -1,0 +1,258 @@
+"""Access to parts of a value, as with sqlite3's `blobopen`.
+
+The node has no handles for blobs, so each read is a query, and each write an UPDATE. A table on which that would have other
+effects is refused.
+"""
+
+from __future__ import annotations
+
+import operator
+import os
+import re
+import sys
+from collections.abc import Iterable
+from typing import Any, NoReturn, SupportsIndex, overload
+
+from quorate._statements import quoted
+from quorate.sqlite3._exceptions import NotSupportedError, OperationalError, ProgrammingError, translated
+from quorate.sqlite3._session import Session
+
+# SQLite's codes, and the largest offset, which is a C int.
+_ERROR, _ABORT, _READONLY = 1, 4, 8
+_LARGEST = 2**31 - 1
+
+
+def _failure(text: str, code: int = _ERROR) -> OperationalError:
+    error = OperationalError(text)
+    error.kind, error.code = "database", code
+    return error
+
+
+def _bytes_of(data: Any) -> bytes:
+    view = memoryview(data)
+    if not view.c_contiguous:
+        raise BufferError("the buffer is not C-contiguous; pass bytes(buffer)")
+    return bytes(view)
+
+
+class Blob:
+    """A BLOB or TEXT value of one row, as a file of fixed length and as a sequence of bytes. `Connection.blobopen` opens it.
+
+    Once the row is deleted, or the value has another type or length, each access raises OperationalError.
+    """
+
+    _session: Session
+    _is_closed: bool
+    _is_read_only: bool
+    _position: int
+    _length: int
+    _type: str
+    _table: str
+    _column: str
+    _row: int
+
+    def __new__(cls, *arguments: object, **options: object) -> Blob:
+        raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
+
+    def _check(self) -> None:
+        self._session._open()
+        if self._is_closed:
+            raise ProgrammingError("Cannot operate on a closed blob.")
+
+    def _where(self) -> str:
+        whole = f"CAST({self._column} AS BLOB)"
+        # SQLite knows the length of a blob without reading it.
+        length = f"length({self._column if self._type == 'blob' else whole})"
+        return f"WHERE _rowid_ = {self._row} AND typeof({self._column}) = '{self._type}' AND {length} = {self._length}"
+
+    def _read(self, start: int, count: int) -> bytes:
+        if count <= 0:
+            return b""
+        sql = f"SELECT substr(CAST({self._column} AS BLOB), ?, ?) AS part FROM {self._table} {self._where()}"
+        for (part,) in _ask(self._session, sql, start + 1, count):
+            return bytes(part)
+        raise _failure("query aborted", _ABORT)
+
+    def _write(self, start: int, data: bytes) -> None:
+        if self._is_read_only:
+            raise _failure("attempt to write a readonly database", _READONLY)
+        if not data:
+            return
+        whole = f"CAST({self._column} AS BLOB)"
+        value = f"CAST(substr({whole}, 1, ?) || ? || substr({whole}, ?) AS {self._type})"
+        # ABORT overrides a conflict clause of the table, which could delete other rows.
+        sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()}"
+        if not _run(self._session, sql, start, data, start + len(data) + 1).rowcount:
+            raise _failure("query aborted", _ABORT)
+        self._session._changes_before += 1
+
+    def read(self, length: int = -1, /) -> bytes:
+        """Read up to `length` bytes from the current position, or all that are left."""
+        self._check()
+        length, left = operator.index(length), self._length - self._position
+        data = self._read(self._position, left if length < 0 else min(length, left))
+        self._position += len(data)
+        return data
+
+    def write(self, data: Any, /) -> None:
+        """Write at the current position. ValueError: the data would reach beyond the end."""
+        self._check()
+        data = _bytes_of(data)
+        if len(data) > self._length - self._position:
+            raise ValueError("data longer than blob length")
+        self._write(self._position, data)
+        self._position += len(data)
+
+    def seek(self, offset: int, origin: int = os.SEEK_SET, /) -> None:
+        """Set the position, counted from the start, the current position or the end."""
+        self._check()
+        bases = {os.SEEK_SET: 0, os.SEEK_CUR: self._position, os.SEEK_END: self._length}
+        if origin not in bases:
+            raise ValueError("'origin' should be os.SEEK_SET, os.SEEK_CUR, or os.SEEK_END")
+        position = bases[origin] + operator.index(offset)
+        if position > _LARGEST:
+            raise OverflowError("seek offset results in overflow")
+        if not 0 <= position <= self._length:
+            raise ValueError("offset out of blob range")
+        self._position = position
+
+    def tell(self) -> int:
+        """Return the current position."""
+        self._check()
+        return self._position
+
+    def close(self) -> None:
+        """Close the blob. Closing again does nothing."""
+        self._session._open()
+        self._is_closed = True
+
+    def __len__(self) -> int:
+        self._check()
+        return self._length
+
+    def _places(self, key: SupportsIndex | slice) -> range:
+        self._check()
+        if isinstance(key, slice):
+            return range(self._length)[key]
+        if not hasattr(key, "__index__"):
+            raise TypeError("Blob indices must be integers")
+        index = operator.index(key)
+        if abs(index) > sys.maxsize:
+            raise IndexError("cannot fit 'int' into an index-sized integer")
+        if not -self._length <= index < self._length:
+            raise IndexError("Blob index out of range")
+        return range(index % self._length, index % self._length + 1)
+
+    def _span(self, places: range) -> tuple[int, bytes]:
+        """Return the lowest of the places, and the bytes from there to the highest."""
+        low, high = sorted((places[0], places[-1]))
+        return low, self._read(low, high + 1 - low)
+
+    @overload
+    def __getitem__(self, key: SupportsIndex) -> int: ...
+    @overload
+    def __getitem__(self, key: slice) -> bytes: ...
+    def __getitem__(self, key: SupportsIndex | slice) -> int | bytes:
+        places = self._places(key)
+        data = self._span(places)[1][:: places.step] if places else b""
+        return data if isinstance(key, slice) else data[0]
+
+    def __setitem__(self, key: SupportsIndex | slice, value: Any) -> None:
+        places = self._places(key)
+        data = _bytes_of(value) if isinstance(key, slice) else bytes([operator.index(value)])
+        if len(data) != len(places):
+            raise IndexError("Blob slice assignment is wrong size")
+        if places.step == 1:
+            self._write(places.start, data)
+        elif places:
+            start, old = self._span(places)
+            changed = bytearray(old)
+            changed[:: places.step] = data
+            self._write(start, bytes(changed))
+
+    def __delitem__(self, key: object) -> NoReturn:
+        self._check()
+        raise TypeError(f"Blob doesn't support {'slice' if isinstance(key, slice) else 'item'} deletion")
+
+    def __iter__(self) -> NoReturn:
+        # Python would ask for each byte in turn, with a query for each.
+        raise TypeError("a Blob is not iterable; call read")
+
+    def __enter__(self) -> Blob:
+        self._check()
+        return self
+
+    def __exit__(self, kind: object, error: object, trace: object) -> None:
+        self._check()
+        self.close()
+
+
+def open_blob(session: Session, schema: str, table: str, column: str, row: int, is_read_only: bool) -> Blob:
+    """Open the value of a column in the row with this rowid."""
+    for name in (schema, table, column):
+        if not isinstance(name, str):
+            raise TypeError(f"the name of a database, table or column must be a str, not {type(name).__name__}")
+    row = operator.index(row)
+    _check_column(session, schema, table, column)
+    if not is_read_only:
+        _check_writable(session, schema, table, column)
+    blob = object.__new__(Blob)
+    blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
+    sql = f"SELECT typeof({blob._column}) AS a, length(CAST({blob._column} AS BLOB)) AS b FROM {blob._table} WHERE _rowid_ = ?"
+    found = _ask(session, sql, row)
+    if not found:
+        raise _failure(f"no such rowid: {row}")
+    blob._type, blob._length = found[0]
+    if blob._type not in ("blob", "text"):
+        raise _failure(f"cannot open value of type {blob._type}")
+    blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
+    return blob
+
+
+def _check_column(session: Session, schema: str, table: str, column: str) -> None:
+    sql = "SELECT type, wr FROM pragma_table_list(?) WHERE schema = ? COLLATE NOCASE"
+    found = _ask(session, sql, table, schema)
+    if not found:
+        raise _failure(f"no such table: {schema}.{table}")
+    kind, lacks_rowid = found[0]
+    if kind in ("view", "virtual") or lacks_rowid:
+        what = "table without rowid" if lacks_rowid else "view" if kind == "view" else "virtual table"
+        raise _failure(f"cannot open {what}: {table}")
+    sql = "SELECT name = ? COLLATE NOCASE AS a, name = '_rowid_' COLLATE NOCASE AS b FROM pragma_table_xinfo(?, ?)"
+    is_named, hides_rowid = map(any, zip(*_ask(session, sql, column, table, schema)))
+    if not is_named:
+        raise _failure(f'no such column: "{column}"')
+    if hides_rowid:
+        raise NotSupportedError(f"blobopen cannot find the rows of {table}, which has a column _rowid_: use substr")
+
+
+def _check_writable(session: Session, schema: str, table: str, column: str) -> None:
+    # An index on an expression, whose column is -2, may use any column.
+    sql = (
+        "SELECT 1 FROM pragma_index_list(?1, ?2) AS one, pragma_index_info(one.name, ?2) AS part "
+        "WHERE part.name = ?3 COLLATE NOCASE OR part.cid = -2"
+    )
+    if _ask(session, sql, table, schema, column):
+        raise _failure("cannot open indexed column for writing")
+    sql = "SELECT sql FROM {}.sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE"
+    triggers = [text for place in {quoted(schema), "temp"} for (text,) in _ask(session, sql.format(place), table)]
+    if any(re.search(r"\bUPDATE\s+O[NF]\b|\bUPDATE\s*(--|/\*)", text, re.IGNORECASE) for text in triggers):
+        raise NotSupportedError(
+            f"a write would fire the UPDATE triggers of {table}: pass readonly=True, or use UPDATE"
+        )
+    if _ask(session, "PRAGMA encoding") != [("UTF-8",)]:
+        raise NotSupportedError("blobopen writes only to a database in UTF-8: pass readonly=True, or use UPDATE")
+
+
+def _run(session: Session, sql: str, *parameters: object) -> Any:
+    native = session._open()
+    with translated:
+        if session._owes_begin:
+            session._begin_deferred()
+        return session._callbacks.run(native, sql, native._plain_rows, sql, parameters)
+
+
+def _ask(session: Session, sql: str, *parameters: object) -> list[tuple[Any, ...]]:
+    rows: Iterable[tuple[Any, ...]] = _run(session, sql, *parameters)
+    with translated:
+        return list(rows)
