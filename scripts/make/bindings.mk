@@ -145,12 +145,17 @@ libraries-quick-python:
 		test_sqlalchemy.py -k 'not duckdb'
 
 # Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
-.PHONY: suites suites-sqlite3 suite-psycopg
+.PHONY: suites suites-sqlite3 suite-cpython suite-psycopg
 
 include bindings/python/suites/dialects/dialects.mk
 
-suites: suites-sqlite3 suite-psycopg suite-sqlalchemy suite-orm-values
+suites: suites-sqlite3 suite-cpython suite-psycopg suite-sqlalchemy suite-orm-values
 	$(MAKE) --no-print-directory suite-django
+
+suite-cpython:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so $(PYTHON) bindings/python/suites/cpython.py
 
 # PROGRAMS chooses among them.
 suites-sqlite3:
