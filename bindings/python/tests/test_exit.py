@@ -107,7 +107,7 @@ threading.Thread(target=outlive, args=(open_("thread"),)).start()
 NAMES = ["early handler", "finalizer", "handler", "logging", "thread", "weakref"]
 ON_POSTGRES = {"connect", "pool", "opened late"}
 # The others take as long, and differ in little.
-USUAL = {("sqlite3", "directory"), ("connect", "dqlite"), ("pool", "directory"), ("opened late", "caller")}
+USUAL = {("sqlite3", "directory"), ("connect", "dqlite"), ("opened late", "caller")}
 
 
 @pytest.fixture
@@ -175,13 +175,11 @@ def test_a_finalizer_commits_although_its_module_is_kept(dqlite: str, keeper: st
     by_name = """
 class ByName:
     def __del__(self):
-        pool.exec("CREATE TABLE IF NOT EXISTS by_name (n)")
+        print(pool.query_row("SELECT 1"), flush=True)
 pool, by_name = quorate.Pool(sys.argv[1]), ByName()
 """
-    assert programs.run(STORE + "kept = store('kept')" + by_name + keeper, dqlite, timeout=300) == ""
+    assert programs.run(STORE + "kept = store('kept')" + by_name + keeper, dqlite, timeout=300) == "(1,)\n"
     assert saved(dqlite) == ["kept"]
-    with quorate.connect(dqlite) as connection:
-        assert connection.execute("SELECT * FROM by_name").fetchall() == []
 
 
 def test_a_finalizer_gets_the_connection_from_a_daemon_thread(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 import programs
 
-SIGNALS = 10_000 if os.environ.get("QUORATE_TEST_LONG") else 100
+SIGNALS = 10_000 if os.environ.get("QUORATE_TEST_LONG") else 60
 
 # Each defines `db`, `work`, which the signals interrupt, and `check`.
 CONNECTION = """

@@ -10,6 +10,7 @@ from test_exit import BEFORE_THE_IMPORT, CLEANUPS, NAMES, saved
 INTERFACE = """
 import django.conf, django.db
 django.conf.settings.configure(DATABASES={"default": {"ENGINE": "quorate.django", "NAME": url}})
+django.setup()
 def open_(name):
     db = django.db.connections.create_connection("default")
     db.inc_thread_sharing()
