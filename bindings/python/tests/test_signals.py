@@ -106,3 +106,28 @@ def test_no_lock_is_lost(interface: str, database: str, request: pytest.FixtureR
     url = request.getfixturevalue(database) if database else ":memory:"
     program = PROGRAM.format(textwrap.dedent(INTERFACES[interface]))
     assert programs.run(program, url, SIGNALS, timeout=300 + SIGNALS) == "usable\n"
+
+
+# Only queries are interrupted: SQLite rolls a transaction back for an interrupted write.
+SESSION = """
+    for sql in ("PRAGMA foreign_keys = ON", "PRAGMA cache_size = 77", "CREATE TEMP TABLE own (n)", "CREATE TABLE kept (n)"):
+        db.execute(sql)
+    db.execute("INSERT INTO kept VALUES (1)")
+    def work():
+        db.execute("SELECT 1").fetchall()
+        db.execute(MANY).fetchmany(100)
+        db.execute(f"SELECT count(*) FROM ({MANY.replace('300', '3000')})").fetchall()
+    def check():
+        assert db.in_transaction
+        asked = ("PRAGMA foreign_keys", "PRAGMA cache_size", "SELECT count(*) FROM own", "SELECT count(*) FROM kept")
+        assert [db.execute(sql).fetchall() for sql in asked] == [[(1,)], [(77,)], [(0,)], [(1,)]]
+"""
+
+
+@pytest.mark.parametrize(
+    ("connect", "database"), [("sqlite3.connect(url, check_same_thread=False)", ""), ("quorate.connect(url)", "dqlite")]
+)
+def test_the_session_and_its_transaction_stay(connect: str, database: str, request: pytest.FixtureRequest) -> None:
+    url = request.getfixturevalue(database) if database else ":memory:"
+    program = PROGRAM.format(f"db = {connect}" + textwrap.dedent(SESSION)) + "db.commit()"
+    assert programs.run(program, url, SIGNALS, timeout=300 + SIGNALS) == "usable\n"
