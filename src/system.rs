@@ -265,7 +265,7 @@ mod tests {
         "node",
         "app",
         "host",
-        "home.rs",
+        "home",
         "runner.rs",
         // The origin of its moments.
         "deadline.rs",

@@ -162,6 +162,29 @@ fn a_long_name_does_not_end_the_process() {
 }
 
 #[test]
+fn the_path_of_a_data_directory_is_not_an_empty_database() {
+    let directory = TempDir::new();
+    let path = directory.path();
+    write_a_row(&path.join("shop.db"), "main");
+    std::os::unix::fs::symlink("shop.db", path.join("link.db")).unwrap();
+    for name in ["shop.db", "link.db"] {
+        let url = url(path, name);
+        for opened in [
+            Pool::open(&url).map(drop),
+            ClusterClient::open(&url).map(drop),
+        ] {
+            let error = opened.unwrap_err();
+            assert!(error.message().contains("add `/main`"), "{error}");
+        }
+    }
+    assert_eq!(fs::read_dir(path).unwrap().count(), 2);
+
+    // A data directory around it may have a database of that name.
+    write_a_row(path, "other");
+    write_a_row(path, "shop.db");
+}
+
+#[test]
 fn the_path_of_an_sqlite_file_is_not_an_empty_database() {
     let directory = TempDir::new();
     let path = directory.path();

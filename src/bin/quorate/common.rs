@@ -164,7 +164,19 @@ pub(crate) fn known_nodes(client: &ClusterClient, config: &Config) -> Vec<String
 
 /// Fails if the configuration names a directory that no node has used. To open it would create a database there.
 pub(crate) fn check_directory_exists(config: &Config) -> quorate::Result<()> {
-    config.directory().map_or(Ok(()), node::check_directory)
+    let Some(directory) = config.directory() else {
+        return Ok(());
+    };
+    node::check_directory(directory).map_err(|error| {
+        let whole = directory.join(config.name());
+        match node::check_directory(&whole) {
+            Ok(()) => error.context(format_args!(
+                "add `/main`, or the name of another database, to the data directory {}",
+                whole.display()
+            )),
+            Err(_) => error,
+        }
+    })
 }
 
 /// Creates a directory for temporary files that no other user can read, and returns its path.

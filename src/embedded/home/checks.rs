@@ -1,0 +1,111 @@
+//! The connection strings of an embedded database that are refused, because they would not do what they seem to say.
+
+use std::path::Path;
+
+use crate::config::{Config, Consistency};
+use crate::embedded::app::files::has_node;
+use crate::embedded::node::directory::tls_record;
+use crate::embedded::node::is_sqlite_file;
+use crate::error::{Error, ErrorKind, Result};
+
+/// Fails if the name of the database is that of a data directory, or of a link to one. Opening it would show an empty
+/// database, and make a second data directory around the first. If that has happened, the database may be in use, and only a
+/// warning is logged.
+#[inline(never)]
+pub(super) fn check_not_data_directory(config: &Config) -> Result<()> {
+    let Some(directory) = config.directory() else {
+        return Ok(());
+    };
+    let whole = directory.join(&config.name);
+    // The node does not use that directory, so one that cannot be read is no error.
+    if !whole.is_dir() || !has_node(&whole).unwrap_or(false) {
+        return Ok(());
+    }
+    let message = format!(
+        "{} is a data directory, and the last part of a connection string is the name of a database: add `/main`, or the \
+         name of another database in it",
+        whole.display()
+    );
+    refuse_unless_in_use(config, directory, message)
+}
+
+fn refuse_unless_in_use(config: &Config, directory: &Path, message: String) -> Result<()> {
+    if has_node(directory)? {
+        config.logger.warn(format_args!("{message}"));
+        return Ok(());
+    }
+    Err(Error::new(ErrorKind::Config, message))
+}
+
+/// Fails if the connection string of a pool is the path of an SQLite file, whose tables the pool would not show. If the
+/// directory has a node already, the database may be in use beside that file, and only a warning is logged.
+pub(crate) fn check_not_sqlite_file(config: &Config) -> Result<()> {
+    let Some(directory) = config.dqlite.directory.as_deref().map(Path::new) else {
+        return Ok(());
+    };
+    let file = directory.join(&config.name);
+    if !is_sqlite_file(&file) {
+        return Ok(());
+    }
+    let message = format!(
+        "{0} is an SQLite file, which dqlite does not read: it keeps its databases in a log in the directory. To copy \
+         the file into a database, run `quorate restore {0} dqlite:///new/directory/{1}`",
+        file.display(),
+        config.name
+    );
+    refuse_unless_in_use(config, directory, message)
+}
+
+/// Fails if the program has given certificates, and the network would carry plain text because it has named no `sslmode`.
+pub(super) fn check_tls_is_on(config: &Config) -> Result<()> {
+    let Some(option) = config.tls.option_without_mode() else {
+        return Ok(());
+    };
+    let has_port = config.dqlite.address.is_some();
+    let is_plain = match &config.dqlite.directory {
+        Some(directory) => has_port && tls_record::options(Path::new(directory))?.is_none(),
+        None => has_port || config.dqlite.throwaway.is_none(),
+    };
+    match is_plain {
+        true => Err(Error::new(
+            ErrorKind::Config,
+            format!(
+                "{option} has no effect, since dqlite uses plain text unless sslmode is set: set it to `verify-ca` or \
+                 `verify-full`, or to `disable` if you want plain text"
+            ),
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Fails if `max_staleness` could have no effect, or contradicts `consistency`.
+pub(super) fn check_staleness(config: &Config) -> Result<()> {
+    let dqlite = &config.dqlite;
+    let is_member =
+        dqlite.directory.is_some() || dqlite.throwaway.is_some() || config.replica.is_some();
+    let fault = match dqlite.max_staleness {
+        Some(_) if !is_member => {
+            "max_staleness needs a replica on this machine: open the directory of a node, as in \
+             dqlite:///var/lib/app/main, or omit the option"
+        }
+        Some(_) if config.pool.consistency == Consistency::Linearizable => {
+            "max_staleness allows stale reads, and consistency=linearizable rules them out: omit one of the two"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(ErrorKind::Config, fault))
+}
+
+/// Fails if the node already runs, at an address other than the requested one.
+pub(super) fn check_address(config: &Config, address: &str) -> Result<()> {
+    match &config.dqlite.address {
+        Some(wanted) if wanted != address => Err(Error::new(
+            ErrorKind::Config,
+            format!(
+                "the node of the directory already runs at {address}, not at {wanted}: omit the option address, or \
+                 first close the pools and clients that use the directory"
+            ),
+        )),
+        _ => Ok(()),
+    }
+}

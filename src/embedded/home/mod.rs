@@ -1,0 +1,282 @@
+//! Databases in a directory, `dqlite:///directory/database`. One node serves all pools that name the directory.
+//!
+//! The first process that opens the directory starts a [host](crate::embedded::host) for the node. If it cannot, it runs
+//! the node itself, and lets other processes of the machine connect through a socket in the directory. A lock marks
+//! the process that runs the node; the kernel releases it when the process ends. If the node is gone, a process that
+//! still uses the directory starts it again.
+
+mod checks;
+mod members;
+mod shared;
+mod watch;
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use crate::config::{Config, NodeProcess};
+use crate::dqlite::backend::{DqliteBackend, LocalNode};
+use crate::embedded::app::files::store_path;
+pub(crate) use crate::embedded::home::checks::check_not_sqlite_file;
+use crate::embedded::home::checks::{
+    check_address, check_not_data_directory, check_staleness, check_tls_is_on,
+};
+use crate::embedded::home::members::Members;
+use crate::embedded::home::shared::Home;
+use crate::embedded::node::Directory;
+use crate::embedded::node::directory::tls_record;
+use crate::embedded::node::reader::SharedPages;
+use crate::embedded::port;
+use crate::embedded::private::{Anchor, is_private, name_in_errors};
+use crate::embedded::runner::Runner;
+use crate::embedded::throwaway::Throwaway;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::call::{Call, closed};
+use crate::net::deadline::Deadline;
+use crate::net::dial::Shortcut;
+use crate::net::tls::TlsMode;
+use crate::node_store::YamlNodeStore;
+use crate::pool::cluster::Cluster;
+use crate::process::{Own, PerProcess};
+use crate::thread;
+
+/// How long dropping a pool waits for the node to end. After that, the node ends without it.
+const DROP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The directories that this process has used, by their paths.
+static HOMES: PerProcess<Mutex<HashMap<PathBuf, Arc<Home>>>> = PerProcess::new();
+
+/// One user of the node, a pool or a client. The node ends with its last user.
+struct DirectoryUser {
+    home: Own<Option<Arc<Home>>>,
+    address: Arc<str>,
+    anchor: Arc<Anchor>,
+    linger: Duration,
+    throwaway: Own<Option<Arc<Throwaway>>>,
+}
+
+/// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
+pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
+    check_not_data_directory(config)?;
+    check_tls_is_on(config)?;
+    check_staleness(config)?;
+    // Each step is a function with a small frame, since the thread of the program may have only 64 KiB of stack.
+    match (&config.dqlite.throwaway, &config.dqlite.directory) {
+        (Some(name), _) => {
+            let throwaway = Throwaway::named(name)?;
+            let config = of_throwaway(config, &throwaway);
+            let mut user = DirectoryUser::enter(&config, throwaway.path())?;
+            *user.throwaway = Some(throwaway);
+            let client = user.client(&config)?;
+            with_user(&client, cluster, user)
+        }
+        (None, Some(directory)) => {
+            let user = DirectoryUser::enter(config, Path::new(directory))?;
+            let client = user.client(config)?;
+            with_user(&client, cluster, user)
+        }
+        (None, None) => DqliteBackend::new(config, cluster),
+    }
+}
+
+/// Returns the configuration of an ordinary directory, which is not opened again.
+#[inline(never)]
+fn of_throwaway(config: &Config, throwaway: &Throwaway) -> Box<Config> {
+    let mut config = Box::new(config.clone());
+    config.dqlite.throwaway = None;
+    config.dqlite.directory = Some(throwaway.path().to_string_lossy().into_owned());
+    config.dqlite.linger = Duration::ZERO;
+    config
+}
+
+#[inline(never)]
+fn with_user(client: &Config, cluster: Arc<Cluster>, user: DirectoryUser) -> Result<DqliteBackend> {
+    DqliteBackend::new(client, cluster).map(|backend| backend.with_local_node(Box::new(user)))
+}
+
+impl DirectoryUser {
+    /// Opens the directory that the configuration names. Blocks until its node accepts connections.
+    fn enter(config: &Config, directory: &Path) -> Result<DirectoryUser> {
+        // Only an existing directory has a canonical path, which is the same for all its users.
+        let path = Directory::make(directory)?;
+        let home = {
+            let mut homes = HOMES.get().lock();
+            let home = homes.entry(path.clone()).or_insert_with(|| {
+                Arc::new(Home {
+                    path,
+                    state: Mutex::default(),
+                    is_starting: AtomicBool::new(false),
+                    replicas: Mutex::default(),
+                })
+            });
+            Arc::clone(home)
+        };
+        // A node that lingers would keep the port from the node of another directory.
+        let has_port = (config.dqlite.node.for_node()).any(|(name, _)| name == "monitor");
+        let linger = match has_port {
+            true => Duration::ZERO,
+            false => config.dqlite.linger,
+        };
+        let mut state = home.state.lock();
+        if state
+            .node
+            .as_ref()
+            .is_some_and(|(_, anchor)| !anchor.is_in_place())
+        {
+            // The users so far keep their anchor, by which their calls fail.
+            if let Err(error) = state.release(Duration::ZERO) {
+                config.logger.debug(format_args!(
+                    "cannot stop the node of a removed directory: {error}"
+                ));
+            }
+        }
+        if state
+            .left
+            .take()
+            .is_some_and(|left| left.elapsed() < linger)
+        {
+            state.reopenings = state.reopenings.saturating_add(1);
+        }
+        let (address, anchor) = match (&state.runner, &state.node) {
+            (Some(Runner::Here(_)), _) if config.dqlite.process == NodeProcess::Separate => {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    "node_process is `separate`, and the node of the directory already runs in this process: give the \
+                     option to all pools and clients that use the directory",
+                ));
+            }
+            (Some(Runner::Here(_)), Some(node)) => node.clone(),
+            (Some(Runner::Host(link)), Some(node)) if !link.has_ended() => node.clone(),
+            _ => (home.find_node(&mut state, config)).inspect_err(|error| {
+                name_in_errors(error.node().unwrap_or_default(), &home.path)
+            })?,
+        };
+        name_in_errors(&address, &home.path);
+        state.users += 1;
+        let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
+        let checks_port = config.tls.mode() != TlsMode::Disable && !state.is_port_checked;
+        drop(state);
+        if let Some(option) = config.dqlite.node.any().filter(|_| !is_applied) {
+            config.logger.warn(format_args!(
+                "the node of {} already runs, with another connection string: options of the node, such as {option}, \
+                 take effect only when it starts",
+                home.path.display()
+            ));
+        }
+        let user = DirectoryUser {
+            home: Own::new(Some(Arc::clone(&home))),
+            address,
+            anchor,
+            linger,
+            throwaway: Own::new(None),
+        };
+        check_address(config, &user.address)?;
+        if checks_port {
+            port::check_has_tls(config, &user.address)?;
+            home.state.lock().is_port_checked = true;
+        }
+        Ok(user)
+    }
+
+    /// Returns the configuration with which a client reaches the cluster of the node.
+    #[inline(never)]
+    fn client(&self, config: &Config) -> Result<Box<Config>> {
+        let mut client = Box::new(config.clone());
+        let Some(home) = self.home.as_ref() else {
+            return Err(closed());
+        };
+        if client.dqlite.store.is_none() {
+            client.set_store(Members {
+                file: YamlNodeStore::open(store_path(&home.path))?,
+                own: Arc::clone(&self.address),
+                anchor: Arc::clone(&self.anchor),
+            });
+        }
+        // The other nodes of a cluster ask for a certificate. Only the owner of the directory says which files to read.
+        if client.tls.mode() == TlsMode::Disable
+            && client.dial.is_none()
+            && !is_private(&self.address)
+            && self.anchor.is_own()
+            && let Some(recorded) = tls_record::options(&home.path)?
+        {
+            match recorded.build() {
+                Ok(_) => client.tls = recorded,
+                Err(error) => config.logger.warn(format_args!(
+                    "only the node of {} can be reached, not the other nodes of its cluster: {error}",
+                    home.path.display()
+                )),
+            }
+        }
+        let (own, anchor) = (Arc::clone(home), Arc::clone(&self.anchor));
+        let pages = move |call: &Call<'_>| anchor.is_in_place().then(|| own.pages(call))?;
+        let replica = SharedPages::replica(Arc::clone(&self.address), pages);
+        let mut replicas = home.replicas.lock();
+        replicas.retain(|one| one.strong_count() > 0);
+        replicas.push(Arc::downgrade(&replica));
+        client.replica = Some(replica);
+        let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
+        client.shortcut = Some(Shortcut {
+            address: Arc::clone(&self.address),
+            dial: Arc::new(move |call| home.dial(&config, &anchor, call)),
+        });
+        Ok(client)
+    }
+}
+
+impl LocalNode for DirectoryUser {
+    /// Stops using the node. If it has no other user, the node ends, even if the deadline passes first.
+    fn leave(&mut self, deadline: Deadline) -> Result<()> {
+        if !self.home.is_ours() {
+            return Ok(());
+        }
+        let Some(home) = self.home.take() else {
+            return Ok(());
+        };
+        // Dropped last: the last user removes the directory after the node has ended.
+        let throwaway = self.throwaway.take();
+        if throwaway
+            .as_ref()
+            .is_some_and(|directory| Arc::strong_count(directory) == 1)
+        {
+            HOMES.get().lock().remove(&home.path);
+        }
+        // Usually the node has other users, and there is nothing to wait for.
+        if let Some(mut state) = home.state.try_lock()
+            && state.users > 1
+        {
+            state.users -= 1;
+            return Ok(());
+        }
+        let (sender, left) = mpsc::channel();
+        let (own, linger) = (Arc::clone(&home), self.linger);
+        // The receiver is gone if the deadline has passed.
+        let leave = move || drop(sender.send(own.leave(linger)));
+        if thread::start("quorate-leave", leave).is_err() {
+            return home.leave(linger);
+        }
+        let answer = match deadline.remaining() {
+            Some(left_time) => left.recv_timeout(left_time).ok(),
+            None => left.recv().ok(),
+        };
+        answer.unwrap_or_else(|| {
+            Err(Error::new(
+                ErrorKind::Timeout,
+                format!(
+                    "the node in {} is still stopping, and continues to stop in the background",
+                    home.path.display()
+                ),
+            ))
+        })
+    }
+}
+
+impl Drop for DirectoryUser {
+    fn drop(&mut self) {
+        if let Err(error) = self.leave(Deadline::after(DROP_TIMEOUT)) {
+            log::debug!(target: "quorate", "{error}");
+        }
+    }
+}
