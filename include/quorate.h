@@ -2772,6 +2772,17 @@ quorate_status quorate_connection_begin(const struct quorate_connection *connect
                                         struct quorate_error **out_error);
 
 /**
+ * Makes the open transaction read-only. Afterwards the connection has the settings that it had before, however the
+ * transaction ends. Returns `QUORATE_STATUS_MISUSE` if none is open. `cancel` may be NULL.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_connection_refuse_writes(const struct quorate_connection *connection,
+                                                int64_t timeout_ms,
+                                                const struct quorate_cancel *cancel,
+                                                struct quorate_error **out_error);
+
+/**
  * Checks that the server responds. `cancel` may be NULL.
  */
 quorate_status quorate_connection_ping(const struct quorate_connection *connection,
@@ -2831,6 +2842,18 @@ quorate_status quorate_connection_discard(const struct quorate_connection *conne
  */
 quorate_status quorate_connection_change_user(const struct quorate_connection *connection,
                                               struct quorate_error **out_error);
+
+/**
+ * For a connection pool of your own: call this before you run `sql` on a connection that returns to the pool afterwards.
+ * Returns `QUORATE_STATUS_MISUSE` if `sql` would begin a transaction and leave it open, as `quorate_pool_exec` does.
+ * Never blocks.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_connection_check_pool_call(const struct quorate_connection *connection,
+                                                  const char *sql,
+                                                  size_t sql_len,
+                                                  struct quorate_error **out_error);
 
 /**
  * Reports whether the connection is open. Returns false for NULL, and while another thread uses it.

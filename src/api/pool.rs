@@ -281,6 +281,7 @@ impl Pool {
     /// The error that kept the batch from being sent. Nothing was applied then, unless the outcome says otherwise.
     pub fn send_batch(&self, batch: &Batch) -> Result<BatchResults<'static>> {
         let mut connection = self.acquire_for_call(RoutingHint::Batch(batch.items()))?;
+        connection.check_pool_batch(batch.items())?;
         connection.start_batch(batch)?;
         Ok(BatchResults::new(Held::Owned(Box::new(connection)), batch))
     }

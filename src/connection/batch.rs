@@ -505,6 +505,7 @@ impl Connection {
                 .ok_or_else(without_postgres_protocol)?
                 .start_batch_until_error(batch.items(), call),
         })?;
+        self.session.note_batch_settings(batch.items());
         let may_end = |item: &BatchItem, by_savepoint| {
             let facts = self.session.texts().facts_of(&item.sql);
             // INSERT OR ROLLBACK ends the transaction if it fails, and the statements after it are then applied at once.

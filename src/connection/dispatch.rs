@@ -62,7 +62,10 @@ pub(crate) fn exec(
     let result = connection.reported(sql, Some(params), |connection| {
         match &mut connection.session.answer {
             Some(answer) => answer.end(),
-            None => connection.run(text, |session, call| session.exec(text, params, call)),
+            None => {
+                connection.check_pool_call(text)?;
+                connection.run(text, |session, call| session.exec(text, params, call))
+            }
         }
     });
     // The next write finds the session in the pool.
@@ -86,6 +89,11 @@ pub(crate) fn query(
     );
     let find = |call: &Call<'_>, now| find(pool, (sql, params, wanted), call, now);
     let mut connection = Connection::check_out_by(pool, hint, deadline, cancel, reporter, find)?;
+    if let Err(error) = connection.check_pool_call(&Text::new(sql)) {
+        connection.report_begin(sql, Some(params));
+        connection.report_rows(Some(&error));
+        return Err(error);
+    }
     match wanted {
         _ if connection.session.answer.is_some() => begin_answer(&mut connection, sql, params),
         Wanted::FirstRow => connection.start_first(sql, params),

@@ -188,12 +188,16 @@ impl Connection {
             self.session.discard();
         }
         self.session.lost_session_state = false;
+        self.session.settings = None;
     }
 
     /// Undoes savepoint number `depth`, which was dropped, within a second. If that fails, the transaction cannot
     /// return to the savepoint, and is lost with its connection.
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
         let end = clean_up_deadline(DROP_TIMEOUT, self.deadline);
+        if let Some(settings) = &mut self.session.settings {
+            settings.note_partly_rolled_back();
+        }
         for (sql, facts) in undo_statements(depth) {
             self.undo_until(Some(end), &Text::known(&sql, facts));
         }

@@ -3,12 +3,14 @@
 //! | file | contents |
 //! | --- | --- |
 //! | `recovery` | the session of a connection, and what is retried after a failure |
+//! | `settings` | the settings of the program; `restoring`: when a session is given them |
 //! | `transaction_state` | what is known of the open transaction, and what that means for an error |
 //! | `transaction` | transactions and savepoints |
 //! | `retry` | whether a whole transaction is retried, and when |
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
+//! | `pool_call` | a call of a pool leaves no transaction open |
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
@@ -29,11 +31,14 @@ mod gather;
 pub(crate) mod group;
 pub(crate) mod many;
 pub(crate) mod notifications;
+mod pool_call;
 mod recovery;
 mod reporter;
+mod restoring;
 pub(crate) mod retry;
 pub(crate) mod rows;
 mod scan;
+mod settings;
 mod skipped;
 pub(crate) mod transaction;
 mod transaction_state;
@@ -68,6 +73,7 @@ use crate::value::params::{Params, ParamsRef};
 /// socket. Outside of a transaction, a statement that cannot have been applied, because the node is not the leader or
 /// the connection broke, is retried on a new socket. Inside a transaction nothing is retried after the first statement:
 /// the transaction is lost with its connection, and every statement except a rollback fails until it is rolled back.
+/// Settings that were made by PRAGMA or SET are made again on the new socket.
 ///
 /// A connection is never returned to the pool with an open transaction: the transaction is rolled back first, or the
 /// connection is closed.
@@ -207,6 +213,9 @@ impl Connection {
         }
         if self.is_open_on_server() {
             self.undo_until(self.deadline, &Text::rollback());
+        }
+        if let Some(settings) = &mut self.session.settings {
+            settings.note_rolled_back();
         }
         self.session.transaction = TransactionState::Sound;
         self.session.begun = Begun::No;

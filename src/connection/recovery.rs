@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use crate::connection::Found;
 use crate::connection::reporter::Reporter;
+use crate::connection::settings::Settings;
 use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
@@ -58,6 +59,8 @@ pub(super) struct RecoveringSession {
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
     pub(super) lost_session_state: bool,
+    /// `Some` once a session has had state.
+    pub(super) settings: Option<Box<Settings>>,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -95,6 +98,7 @@ impl RecoveringSession {
             last_error: None,
             by_savepoint: false,
             lost_session_state: false,
+            settings: None,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,
@@ -125,6 +129,7 @@ impl RecoveringSession {
     pub(super) fn ready(&mut self) -> Option<&mut dyn Session> {
         let is_sound = self.transaction == TransactionState::Sound
             && !self.lost_session_state
+            && self.settings.as_ref().is_none_or(|one| one.is_settled())
             && !self.begins();
         // Response times are measured within a call, so nothing is sent ahead then.
         if !is_sound || self.pool.cluster.measures_latency() {
@@ -152,9 +157,8 @@ impl RecoveringSession {
             if !is_submitted {
                 self.drop_broken();
             }
-            if std::mem::take(&mut self.lost_session_state) {
-                self.lose_unbegun();
-                return Err(session_state_lost());
+            if self.lost_session_state || self.settings.is_some() {
+                self.check_settings(sql)?;
             }
             let lease = match &mut self.lease {
                 Some(lease) => lease,
@@ -170,8 +174,19 @@ impl RecoveringSession {
                     self.lease.insert(with_inbox(lease, &self.inbox))
                 }
             };
+            if let (Some(settings), Some(session)) = (&self.settings, lease.peek())
+                && settings.is_due(session)
+            {
+                self.apply_settings(call, &mut retries)?;
+                continue;
+            }
             if self.begun == Begun::Next {
-                match self.run_first(sql, call, &mut retries, &mut operation)? {
+                let was_marked = lease.peek().is_some_and(Session::has_session_state);
+                let first = self.run_first(sql, call, &mut retries, &mut operation);
+                if !matches!(first, Ok(None)) {
+                    self.note_settings(sql, first.is_ok(), true, was_marked);
+                }
+                match first? {
                     Some(result) => return Ok(result),
                     None => continue,
                 }
@@ -183,6 +198,8 @@ impl RecoveringSession {
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
             let was_marked = session.has_session_state();
+            // A statement that was sent ahead has marked the session already.
+            let had_state = was_marked && !is_submitted;
             // The response time of a statement that was sent before is not that of this call.
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
             let restored = carried::restore(&mut self.counters, session, call);
@@ -195,6 +212,7 @@ impl RecoveringSession {
                     if !lease.writers().is_empty() {
                         retries.end_turn(lease, sql, was_in_transaction);
                     }
+                    self.note_settings(sql, true, was_in_transaction, had_state);
                     return Ok(result);
                 }
                 Err(error) => error,
@@ -207,7 +225,11 @@ impl RecoveringSession {
             }
             let failed = self.failed(error, was_in_transaction, call, &mut retries);
             // Settings that this call would have made are not lost: they were not made, or a retry makes them again.
-            self.lost_session_state |= was_marked && self.lease.is_none();
+            self.lost_session_state |=
+                was_marked && (self.lease.is_none() || retries.has_suspect_text);
+            if failed.is_err() {
+                self.note_settings(sql, false, was_in_transaction, had_state);
+            }
             failed?;
         }
     }
@@ -474,17 +496,6 @@ impl<'a> Retries<'a> {
             lease.writers().wake_first();
         }
     }
-}
-
-/// Returns the error of the first call that would run without the earlier settings: in another schema, or without a
-/// lock.
-#[cold]
-fn session_state_lost() -> Error {
-    Error::new(
-        ErrorKind::Closed,
-        "the connection was lost after an earlier error, and with it the settings, temporary tables and locks of its \
-         session; set them up again before you continue",
-    )
 }
 
 fn closed_by_error() -> Error {

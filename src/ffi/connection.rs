@@ -29,6 +29,7 @@ use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::text;
 use crate::net::socket::Socket;
 use crate::pool::driver::{ExecResult, RoutingHint};
+use crate::sql::Text;
 
 /// A connection from a pool. Only one thread at a time may use it.
 pub struct quorate_connection {
@@ -218,6 +219,22 @@ pub unsafe extern "C" fn quorate_connection_begin(
     })
 }
 
+/// Makes the open transaction read-only. Afterwards the connection has the settings that it had before, however the
+/// transaction ends. Returns `QUORATE_STATUS_MISUSE` if none is open. `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_refuse_writes(
+    connection: *const quorate_connection,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let bounds = bounds(timeout_ms, cancel)?;
+        Ok(inside.begin(&bounds)?.refuse_writes()?)
+    })
+}
+
 /// Checks that the server responds. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_ping(
@@ -323,6 +340,23 @@ pub unsafe extern "C" fn quorate_connection_change_user(
         let mut inside = borrow(connection, "connection")?.enter()?;
         inside.connection()?.change_user();
         Ok(())
+    })
+}
+
+/// For a connection pool of your own: call this before you run `sql` on a connection that returns to the pool afterwards.
+/// Returns `QUORATE_STATUS_MISUSE` if `sql` would begin a transaction and leave it open, as `quorate_pool_exec` does.
+/// Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_check_pool_call(
+    connection: *const quorate_connection,
+    sql: *const c_char,
+    sql_len: usize,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let sql = Text::new(text(sql, sql_len, "sql")?);
+        Ok(inside.connection()?.check_pool_call(&sql)?)
     })
 }
 

@@ -224,6 +224,7 @@ pub unsafe extern "C" fn quorate_pool_send_batch(
         let bounds = bounds(timeout_ms, cancel)?;
         let hint = RoutingHint::Batch(batch.items());
         let mut connection = pool.acquire(hint, &bounds)?;
+        connection.check_pool_batch(batch.items())?;
         connection.start_batch(&batch)?;
         let shared = SharedConnection::new(&pool.pool, connection);
         Ok(quorate_results::of(&mut shared.enter()?, batch.len(), true))

@@ -16,9 +16,11 @@
 //! | `parameters/` | where does the value of a parameter end up? which text keeps its fraction on Picodata? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
+//! | `nesting` | is a transaction open after it? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
 //! | `copy` | which table does a COPY read or write, and in which format? |
 //! | `session` | does it change the session permanently? |
+//! | `settings` | which settings does it make, and can it make them again? |
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `row_insert` | does it insert one row? which text inserts many in the same way? |
@@ -44,12 +46,14 @@ mod dialect;
 mod facts;
 mod functions;
 mod marks;
+mod nesting;
 mod parameter;
 mod parameters;
 mod placeholder;
 mod redact;
 mod row_insert;
 mod session;
+mod settings;
 mod shape;
 mod sharing;
 mod split;
@@ -83,6 +87,7 @@ pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::facts::{Facts, Writes};
 pub(crate) use crate::sql::marks::with_numbered_marks;
+pub(crate) use crate::sql::nesting::{is_ordinary, leaves_open};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};
 pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations};
@@ -94,6 +99,7 @@ pub(crate) use crate::sql::placeholder::{
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::{RowInsert, inserts_one_row};
 pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
+pub(crate) use crate::sql::settings::{ALL_SETTINGS, Changes, Setting};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::split::{first_statement, statements};

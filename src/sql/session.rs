@@ -167,17 +167,17 @@ impl Statement<'_> {
     }
 
     fn is_lasting_call(&self, name: &str, open: usize) -> bool {
-        SESSION_FUNCTIONS.contains(&name) && (name != "set_config" || !self.is_local(open))
+        SESSION_FUNCTIONS.contains(&name) && (name != "set_config" || !self.ends_with(open, "true"))
     }
 
-    /// Reports whether the last argument after the parenthesis at `open` is true. The effect of
+    /// Reports whether the last argument after the parenthesis at `open` is this word. The effect of
     /// `set_config('a.b', 'c', true)` ends with the transaction.
-    fn is_local(&self, open: usize) -> bool {
+    pub(super) fn ends_with(&self, open: usize, word: &str) -> bool {
         let mut depth = 0_usize;
         for (index, token) in self.tokens.iter().enumerate().skip(open) {
             match token.kind {
                 TokenKind::Open => depth += 1,
-                TokenKind::Close if depth == 1 => return self.is_word(index - 1, &["true"]),
+                TokenKind::Close if depth == 1 => return self.is_word(index - 1, &[word]),
                 TokenKind::Close => depth -= 1,
                 _ => {}
             }

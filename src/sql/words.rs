@@ -40,6 +40,13 @@ pub(super) struct Statement<'a> {
 }
 
 impl Statement<'_> {
+    /// Returns the text from the first token to the last.
+    pub(super) fn text(&self) -> &str {
+        let ends = self.tokens.first().zip(self.tokens.last());
+        let text = ends.and_then(|(first, last)| self.sql.get(first.start..last.end));
+        text.unwrap_or_default()
+    }
+
     pub(super) fn is_word(&self, index: usize, words: &[&str]) -> bool {
         let token = self.tokens.get(index);
         token.is_some_and(|token| words.iter().any(|word| token.is_word(self.sql, word)))
@@ -47,11 +54,7 @@ impl Statement<'_> {
 
     /// Reports whether one of these words is anywhere in the text, also within a literal.
     pub(super) fn mentions(&self, words: &[&str]) -> bool {
-        let (Some(first), Some(last)) = (self.tokens.first(), self.tokens.last()) else {
-            return false;
-        };
-        let text = self.sql.get(first.start..last.end).unwrap_or_default();
-        let text = text.to_ascii_lowercase();
+        let text = self.text().to_ascii_lowercase();
         words.iter().any(|word| text.contains(word))
     }
 

@@ -540,7 +540,8 @@ fn the_one_error_of_a_batch_has_the_outcome_of_the_whole() {
         for sql in statements {
             batch.queue(*sql, ()).unwrap();
         }
-        db.send_batch(&batch).unwrap().close().unwrap_err()
+        let mut connection = db.acquire().unwrap();
+        connection.send_batch(&batch).unwrap().close().unwrap_err()
     };
     let (one, two) = ("INSERT INTO w VALUES (1)", "INSERT INTO w VALUES (2)");
     for (statements, number, outcome) in [

@@ -291,8 +291,8 @@ fn a_transaction_begun_as_text_is_rolled_back_when_the_connection_is_returned() 
         db.exec("DELETE FROM t", ()).unwrap();
     }
     assert_eq!(pool.stats().connects, 1, "to roll back costs no connection");
-    // The same holds for a call of the pool itself.
-    pool.exec("BEGIN IMMEDIATE", ()).unwrap();
+    // A call of the pool itself begins none.
+    pool.exec("BEGIN IMMEDIATE", ()).unwrap_err();
     db.exec("INSERT INTO t VALUES (2)", ()).unwrap();
 }
 

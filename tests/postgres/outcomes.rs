@@ -302,7 +302,7 @@ fn an_error_is_rejected_only_with_a_proof() {
             rejected,
         ),
         (
-            "BEGIN; INSERT INTO note VALUES (1); COMMIT AND CHAIN; SELECT 1 / 0",
+            "BEGIN; INSERT INTO note VALUES (1); COMMIT AND CHAIN; SELECT 1 / 0; COMMIT",
             unknown,
         ),
         (

@@ -125,13 +125,12 @@ fn configured_settings_are_kept() {
 /// A statement that did not reach the server is retried on another
 /// connection, but not in another schema.
 #[test]
-fn a_lost_session_with_settings_is_reported() {
+fn a_lost_session_has_its_settings_restored_and_its_tables_reported() {
     let (cluster, pool) = start();
     let mut connection = pool.acquire().unwrap();
     let path = |connection: &mut quorate::Connection| {
         connection.query_row::<String>("SELECT current_setting('search_path')", ())
     };
-    let default = path(&mut connection).unwrap();
     let end = |connection: &mut quorate::Connection| {
         let pid: i32 = connection.query_row("SELECT pg_backend_pid()", ()).unwrap();
         let ended = format!("SELECT pg_terminate_backend({pid}, 10000)");
@@ -143,14 +142,19 @@ fn a_lost_session_with_settings_is_reported() {
     assert!(errors[1].is_none(), "{errors:?}");
     connection.exec("SET search_path TO app", ()).unwrap();
     end(&mut connection);
+    let paths = [(); 2].map(|()| path(&mut connection).ok());
+    assert!(paths[0].as_ref().is_none_or(|path| path == "app"));
+    assert_eq!(paths[1].as_deref(), Some("app"));
+    connection.exec("CREATE TEMP TABLE t (n int)", ()).unwrap();
+    end(&mut connection);
     let errors = [(); 3].map(|()| path(&mut connection).err());
     let told = errors
         .iter()
         .flatten()
         .find(|error| error.kind() == ErrorKind::Closed);
-    assert!(told.unwrap().message().contains("settings"), "{errors:?}");
+    assert!(told.unwrap().message().contains("temporary"), "{errors:?}");
     assert!(errors[2].is_none(), "{errors:?}");
-    assert_eq!(path(&mut connection).unwrap(), default);
+    assert_eq!(path(&mut connection).unwrap(), "app");
 }
 
 #[test]

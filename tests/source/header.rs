@@ -447,6 +447,14 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "quorate_pool_scan",
         "only Picodata has it: tests/conformance",
     ),
+    (
+        "quorate_connection_check_pool_call",
+        "the model begins no transaction by a text: bindings/go/quorate",
+    ),
+    (
+        "quorate_connection_refuse_writes",
+        "the model has no settings: bindings/go/quorate",
+    ),
     ("quorate_connection_copy", "only PostgreSQL has it: copy.c"),
     (
         "quorate_connection_listen",
