@@ -64,3 +64,14 @@ func TestPicodataHasNoTransactions(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAPoolLeavesNoTransactionOpen(t *testing.T) {
+	pool := single(t)
+	// The first call opens a connection, and the second takes an idle one.
+	for i := 0; i < 2; i++ {
+		if _, err := pool.Exec(soon(t), "BEGIN"); kindOf(err) != quorate.KindMisuse {
+			t.Error(err)
+		}
+		mustExec(t, pool, "BEGIN; SELECT 1; COMMIT")
+	}
+}

@@ -95,6 +95,9 @@ QG_WITHIN(connection_prepare,
           (const quorate_connection *connection, const char *sql, size_t sql_len, int64_t timeout_ms,
            const quorate_cancel *cancel, quorate_statement **out, quorate_error **error),
           (connection, sql, sql_len, timeout_ms, cancel, out, error))
+QG_WITHIN(connection_refuse_writes,
+          (const quorate_connection *connection, int64_t timeout_ms, const quorate_cancel *cancel, quorate_error **error),
+          (connection, timeout_ms, cancel, error))
 QG_WITHIN(connection_ping,
           (const quorate_connection *connection, int64_t timeout_ms, const quorate_cancel *cancel,
            quorate_error **error),
@@ -201,6 +204,13 @@ static inline qg_answer qg_lease(qg_call call, const char *sql, const char *pack
     quorate_connection *connection = NULL;
     answer.status = qg_pool_acquire_for((const quorate_pool *)call.object, sql, call.sql_len, params, call.params_len,
                                         call.timeout_ms, qg_cancel(call), &connection, &answer.error);
+    if (answer.status == QUORATE_STATUS_OK) {
+        answer.status = quorate_connection_check_pool_call(connection, sql, call.sql_len, &answer.error);
+    }
+    if (answer.status != QUORATE_STATUS_OK) {
+        quorate_connection_free(connection);
+        connection = NULL;
+    }
     answer.handle = connection;
     quorate_socket socket = {-1, NULL};
     if (answer.status == QUORATE_STATUS_OK) quorate_connection_socket(connection, &socket, NULL);

@@ -23,6 +23,8 @@ type Conn struct {
 	variant Variant
 	// tainted reports whether the session was changed, so that others must not use it.
 	tainted bool
+	// keepsTransactions reports whether KeepTransactions was called.
+	keepsTransactions bool
 }
 
 var (
@@ -86,6 +88,13 @@ func (c *Conn) Exec(query string, args []driver.Value) (driver.Result, error) {
 // ExecContext runs statements that return no rows. Several statements in one text run one after the other. On dqlite,
 // each takes its share of the arguments; on other databases, several statements can have no arguments.
 func (c *Conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return c.exec(ctx, query, args, isCallOfPool)
+}
+
+func (c *Conn) exec(ctx context.Context, query string, args []driver.NamedValue, isOfPool func() bool) (driver.Result, error) {
+	if err := c.checkCall(query, isOfPool); err != nil {
+		return nil, err
+	}
 	values, err := c.toValues(args)
 	if err != nil {
 		return nil, c.fail(err)
@@ -111,6 +120,13 @@ type ByPages struct{}
 
 // QueryContext runs one statement and returns its rows. The context also bounds the reading of the rows.
 func (c *Conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return c.query(ctx, query, args, isCallOfPool)
+}
+
+func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue, isOfPool func() bool) (driver.Rows, error) {
+	if err := c.checkCall(query, isOfPool); err != nil {
+		return nil, err
+	}
 	read := (*capi.Conn).Query
 	if last := len(args) - 1; last >= 0 {
 		if _, scans := args[last].Value.(ByPages); scans {
@@ -147,7 +163,7 @@ func (c *Conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	return &Stmt{conn: c, query: query, parameters: parameters}, nil
+	return &Stmt{conn: c, query: query, parameters: parameters, isPooled: capi.MayBegin(query) && isCallOfPool()}, nil
 }
 
 // CheckNamedValue converts an argument to a type that a parameter can have. PostgreSQL's parameters have types, so

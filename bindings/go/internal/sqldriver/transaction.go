@@ -48,14 +48,12 @@ func (c *Conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 	mode, settings := capi.Configured, ""
 	switch {
 	case c.dqlite && opts.ReadOnly:
-		mode, settings = capi.Deferred, "PRAGMA query_only = 1"
+		mode = capi.Deferred
 	case c.dqlite:
 	case offered && opts.ReadOnly:
 		settings = "SET TRANSACTION ISOLATION LEVEL " + level + " READ ONLY"
 	case offered:
 		settings = "SET TRANSACTION ISOLATION LEVEL " + level
-	case opts.ReadOnly:
-		settings = "SET TRANSACTION READ ONLY"
 	}
 	tx, err := c.conn.Begin(ctx, mode)
 	if err != nil {
@@ -63,11 +61,13 @@ func (c *Conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 	}
 	begun := &Tx{ctx: ctx, tx: tx, conn: c}
 	if settings != "" {
-		begun.held = c.dqlite
-		if _, err := c.conn.Exec(ctx, settings, nil); err != nil {
-			_ = begun.Rollback()
-			return nil, c.fail(err)
-		}
+		_, err = c.conn.Exec(ctx, settings, nil)
+	} else if opts.ReadOnly {
+		err = c.conn.RefuseWrites(ctx)
+	}
+	if err != nil {
+		_ = begun.Rollback()
+		return nil, c.fail(err)
 	}
 	return begun, nil
 }
@@ -82,15 +82,12 @@ type Tx struct {
 	ctx  context.Context
 	tx   *capi.Tx
 	conn *Conn
-	// held reports whether the session refuses to write until that is turned off.
-	held bool
 }
 
 var _ driver.Tx = (*Tx)(nil)
 
 // Commit commits the transaction.
 func (t *Tx) Commit() error {
-	t.release(t.ctx)
 	err := t.tx.Commit(t.ctx)
 	if t.tx.IsOpen() {
 		// The context had ended before the commit.
@@ -107,18 +104,5 @@ func (t *Tx) Rollback() error {
 		defer cancel()
 		ctx = short
 	}
-	t.release(ctx)
 	return t.conn.fail(t.tx.Rollback(ctx))
-}
-
-// release lets the session write again. It runs before the transaction ends, because until then the session is
-// certainly the same.
-func (t *Tx) release(ctx context.Context) {
-	if !t.held {
-		return
-	}
-	t.held = false
-	if _, err := t.conn.conn.Exec(ctx, "PRAGMA query_only = 0", nil); err != nil {
-		t.conn.tainted = true
-	}
 }

@@ -8,6 +8,7 @@ package wire
 import (
 	"context"
 	"net"
+	"strings"
 
 	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/value"
@@ -143,6 +144,20 @@ type Conn struct{ native *capi.Conn }
 // ParameterTypes has the server parse a statement, and returns the OIDs of the types of its parameters.
 func (c Conn) ParameterTypes(ctx context.Context, sql string) ([]uint32, error) {
 	return c.native.ParameterTypes(ctx, sql)
+}
+
+// CheckPoolCall fails if sql would begin a transaction and leave it open, which Release would roll back.
+func (c Conn) CheckPoolCall(sql string) error { return c.native.CheckPoolCall(sql) }
+
+// CheckPoolBatch is CheckPoolCall for the statements of a batch.
+func (c Conn) CheckPoolBatch(statements []Statement) error {
+	var script strings.Builder
+	for i := range statements {
+		if script.Len() > 0 || capi.MayBegin(statements[i].SQL) {
+			script.WriteString(statements[i].SQL + "\n;")
+		}
+	}
+	return c.native.CheckPoolCall(script.String())
 }
 
 // Exec runs statements without parameters, and returns the command tag of the last.

@@ -156,6 +156,9 @@ func (c *call) describe(ctx context.Context, sql, blanks string) (types []uint32
 
 func (c *call) query(ctx context.Context, sql string, values []wire.Value) (wire.Rows, error) {
 	if c.isHeld {
+		if err := c.conn.CheckPoolCall(sql); err != nil {
+			return wire.Rows{}, err
+		}
 		return c.conn.Query(ctx, sql, values)
 	}
 	return c.pool.native.Query(ctx, sql, values)
@@ -163,6 +166,9 @@ func (c *call) query(ctx context.Context, sql string, values []wire.Value) (wire
 
 func (c *call) sendBatch(ctx context.Context, statements []wire.Statement) (wire.Results, error) {
 	if c.isHeld {
+		if err := c.conn.CheckPoolBatch(statements); err != nil {
+			return wire.Results{}, err
+		}
 		return c.conn.SendBatch(ctx, statements)
 	}
 	return c.pool.native.SendBatch(ctx, statements)
@@ -186,6 +192,9 @@ func (c *call) exec(ctx context.Context, sql string, args []any) (tag string, er
 	} else if !isAboutRows(wire.Command(s.sql)) {
 		if err := c.hold(ctx); err != nil {
 			return "", err
+		}
+		if err := c.conn.CheckPoolCall(s.sql); err != nil {
+			return "", p.pgxError(err)
 		}
 		// It may change a table.
 		defer p.types.clear()

@@ -202,7 +202,9 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	case err != nil:
 		return nil, sqliteError(err)
 	}
-	return &Conn{driver: c.driver, conn: conn.(*core.Conn)}, nil
+	own := conn.(*core.Conn)
+	own.KeepTransactions()
+	return &Conn{driver: c.driver, conn: own}, nil
 }
 
 // search connects, and looks for the leader until a context or a limit of the driver ends that.

@@ -1,0 +1,50 @@
+package capi
+
+// #include "shim.h"
+import "C"
+
+import (
+	"context"
+	"runtime"
+	"strings"
+)
+
+// MayBegin reports whether a text has one of the words that begin a transaction. It saves most statements a call of the
+// library.
+func MayBegin(sql string) bool {
+	for i := 0; i+len("begin") <= len(sql); i++ {
+		if first := sql[i] | 0x20; first != 'b' && first != 's' {
+			continue
+		}
+		if word := sql[i : i+5]; strings.EqualFold(word, "begin") || strings.EqualFold(word, "start") || strings.EqualFold(word, "savep") {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckPoolCall fails if sql would begin a transaction and leave it open, which a call of a pool must not do.
+func (c *Conn) CheckPoolCall(sql string) error {
+	if !MayBegin(sql) {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.handle == nil {
+		// The statement reports that.
+		return nil
+	}
+	var native *C.quorate_error
+	status := C.quorate_connection_check_pool_call(c.handle, stringData(sql), C.size_t(len(sql)), &native)
+	runtime.KeepAlive(sql)
+	return failed(unbounded, status, native)
+}
+
+// RefuseWrites makes the open transaction read-only.
+func (c *Conn) RefuseWrites(ctx context.Context) error {
+	return c.call(ctx, func(b *bounds) error {
+		var native *C.quorate_error
+		status := C.qg_connection_refuse_writes(c.handle, b.timeout, b.handle(), &native)
+		return failed(ctx, status, native)
+	})
+}
