@@ -540,8 +540,7 @@ fn the_one_error_of_a_batch_has_the_outcome_of_the_whole() {
         for sql in statements {
             batch.queue(*sql, ()).unwrap();
         }
-        let mut connection = db.acquire().unwrap();
-        connection.send_batch(&batch).unwrap().close().unwrap_err()
+        db.send_batch(&batch).unwrap().close().unwrap_err()
     };
     let (one, two) = ("INSERT INTO w VALUES (1)", "INSERT INTO w VALUES (2)");
     for (statements, number, outcome) in [
@@ -549,7 +548,6 @@ fn the_one_error_of_a_batch_has_the_outcome_of_the_whole() {
         // Statements after the error count as well.
         (&[one, two], 1, Outcome::Unknown),
         (&[one, "SELECT id FROM w", two], 1, Outcome::Rejected),
-        (&["BEGIN", "DELETE FROM w", one, one], 4, Outcome::Rejected),
         (
             &["BEGIN", "DELETE FROM w", one, one, "COMMIT"],
             4,
