@@ -151,6 +151,9 @@ void quorate_after_end(struct raft *raft)
 	if (patches != NULL && patches->node->running) {
 		quorate_lease_publish(patches);
 	}
+	if (patches != NULL) {
+		quorate_promotions_settle(patches);
+	}
 }
 
 static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **arguments)

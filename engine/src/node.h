@@ -24,6 +24,7 @@ struct patches {
 	struct lease lease;
 	struct watch watch;
 	struct peers peers;
+	struct promotions promotions;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */

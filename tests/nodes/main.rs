@@ -33,6 +33,8 @@ mod peers;
 #[cfg(target_os = "linux")]
 mod pipeline;
 #[cfg(target_os = "linux")]
+mod promotions;
+#[cfg(target_os = "linux")]
 mod repairs;
 mod restore;
 #[cfg(target_os = "linux")]

@@ -283,6 +283,8 @@ enum hold quorate_lease_hold(struct patches *patches, const struct request_call 
 	struct lease *lease = &patches->lease;
 	struct raft *raft = &patches->node->raft;
 	quorate_lease_publish(patches);
+	/* A node that is removed and added again between two ticks must not inherit a promotion. */
+	quorate_promotions_settle(patches);
 	/* The only voter confirms itself, at any time. */
 	if (!leads(lease, raft) || is_confirmed(lease, raft, UINT64_MAX) || !(may_begin_reading(call) || is_early_change(raft, call))) {
 		return RUN;
@@ -378,6 +380,9 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 		return true;
 	}
 	struct lease *lease = &raft->patches->lease;
+	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+		quorate_promotions_hear(raft->patches, message->server_id);
+	}
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';
 	quorate_watch_message(raft->patches, message);
@@ -413,6 +418,7 @@ void quorate_after_tick(struct raft *raft)
 	quorate_replication_tick(raft);
 	if (raft->patches != NULL) {
 		quorate_lease_publish(raft->patches);
+		quorate_promotions_tick(raft->patches);
 		release(&raft->patches->lease, raft, true);
 		quorate_tidy_up(raft->patches);
 		quorate_watch_tick(raft);

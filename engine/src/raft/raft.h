@@ -54,6 +54,18 @@ struct peers {
 	uint64_t lead;
 };
 
+/* The state of promotions.c. */
+struct promotions {
+	struct promotion *suspended;
+	/* The ticks since the node that raft is promoting has answered. */
+	unsigned silent_ticks;
+};
+
+/* promotions.c. The first answers each suspended promotion that is over. The second is called before raft has an answer of a node. */
+void quorate_promotions_settle(struct patches *patches);
+void quorate_promotions_hear(struct patches *patches, raft_id id);
+void quorate_promotions_tick(struct patches *patches);
+
 /* links.c. False for a node that is not attached, which treats its peers as dqlite does. */
 bool quorate_verifies_peers(const struct raft_io *io);
 /* resources.c. Gives the program a warning. */
