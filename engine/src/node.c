@@ -17,6 +17,8 @@ EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *ve
 EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
 EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
+EXPORTED uint64_t quorate_engine_last_heard(struct patches *patches);
+EXPORTED void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard, uint64_t milliseconds);
 EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
 EXPORTED int quorate_engine_pages(struct patches *patches);
 WRAPPED(uv_loop_close);
@@ -123,10 +125,33 @@ __attribute__((no_sanitize("thread"))) void quorate_engine_set_snapshot_params(s
 	__atomic_store_n(&patches->node->raft.snapshot.trailing, trailing, __ATOMIC_RELAXED);
 }
 
-/* May be called from any thread. */
+/* Returns a number that changes whenever a leader is heard. May be called from any thread. */
+uint64_t quorate_engine_last_heard(struct patches *patches)
+{
+	return patches->lease.heard;
+}
+
+/* Asks the loop to advance raft's clock, unless `heard` is no longer the last. May be called from any one thread. */
+void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard, uint64_t milliseconds)
+{
+	patches->advance.heard = heard;
+	patches->advance.milliseconds = milliseconds;
+}
+
+/* The library of a release does not attach to an engine without this. */
 void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds)
 {
-	atomic_fetch_add_explicit(&patches->lead, milliseconds, memory_order_relaxed);
+	quorate_engine_advance_unless_heard(patches, patches->lease.heard, milliseconds);
+}
+
+/* A leader that was heard after the other thread's decision may have a new lease, which lasts only while the election timer does. One
+ * that is heard after this restarts the timer. */
+void quorate_take_advance(struct patches *patches)
+{
+	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard) {
+		patches->lead += milliseconds;
+	}
 }
 
 /* For a node that is not started. `tell` is called on its loop, and `context` must be valid for as long as that runs. */

@@ -14,6 +14,10 @@ struct patches {
 	bool has_exact_values;
 	/* The milliseconds by which raft's clock is ahead. */
 	_Atomic uint64_t lead;
+	/* What another thread wants added to that, and the lease's `heard` before it decided so. */
+	struct {
+		_Atomic uint64_t milliseconds, heard;
+	} advance;
 	/* The functions of raft_io that were replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;
 	__typeof__(((struct raft_io *)0)->async_work) async_work;
@@ -54,6 +58,8 @@ struct patches {
 
 /* Whether any node has been attached. */
 extern atomic_bool quorate_is_used;
+/* For the loop. Advances raft's clock, if another thread has asked for that and its reason still holds. */
+void quorate_take_advance(struct patches *patches);
 /* Returns NULL for a node that is not attached. No statement of the connection may be running. */
 struct client *quorate_client_of(struct gateway *gateway);
 

@@ -3,6 +3,9 @@
 
 WRAPPED(quorate_handle_request);
 
+/* LEASE of lease.c. */
+#define LEASE_TIME 300
+
 uint64_t acknowledged;
 raft_index committed = 1;
 struct raft_configuration committed_members;
@@ -132,9 +135,23 @@ void read_once(struct process *process, void *argument)
 	submit(process, DQLITE_REQUEST_QUERY, run_read, (void *)(uintptr_t)acknowledged);
 }
 
+/* A stale read also needs a second voter, a write and a read at the right moments, which few runs would have. */
+static void check_lease(struct process *process)
+{
+	const struct raft *raft = &process->node.raft;
+	const struct machine *followed = process->followed == 0 ? NULL : &machines[process->followed - 1];
+	process->followed = raft->state == RAFT_FOLLOWER ? raft->follower_state.current_leader.id : 0;
+	if (raft->state == RAFT_CANDIDATE && !raft->candidate_state.disrupt_leader && followed != NULL && runs(followed) &&
+	    followed->process->node.raft.current_term == raft->current_term && quorate_boot_time() < followed->process->patches.lease.until &&
+	    quorate_engine_silence(&process->patches) < LEASE_TIME) {
+		violated("a follower campaigns within the lease of its leader");
+	}
+}
+
 void check_safety(struct process *process)
 {
 	struct raft *raft = &process->node.raft;
+	check_lease(process);
 	process->has_led |= raft->state == RAFT_LEADER;
 	if (process->is_locked && raft->state != RAFT_LEADER) {
 		process->is_locked = false;

@@ -2,7 +2,8 @@
 #include "world.h"
 
 void quorate_engine_set_filter(struct patches *patches, const struct filter_calls *calls, const void *context);
-uint64_t quorate_engine_silence(struct patches *patches);
+uint64_t quorate_engine_last_heard(struct patches *patches);
+void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard, uint64_t milliseconds);
 bool quorate_engine_is_asked_to_vote(struct patches *patches);
 
 /* dqlite's defaults. */
@@ -63,6 +64,26 @@ static enum sight look_at(const struct process *process, struct machine *other)
 	return other->process->blocked_until > now ? BUSY : named_leader(&other->process->node.raft) == other->id ? ANSWERS : DENIES;
 }
 
+struct decision {
+	uint64_t heard, advance;
+};
+
+static void act(struct process *process, void *argument)
+{
+	const struct decision *decision = argument;
+	counts->outdated_decisions += decision->heard != quorate_engine_last_heard(&process->patches);
+	quorate_engine_advance_unless_heard(&process->patches, decision->heard, decision->advance);
+}
+
+/* Returns the time for which the thread is held up between its decision and the call. */
+static uint64_t advance_clock(struct process *process, uint64_t milliseconds)
+{
+	uint64_t delay = is_stormy && one_in(2) ? between(0, 1000) : 0;
+	struct decision decision = { quorate_engine_last_heard(&process->patches), milliseconds };
+	schedule(process, now + delay, act, copy_of(&decision, sizeof decision));
+	return delay;
+}
+
 static void watch(struct process *process, void *argument)
 {
 	raft_id named = named_leader(&process->node.raft);
@@ -72,13 +93,13 @@ static void watch(struct process *process, void *argument)
 		library->watch(process->rust, NEW_LEADER, 0, false);
 	}
 	if (named == process->machine->id) {
-		process->patches.lead += is_cut_off(process) ? ELECTION_TIMEOUT : 0;
+		pause += is_cut_off(process) ? advance_clock(process, ELECTION_TIMEOUT) : 0;
 	} else if ((pause = library->watch(process->rust, named == 0 ? NOT_ASKED : look_at(process, &machines[named - 1]),
 					   quorate_engine_silence(&process->patches), quorate_engine_is_asked_to_vote(&process->patches))) == 0) {
 		note("%s starts an early election", process->machine->address);
 		counts->early_elections++;
-		process->patches.lead += 2 * ELECTION_TIMEOUT;
-		pause = TICK * between(60, 139) / 100;
+		pause = advance_clock(process, 2 * ELECTION_TIMEOUT);
+		pause += TICK * between(60, 139) / 100;
 	}
 	schedule(process, now + pause, watch, argument);
 }

@@ -81,17 +81,22 @@ struct process {
 	raft_io_tick_cb tick;
 	raft_io_recv_cb receive;
 	raft_id watched;
+	/* The leader that it followed after its last step, or 0. */
+	raft_id followed;
 };
 
 /* What the runs have reached; tests/raft/README.md. */
 #define COUNTS(X) X(writes) X(reads) X(elections) X(early_elections) X(role_changes) X(transfers) X(handovers) X(crashes) \
 	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(stuck_leaders) \
-	X(partial_majorities) X(failovers)
+	X(partial_majorities) X(failovers) X(outdated_decisions)
 #define FIELD(name) uint64_t name;
 struct counts {
 	COUNTS(FIELD)
 	uint64_t longest_outage, longest_failover;
 };
+
+/* lease.c */
+uint64_t quorate_engine_silence(struct patches *patches);
 
 /* world.c */
 extern const struct library *library;

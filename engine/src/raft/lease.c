@@ -380,6 +380,7 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 		return true;
 	}
 	struct lease *lease = &raft->patches->lease;
+	quorate_take_advance(raft->patches);
 	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
 		quorate_promotions_hear(raft->patches, message->server_id);
 	}
@@ -407,6 +408,7 @@ void quorate_after_message(struct raft *raft)
 void quorate_before_tick(struct raft *raft)
 {
 	if (raft->patches != NULL) {
+		quorate_take_advance(raft->patches);
 		/* This notes a transfer before the tick ends it. */
 		leads(&raft->patches->lease, raft);
 		raft->errmsg[0] = '\0';

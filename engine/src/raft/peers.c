@@ -164,7 +164,11 @@ bool quorate_is_stray(struct raft *raft, const struct raft_message *message)
 void quorate_tick_if_due(struct raft *raft)
 {
 	struct patches *patches = raft->patches;
-	if (patches == NULL || patches->peers.lead == patches->lead) {
+	if (patches == NULL) {
+		return;
+	}
+	quorate_take_advance(patches);
+	if (patches->peers.lead == patches->lead) {
 		return;
 	}
 	patches->peers.lead = patches->lead;

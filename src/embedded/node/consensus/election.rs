@@ -147,6 +147,7 @@ impl Watch {
 
     /// Returns the pause before the next step.
     fn step(&mut self, call: &Call<'_>) -> Duration {
+        let heard = self.node.clock.last_heard();
         // There is no deadline: a node that is busy cannot hold an election either.
         let Ok(named) = self.named(call) else {
             return LIMIT;
@@ -159,7 +160,7 @@ impl Watch {
         if named == self.node.address {
             if self.is_cut_off(call) {
                 // Raft then counts its followers at the next tick, and steps down if too few have answered since the last count.
-                self.node.clock.advance(timeout);
+                self.node.clock.advance(timeout, heard);
             }
             return PAUSE;
         }
@@ -179,13 +180,13 @@ impl Watch {
         if !named.is_ok_and(|named| named.is_empty() || named == self.leader.address) {
             return PAUSE;
         }
-        // A leader that hung may be back, and have renewed its lease while this node was asked.
-        if self.node.clock.silence().is_some_and(|now| now < silence) {
+        // A leader that hung may be back, and have renewed its lease during this step. The engine checks that again.
+        if self.node.clock.last_heard() != heard {
             return PAUSE;
         }
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
         // Raft waits for a random time of up to twice the timeout.
-        self.node.clock.advance(timeout * 2);
+        self.node.clock.advance(timeout * 2, heard);
         // This question has the engine look at its timers before its next tick. The next step meets any error again.
         let _ = self.named(call);
         tick * fastrand::u32(RETRY_PAUSE) / 100

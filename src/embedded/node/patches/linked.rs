@@ -65,6 +65,10 @@ pub(crate) struct Functions {
     pages: Option<unsafe extern "C" fn(*mut c_void) -> c_int>,
     /// Nor this.
     watch: Option<unsafe extern "C" fn(*mut c_void, &'static watch::Calls, watch::Context, bool)>,
+    /// Nor this.
+    last_heard: Option<unsafe extern "C" fn(*mut c_void) -> u64>,
+    /// Nor this.
+    advance_unless_heard: Option<unsafe extern "C" fn(*mut c_void, u64, u64)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -100,6 +104,9 @@ impl Functions {
                     .map(|found| *found),
                 pages: (library.get(b"quorate_engine_pages\0").ok()).map(|found| *found),
                 watch: (library.get(b"quorate_engine_watch\0").ok()).map(|found| *found),
+                last_heard: (library.get(b"quorate_engine_last_heard\0").ok()).map(|found| *found),
+                advance_unless_heard: (library.get(b"quorate_engine_advance_unless_heard\0").ok())
+                    .map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -182,10 +189,20 @@ impl Node {
         unsafe { (self.functions.set_snapshot_params)(self.patches.as_ptr(), threshold, trailing) }
     }
 
-    pub(super) fn advance_clock(self, by: Duration) {
-        let by = u64::try_from(by.as_millis()).unwrap_or(0);
+    pub(super) fn last_heard(self) -> u64 {
+        let function = self.functions.last_heard;
         // SAFETY: as above.
-        unsafe { (self.functions.advance_clock)(self.patches.as_ptr(), by) }
+        function.map_or(0, |function| unsafe { function(self.patches.as_ptr()) })
+    }
+
+    pub(super) fn advance_clock(self, by: Duration, heard: u64) {
+        let by = u64::try_from(by.as_millis()).unwrap_or(0);
+        match self.functions.advance_unless_heard {
+            // SAFETY: as above.
+            Some(function) => unsafe { function(self.patches.as_ptr(), heard, by) },
+            // SAFETY: as above.
+            None => unsafe { (self.functions.advance_clock)(self.patches.as_ptr(), by) },
+        }
     }
 
     pub(super) fn is_asked_to_vote(self) -> bool {

@@ -213,9 +213,19 @@ pub(crate) enum Clock {
 }
 
 impl Clock {
-    pub(super) fn advance(&self, by: Duration) {
+    /// Returns a number that changes whenever the node hears a leader, if that is known.
+    pub(super) fn last_heard(&self) -> u64 {
         match self {
-            Clock::Linked(node) => node.advance_clock(by),
+            Clock::Linked(node) => node.last_heard(),
+            Clock::System(_) => 0,
+        }
+    }
+
+    /// The engine does this on its loop, and only if [`last_heard`](Clock::last_heard) is still `heard` then: a leader that was
+    /// heard since may have a new lease.
+    pub(super) fn advance(&self, by: Duration, heard: u64) {
+        match self {
+            Clock::Linked(node) => node.advance_clock(by, heard),
             Clock::System(memory) => clock::advance(memory, by),
         }
     }
