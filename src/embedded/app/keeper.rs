@@ -13,6 +13,7 @@ use crate::dqlite::ClusterClient;
 use crate::dqlite::backend::DqliteBackend;
 use crate::embedded::app::files::{record_joining, store_path};
 use crate::embedded::app::joining::Joining;
+use crate::embedded::app::promotion::assign_unless_silent;
 use crate::embedded::app::roles::{Member, RoleChange, Roles, wants_copy};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -178,7 +179,8 @@ impl Keeper {
         let roles = probe(client, &self.task, client.nodes()?);
         let change = roles.on_handover(own);
         if let Some(change) = &change {
-            assign(client, change)?;
+            // The node is about to stop, so it cannot leave the promotion to a later round.
+            assign(change, |node| client.assign(node.id, change.role))?;
         }
         if client.leader()? == self.task.address {
             let roles = probe(client, &self.task, client.nodes()?);
@@ -492,19 +494,21 @@ impl Run {
             return Ok(());
         };
         let is_third = role == NodeRole::Voter && roles.online(NodeRole::Voter).len() == 1;
+        let promote =
+            |other: &&Member| assign_unless_silent(&cluster, &other.info, NodeRole::Voter).is_ok();
         // The second node comes first. If this one became the second voter and stopped, the cluster would have no majority.
-        let has_second = is_third
-            && (roles.online(NodeRole::StandBy).first())
-                .is_some_and(|other| cluster.assign(other.info.id, NodeRole::Voter).is_ok());
+        let has_second = is_third && roles.online(NodeRole::StandBy).first().is_some_and(promote);
         cluster.assign(self.task.id, role)?;
         if is_third && !has_second {
             // This is the third node. From here on, the cluster survives the loss of one. If this fails, the leader
             // does it later.
-            let others = roles.members.iter().filter(|member| {
+            let mut others: Vec<_> = roles.members.iter().collect();
+            others.retain(|member| {
                 member.info.id != self.task.id && member.info.role != NodeRole::Voter
             });
-            for other in others {
-                if cluster.assign(other.info.id, NodeRole::Voter).is_ok() {
+            others.sort_by_key(|member| member.metadata.is_none());
+            for other in &others {
+                if promote(other) {
                     break;
                 }
             }
@@ -539,16 +543,21 @@ impl Run {
             let Some(change) = roles.adjustment(self.task.id) else {
                 return Ok(());
             };
-            assign(&cluster.within(PROMOTION_TIMEOUT), &change)?;
+            let cluster = cluster.within(PROMOTION_TIMEOUT);
+            assign(&change, |node| match change.role {
+                // Only this role waits for the node.
+                NodeRole::Voter => assign_unless_silent(&cluster, node, change.role),
+                role => cluster.assign(node.id, role),
+            })?;
         }
     }
 }
 
 /// Assigns a role to the first candidate that accepts it.
-fn assign(cluster: &ClusterClient, change: &RoleChange) -> Result<()> {
+fn assign(change: &RoleChange, ask: impl Fn(&NodeInfo) -> Result<()>) -> Result<()> {
     let mut failure = None;
     for candidate in &change.candidates {
-        match cluster.assign(candidate.id, change.role) {
+        match ask(candidate) {
             Ok(()) => return Ok(()),
             Err(error) => failure = Some(error),
         }

@@ -33,6 +33,7 @@ mod first;
 mod initial;
 mod joining;
 mod keeper;
+mod promotion;
 pub(crate) mod roles;
 mod slot;
 
