@@ -64,7 +64,7 @@ impl Resolver {
         Self::with_lookup(system::look_up)
     }
 
-    pub(super) fn with_lookup(
+    pub(crate) fn with_lookup(
         lookup: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
     ) -> Self {
         Resolver {
