@@ -94,3 +94,35 @@ fn connect(target: &SocketAddr, call: &Call<'_>) -> io::Result<OwnedFd> {
     sockopt::set_tcp_nodelay(&socket, true)?;
     Ok(socket)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    fn assert_reached(host: &str, resolver: &Resolver) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let own = listener.local_addr().unwrap();
+        let address = format!("{host}:{}", own.port());
+        let socket = plain(&address, resolver, &CancelHandle::new());
+        let socket = socket.unwrap_or_else(|error| panic!("{address}: {error}"));
+        assert_eq!(TcpStream::from(socket).peer_addr().unwrap(), own);
+    }
+
+    #[test]
+    fn each_spelling_that_the_system_takes_is_dialled() {
+        for host in ["127.0.0.1", "127.1", "127.000.000.001", "[127.0.0.1]"] {
+            assert_reached(host, &Resolver::new());
+        }
+    }
+
+    #[test]
+    fn a_lookup_may_take_longer_than_a_connection() {
+        let resolver = Resolver::with_lookup(|_| {
+            std::thread::sleep(CONNECT_TIMEOUT + Duration::from_millis(200));
+            Ok(vec![SocketAddr::from(([127, 0, 0, 1], 0))])
+        });
+        assert_reached("peer.test", &resolver);
+    }
+}
