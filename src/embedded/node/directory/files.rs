@@ -309,6 +309,14 @@ fn is_blank(head: &[u8]) -> bool {
     head.iter().all(|byte| *byte == 0)
 }
 
+/// Returns the content of a file, or `None` if it does not exist.
+pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| unreadable(path, error)),
+    }
+}
+
 pub(crate) fn unreadable(path: &Path, error: io::Error) -> Error {
     let message = format!("cannot read {}: {error}", path.display());
     Error::new(ErrorKind::Node, message).with_source(error)

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{self, Path};
-use std::{fs, io};
 
-use crate::embedded::node::directory::files::refuse;
+use crate::embedded::node::directory::files::{read_if_present, refuse};
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::transport::address::Bindable;
 use crate::error::{Error, ErrorKind, Result};
@@ -95,14 +94,8 @@ fn of_tls(tls: &TlsConfig) -> Record {
 }
 
 fn read(directory: &Path) -> Result<Option<Record>> {
-    let path = directory.join(NAME);
-    let text = match fs::read(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => {
-            let message = format!("cannot read {}: {error}", path.display());
-            return Err(Error::new(ErrorKind::Node, message).with_source(error));
-        }
+    let Some(text) = read_if_present(&directory.join(NAME))? else {
+        return Ok(None);
     };
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
     let record = serde_json::from_slice::<Record>(text)
