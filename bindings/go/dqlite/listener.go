@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/bindings/go/internal/relay"
@@ -80,7 +79,7 @@ func (e *entrance) carry(conn net.Conn) {
 	}
 	var node net.Conn
 	if err == nil {
-		node, err = dialPlain(ctx, e.local)
+		node, err = relay.Dial(ctx, e.local)
 	}
 	if err == nil {
 		relay.Carry(conn, node)
@@ -92,11 +91,11 @@ func (e *entrance) carry(conn net.Conn) {
 // around returns a dial function that reaches the node at own directly, and other nodes with dial, which may be nil.
 func (e *entrance) around(own string, dial DialFunc) DialFunc {
 	if dial == nil {
-		dial = dialPlain
+		dial = relay.Dial
 	}
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if address == own {
-			return dialPlain(ctx, e.local)
+			return relay.Dial(ctx, e.local)
 		}
 		return dial(ctx, address)
 	}
@@ -112,13 +111,4 @@ func (e *entrance) close() {
 	_ = e.listener.Close()
 	<-e.done
 	e.relayed.Close()
-}
-
-func dialPlain(ctx context.Context, address string) (net.Conn, error) {
-	network := "tcp"
-	if strings.HasPrefix(address, "@") {
-		network = "unix"
-	}
-	var dialer net.Dialer
-	return dialer.DialContext(ctx, network, address)
 }

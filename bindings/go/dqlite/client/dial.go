@@ -5,10 +5,10 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
-	"strings"
 	"syscall"
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
+	"github.com/quorate/quorate/bindings/go/internal/relay"
 )
 
 // DialFunc connects to the node at address. Several goroutines call it at once.
@@ -35,12 +35,7 @@ func DefaultLogFunc(LogLevel, string, ...interface{}) {}
 // DefaultDialFunc connects to a TCP address, or to a Unix socket if the address begins with @. Without WithDialFunc,
 // the library connects to both directly.
 func DefaultDialFunc(ctx context.Context, address string) (net.Conn, error) {
-	network := "tcp"
-	if strings.HasPrefix(address, "@") {
-		network = "unix"
-	}
-	var dialer net.Dialer
-	return dialer.DialContext(ctx, network, address)
+	return relay.Dial(ctx, address)
 }
 
 // DialFuncWithTLS returns a DialFunc that uses TLS on the connections that dial returns. A node's certificate must be
