@@ -158,6 +158,22 @@ fn faults_of_a_dqlite_cluster_are_named() {
 }
 
 #[test]
+fn voters_that_run_without_their_disks_are_not_told_to_start() {
+    let mut cluster = Cluster::start(3);
+    for node in [1, 2] {
+        cluster.kill(node);
+        fs::remove_dir_all(cluster.data_directory(node)).unwrap();
+    }
+    // A leader would give them its log.
+    cluster.kill(0);
+    (0..3).for_each(|node| cluster.restart(node));
+    let found = findings_within("10s", &format!("dqlite://{}/app", cluster.address(0)), &[]);
+    let quorum = found.iter().find(|one| one["code"] == "no-quorum");
+    let advice = quorum.unwrap()["advice"].as_str().unwrap();
+    assert!(advice.contains("former directories"), "{found:?}");
+}
+
+#[test]
 fn a_restart_is_advised_if_all_voters_respond_and_none_leads() {
     let node = FakeLeader::start();
     node.name("");

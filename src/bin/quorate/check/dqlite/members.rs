@@ -177,6 +177,27 @@ pub(super) fn report_majority(nodes: &[Node], list: &[NodeInfo], report: &mut Re
             "start these nodes, or add the address of another one to the connection string: HOST:PORT,HOST:PORT",
         );
     }
+    let is_empty = |node: &&Node| {
+        let role = member(list, &node.address).map(|member| member.role);
+        node.view.is_ok() && !node.has_log() && role == Some(NodeRole::Voter)
+    };
+    let empty = nodes.iter().filter(is_empty).count();
+    if answering < needed && empty > 0 {
+        let advice = match voters.saturating_sub(empty) >= needed {
+            true => {
+                "start the voters that do not respond. If they are gone for good, see quorate recover --help"
+            }
+            false => {
+                "a node without its log cannot vote: start those voters with their former directories. If these are lost, \
+                      see quorate recover --help; writes that only they had are lost too"
+            }
+        };
+        let text = format!(
+            "{answering} of {voters} voters respond with their log and {empty} without it, but {needed} with a log are needed to run \
+             statements"
+        );
+        return report.problem("no-quorum", "cluster", text, advice);
+    }
     if answering < needed {
         return report.problem(
             "no-quorum",
