@@ -61,7 +61,12 @@ static enum sight look_at(const struct process *process, struct machine *other)
 	if (!reaches(process->machine, other)) {
 		return UNREACHABLE;
 	}
-	return other->process->blocked_until > now ? BUSY : named_leader(&other->process->node.raft) == other->id ? ANSWERS : DENIES;
+	if (other->process->blocked_until > now) {
+		return BUSY;
+	}
+	/* As before each request. A leader that has begun a transfer denies its role, and so has to end its lease first. */
+	quorate_lease_publish(&other->process->patches);
+	return named_leader(&other->process->node.raft) == other->id ? ANSWERS : DENIES;
 }
 
 struct decision {
