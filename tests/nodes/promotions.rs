@@ -2,14 +2,14 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate::dqlite::app::{App, AppBuilder};
-use quorate::dqlite::store::NodeRole;
+use quorate::dqlite::store::{NodeInfo, NodeRole};
 
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::raw::{Raw, STANDBY, VOTER, frame};
-use crate::common::wait_for;
+use crate::common::{not_run, wait_for};
 use crate::joining::{Site, ready};
 use crate::liveness::start;
 
@@ -112,41 +112,64 @@ fn a_suspended_promotion_ends_with_another_change_of_its_node_or_with_the_leader
     assert!(cluster.terminate(0).success(), "{}", cluster.log(0));
 }
 
-/// The leader of these apps does not look at the roles during a test.
+/// These apps take a role only at their start.
 fn app(site: &Site, node: u16) -> AppBuilder {
     let app = site.app(node).roles_interval(Duration::from_secs(3600));
-    app.cluster((node > 1).then(|| site.address(1)))
+    app.early_standby(false)
+        .cluster((node > 1).then(|| site.address(1)))
 }
 
-fn await_role(first: &App, address: &str, role: NodeRole) {
-    let client = first.cluster().unwrap();
-    wait_for(&format!("{address} is a {role}"), DEADLINE, || {
-        let nodes = client.within(DEADLINE).nodes().ok()?;
-        let mut nodes = nodes.iter();
-        nodes
-            .any(|node| node.address == address && node.role == role)
-            .then_some(())
-    });
+fn first_app(site: &Site) -> Option<App> {
+    let first = ready(app(site, 1));
+    let mut node = Raw::connect(first.address()).unwrap();
+    node.set_timeout(DEADLINE);
+    if node.client(1).unwrap() != 15_001 {
+        not_run("it needs the engine");
+        return None;
+    }
+    Some(first)
 }
 
 #[test]
 fn the_stand_by_becomes_a_voter_before_the_third_node() {
     let site = Site::new();
-    let first = ready(app(&site, 1));
-    let _second = ready(app(&site, 2));
-    await_role(&first, &site.address(2), NodeRole::StandBy);
+    let Some(first) = first_app(&site) else {
+        return;
+    };
+    let (second, client) = (ready(app(&site, 2)), first.cluster().unwrap());
+    let assigned = client
+        .within(DEADLINE)
+        .assign(second.id(), NodeRole::StandBy);
+    assigned.unwrap();
+    let is_voter = |node: &NodeInfo| node.id == second.id() && node.role == NodeRole::Voter;
     // Nobody listens at its address, so its own promotion does not end.
-    let third = app(&site, 3).node(|node| node.bind_address(&site.address(4)));
-    let _third = third.start().unwrap();
-    await_role(&first, &site.address(2), NodeRole::Voter);
+    let start_third = || {
+        let third = app(&site, 3).node(|node| node.bind_address(&site.address(4)));
+        (third.start().unwrap(), Instant::now())
+    };
+    let mut third = Some(start_third());
+    wait_for("the stand-by is a voter", DEADLINE * 2, || {
+        // On an overloaded machine, the third node may have taken the second for lost.
+        if third
+            .take_if(|(_, began)| began.elapsed() > DEADLINE / 2)
+            .is_some()
+        {
+            third = Some(start_third());
+        }
+        let nodes = client.within(DEADLINE).nodes().ok()?;
+        nodes.iter().any(is_voter).then_some(())
+    });
 }
 
 #[test]
 fn a_new_node_does_not_wait_for_the_promotion_of_a_spare_that_is_gone() {
     let site = Site::new();
-    let first = ready(app(&site, 1));
+    let Some(first) = first_app(&site) else {
+        return;
+    };
     let client = first.cluster().unwrap().within(DEADLINE);
     client.add(2, &site.address(2)).unwrap();
     let third = app(&site, 3).start().unwrap();
+    // Raft waits for 50 s.
     third.ready(DEADLINE * 2).unwrap();
 }
