@@ -98,7 +98,7 @@ static void look_at_columns(struct rows *rows)
     const char *name = ASK(quorate_rows_column_name, rows->handle, column, one_in(2) ? &length : NULL);
     DEMAND(column < columns ? strcmp(name, names[column]) == 0 : name == NULL, "column %zu is called %s", column, name);
     name = ASK(quorate_rows_column_declared_type, rows->handle, column, &length);
-    CHECK(name == NULL || strlen(name) == length);
+    DEMAND(name ? strlen(name) == length : length == 0, "a declared type has a wrong length");
     name = ASK(quorate_rows_column_type_name, rows->handle, column, &length);
     DEMAND(name ? strlen(name) == length : length == 0, "the name of a type has a wrong length");
     if (column >= columns) must(S(CONVERSION));

@@ -135,7 +135,8 @@ class Cluster(ExitStack):
     def send(self, case: Case, database: str, counts: Counter[str]) -> None:
         with closing(Client(self.address, DEADLINE)) as client:
             if case.opens:
-                client.open(database, is_native=case.native is not None)
+                extra = 0 if case.native is None else wire.OPENS_NATIVE
+                client.ask_with(wire.OPEN, text(database) + word(0) + text(""), 0, extra, interrupts=False)
             client.patience = PATIENCE
             try:
                 for request, form in zip(case.requests, case.native or [(0, False)] * len(case.requests)):
@@ -143,7 +144,7 @@ class Cluster(ExitStack):
                     counts["native"] += client.is_native
                     counts["interrupted"] += client.is_native and form[1]
                     with suppress(Failure):
-                        client.ask(*request, *form)
+                        client.ask_with(*request, *form)
                         counts["succeeded"] += 1
                         if case.must_fail:
                             raise Fault("a function that is refused has run")

@@ -56,8 +56,12 @@ class Client:
             data += part
         return data
 
-    def ask(self, kind: int, body: bytes, schema: int = 0, extra: int = 0, interrupts: bool = False) -> bytes:
-        """Return the last message of the answer. `interrupts` sends an INTERRUPT behind the request."""
+    def ask(self, kind: int, body: bytes, schema: int = 0) -> bytes:
+        """Return the last message of the answer."""
+        return self.ask_with(kind, body, schema, 0, interrupts=False)
+
+    def ask_with(self, kind: int, body: bytes, schema: int, extra: int, interrupts: bool) -> bytes:
+        """Like `ask`, with `extra` in the header. `interrupts` sends an INTERRUPT behind the request."""
         deadline = time.monotonic() + self.patience
         self.socket.settimeout(self.patience)
         behind = header(1, INTERRUPT) + word(0) if interrupts else b""
@@ -77,8 +81,8 @@ class Client:
             if kind != ROWS or not answer.endswith(MORE_ROWS):
                 return kind, bytes(answer)
 
-    def open(self, name: str, is_native: bool = False) -> Client:
-        self.ask(OPEN, text(name) + word(0) + text(""), extra=OPENS_NATIVE * is_native)
+    def open(self, name: str) -> Client:
+        self.ask(OPEN, text(name) + word(0) + text(""))
         return self
 
     def exec(self, sql: str) -> None:
