@@ -107,10 +107,11 @@ impl Connection {
             while let Some(taken) = answer {
                 recovering.report_end(taken.as_ref().map(|()| None));
                 let broken = session.is_broken();
+                let is_lost = has_lost_transaction(session);
                 match &taken {
                     Ok(()) if in_transaction => recovering.note_applied(session.in_transaction()),
                     Err(error) if in_transaction => {
-                        recovering.failed_in_transaction(error, has_lost_transaction(session))
+                        recovering.failed_in_transaction(error, is_lost)
                     }
                     _ => {}
                 }

@@ -140,7 +140,7 @@ impl Drop for WithBegin<'_> {
 
 /// Reports whether a call that has failed in a transaction has cost it. A session with dqlite may roll it back, and stay.
 pub(super) fn has_lost_transaction(session: &mut dyn Session) -> bool {
-    session.is_broken() || session.single_writer().is_some() && !session.in_transaction()
+    session.is_broken() || (session.single_writer()).is_some_and(|one| one.take_rollback())
 }
 
 impl RecoveringSession {

@@ -230,6 +230,10 @@ pub(crate) trait SingleWriter {
     /// run once. Asks the server once in a transaction.
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool>;
 
+    /// Reports, once, whether the session has rolled back its transaction after an error. Until then that counts as open, and
+    /// the server runs none of its statements. Never blocks.
+    fn take_rollback(&mut self) -> bool;
+
     /// Returns whether a transaction is still open after an error, if the server reports that. Sends nothing, but waits for
     /// the end of a statement that was asked to stop.
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>>;

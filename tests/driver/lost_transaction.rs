@@ -13,7 +13,8 @@ const MANY: &str =
 
 #[test]
 fn a_statement_after_a_failed_clean_up_does_not_run_outside_of_its_transaction() -> Result<()> {
-    let cluster = Cluster::start(1);
+    // The engine would keep the transaction.
+    let cluster = Cluster::unpatched();
     let pool = Pool::open(&format!("dqlite://{}/app", cluster.address(0)))?;
     pool.exec("CREATE TABLE item (id INTEGER)", ())?;
 
@@ -185,5 +186,29 @@ fn a_begin_without_a_response_has_applied_nothing() -> Result<()> {
     );
     let (count,): (i64,) = pool.query_row("SELECT count(*) FROM item", ())?;
     assert_eq!(count, 2);
+    Ok(())
+}
+
+#[test]
+fn a_statement_after_a_savepoint_that_was_not_undone_does_not_run_outside_of_its_transaction()
+-> Result<()> {
+    let cluster = Cluster::start(1);
+    let pool = Pool::open(&format!("dqlite://{}/app", cluster.address(0)))?;
+    pool.exec("CREATE TABLE item (id INTEGER)", ())?;
+
+    let mut transaction = pool.begin(TransactionMode::Immediate)?;
+    // With its statements prepared, the node gets the rollback itself.
+    drop(transaction.savepoint()?);
+    let savepoint = transaction.savepoint()?;
+    cluster.stop(0);
+    drop(savepoint);
+    cluster.cont(0);
+
+    transaction
+        .exec("INSERT INTO item VALUES (2)", ())
+        .unwrap_err();
+    drop(transaction);
+    let (count,): (i64,) = pool.query_row("SELECT count(*) FROM item", ())?;
+    assert_eq!(count, 0);
     Ok(())
 }

@@ -85,6 +85,18 @@ fn a_transaction_lost_before_its_commit_is_retryable() {
                 println!("{name}: {error}");
                 assert_eq!(error.kind(), ErrorKind::Timeout, "{name}: {error}");
                 assert_retryable(&error);
+                // The engine keeps the transaction if only a query or a preparation was unanswered.
+                if cluster.has_own_engine()
+                    && !error.message().contains("nothing of the transaction")
+                {
+                    tx.set_timeout(None);
+                    assert_eq!(
+                        tx.query_row::<i64>("SELECT count(*) FROM t", ()).unwrap(),
+                        1
+                    );
+                    tx.exec("ROLLBACK", ()).unwrap();
+                    return;
+                }
                 // The end of the transaction reports the same.
                 let error = tx.exec("COMMIT", ()).unwrap_err();
                 assert_error(

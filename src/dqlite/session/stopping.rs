@@ -79,7 +79,8 @@ impl DqliteSession {
 
     /// Returns the outcome of a statement whose call has ended. A query has left nothing in a transaction that stays.
     pub(super) fn outcome_of_unfinished(&self, outcome: Outcome) -> Outcome {
-        let stays = self.channel.is_native() && !self.channel.is_broken();
+        let stays =
+            self.channel.is_native() && !self.channel.is_broken() && !self.transaction.is_doomed();
         let only_reads = self.writes == Writes::Nothing && self.steps.is_empty();
         match outcome == Outcome::Unknown && stays && only_reads && self.transaction.is_open() {
             true => Outcome::Rejected,
@@ -117,7 +118,7 @@ impl DqliteSession {
             && (stake == Stake::Nothing || self.channel.queue(&rollback).is_ok())
             && self.send_at_once();
         if is_sent && stake != Stake::Nothing {
-            self.lose_transaction();
+            self.transaction.doom();
         }
         is_sent
     }
@@ -162,7 +163,9 @@ impl DqliteSession {
         self.stop.clear();
         self.ahead.clear();
         self.schema.note_answered();
-        if self.channel.in_transaction() == Some(true) && !self.transaction.is_open() {
+        if self.channel.in_transaction() == Some(true)
+            && (!self.transaction.is_open() || self.transaction.is_doomed())
+        {
             self.channel.hang_up();
             let message = "the node has not rolled back the transaction of an earlier call";
             return Err(Error::new(ErrorKind::Disconnected, message));

@@ -83,6 +83,14 @@ impl SingleWriter for DqliteSession {
         Ok(!self.channel.is_native() && self.may_end_transaction(sql, call)?)
     }
 
+    fn take_rollback(&mut self) -> bool {
+        let is_doomed = self.transaction.is_doomed();
+        if is_doomed {
+            self.lose_transaction();
+        }
+        is_doomed
+    }
+
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {
         self.await_stopped(call)?;
         let is_open = self.channel.in_transaction();

@@ -77,6 +77,10 @@ impl SingleWriter for ReceiptSession {
         self.writer()?.may_roll_back(sql, call)
     }
 
+    fn take_rollback(&mut self) -> bool {
+        self.writer().is_ok_and(|writer| writer.take_rollback())
+    }
+
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {
         self.writer()?.reports_transaction(call)
     }
