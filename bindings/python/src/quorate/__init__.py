@@ -281,12 +281,15 @@ def connect(
             with _pools_lock.get():
                 _refused.setdefault(key, (time.monotonic() + _REFUSED_FOR, pool))
         raise
-    if detect_types:
-        connection._converters = Converters(detect_types)
-    if isolation_level is not _UNSET:
-        try:
+    try:
+        if detect_types:
+            converters = Converters(detect_types)
+            if detect_types & PARSE_DECLTYPES and pool._is_dqlite:
+                converters.learn(connection.execute("SELECT 1")._type_names())
+            connection._converters = converters
+        if isolation_level is not _UNSET:
             connection.isolation_level = isolation_level
-        except Error:
-            connection.close()
-            raise
+    except Error:
+        connection.close()
+        raise
     return connection

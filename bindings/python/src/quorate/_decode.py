@@ -11,6 +11,7 @@ import datetime
 import decimal
 import io
 import pickle
+import re
 import uuid
 from collections.abc import Callable, Iterator
 from ctypes import addressof, c_char, c_void_p
@@ -75,11 +76,18 @@ class Buffer:
         self.address = c_void_p(addressof(self.memory))
 
 
+def first_word(declared: str) -> str:
+    """Return the part of a declared type that chooses its converter, in upper case."""
+    return re.split("[ (]", declared)[0].upper()
+
+
 class Columns:
     """The columns of a result set."""
 
-    def __init__(self, found: list[tuple[str, int, int]]) -> None:
+    def __init__(self, found: list[tuple[str, int, int]], declared: tuple[str, ...] | None) -> None:
         self.count = len(found)
+        self.type_names = None if declared is None else tuple(map(first_word, declared))
+        """The first words of the declared types. Only the engine sends them, in its native protocol."""
         self.names = tuple(name for name, _, _ in found)
         self.types = tuple(READERS[number][0] if number in READERS else _TYPES.get(kind, str) for _, kind, number in found)
         """The types that the server declares, for columns without a value that shows the type."""
@@ -102,7 +110,9 @@ def adapt(rows: list[Row], readers: Readers) -> list[Row]:
 def columns_of(pickled: bytes) -> Columns:
     """Return the columns that a result set describes. Few programs have many different ones, and each result
     describes its own."""
-    return Columns(pickle.loads(pickled))
+    stream = io.BytesIO(pickled)
+    found = pickle.load(stream)
+    return Columns(found, pickle.load(stream) if stream.tell() < len(pickled) else None)
 
 
 class _Unfit:

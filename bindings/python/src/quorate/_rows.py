@@ -78,6 +78,16 @@ class Reader:
         return self._columns.types
 
     @property
+    def type_names(self) -> tuple[str, ...] | None:
+        """The first words of SQLite's declared types, in upper case; None unless the server has sent them."""
+        return self._columns.type_names
+
+    @property
+    def is_native(self) -> bool:
+        """Whether the rows come in the engine's native protocol, where closing them costs neither session nor transaction."""
+        return self._columns.type_names is not None
+
+    @property
     def is_empty(self) -> bool:
         """Whether the result has no rows."""
         return self._handle is None and self._count == 0

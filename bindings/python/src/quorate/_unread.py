@@ -62,8 +62,8 @@ class UnreadRows:
             self._discard(opened, lambda: invoke_interruptible(library.quorate_connection_finish_query, self._handle))
             return
         if opened.cursor() is None:
-            # The library may give up a connection with much left to read, and the transaction would be lost.
-            self._discard(opened, reader.drop if self._has_transaction() else reader.close)
+            # With another server, the library may give up a connection with much left to read, and lose the transaction.
+            self._discard(opened, reader.close if reader.is_native or not self._has_transaction() else reader.drop)
             return
         error = reader.keep()
         try:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
+from quorate._converters import Converters
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._library import shown
 from quorate._many import BATCH as _BATCH
@@ -145,6 +146,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         names, converters = self._reader.names if self._reader else (), self._session._converters
         return names if converters is None else converters.names(names)
 
+    def _type_names(self) -> Sequence[str] | None:
+        return self._reader.type_names if self._reader else None
+
     def _types(self, reader: Reader) -> Iterable[Any]:
         """Return the types of the columns for `description`."""
         rows = self._rows
@@ -189,8 +193,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 if not connection._autocommit:
                     alone = connection._prepare(operation)
                 if connection._converters and not self._is_plain:
-                    self._declared = connection._converters.declared(operation, connection._plain_list)
-                self._run(operation, values, alone)
+                    self._run_converting(connection._converters, operation, values, alone)
+                else:
+                    self._run(operation, values, alone)
         except BaseException as error:
             connection._note_failure(error)
             if not isinstance(error, Error):
@@ -222,6 +227,17 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         connection = self._session
         defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
         return adapted(parameters, operation, connection.pool._is_dqlite, defaults)
+
+    def _run_converting(self, converters: Converters, operation: str, values: Any, alone: bool) -> None:
+        ask = self._session._plain_list
+        found = None if converters.derived is None else converters.derived.of(operation, ask)
+        self._run(operation, values, alone)
+        if self._reader is not None and self._reader.columns:
+            try:
+                self._declared = converters.declared(operation, self._reader.type_names, found, ask)
+            except BaseException:
+                self._forget()
+                raise
 
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self._session

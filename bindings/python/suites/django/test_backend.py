@@ -14,11 +14,14 @@ import programs
 import pytest
 from clusters import Cluster
 from django.core.exceptions import ImproperlyConfigured
-from django.db import IntegrityError, NotSupportedError, OperationalError, connections, transaction
+from django.db import DatabaseError, IntegrityError, NotSupportedError, OperationalError, connections, transaction
 
 import quorate
 
 _names = itertools.count()
+# The end of the header of OPEN (engine/src/extensions.h).
+NATIVE_OPEN, PLAIN_OPEN = b"\x03\x00\x31\x4e", b"\x03\x00\x00\x00"
+ENDLESS = "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c"
 
 
 def backend(name, engine="quorate.django", **options):
@@ -51,6 +54,8 @@ class Line:
         self.sockets = []
         # The next request that contains this is the last on its connection, and whether it still reaches the node.
         self.last, self.arrives = None, False
+        # Whether a request for the native protocol reaches the node. Otherwise it answers as earlier releases do.
+        self.is_native = True
 
     def dial(self, address, _):
         host, port = address.rsplit(":", 1)
@@ -69,7 +74,7 @@ class Line:
                     is_last.set()
                 if is_last.is_set() and not (is_request and self.arrives):
                     break
-                target.sendall(data)
+                target.sendall(data if self.is_native or not is_request else data.replace(NATIVE_OPEN, PLAIN_OPEN))
         self._shut(source, target)
 
     def cut(self):
@@ -246,6 +251,7 @@ def test_raw_sql_gives_the_values_that_it_gives_on_sqlite3():
         query = 'SELECT *, max(d), f AS "f [datetime]" FROM v'
         with database.chunked_cursor() as cursor:
             found = [run(database, query), list(cursor.execute(query)), cursor.description]
+        found.append(run(database, "UPDATE v SET f = %s RETURNING *", "a\0b"))
         run(database, "DROP TABLE v")
         run(database, "CREATE TABLE v AS SELECT 1 a, 2 b, 3 c, 4 d, 5 e, NULL f, 7 g")
         return repr([*found, run(database, query)])
@@ -265,6 +271,49 @@ def test_declared_types_come_with_the_rows_whoever_changes_them(url, line):
                 assert cursor.execute("SELECT a, 1 + 1 FROM days").fetchall() == [(expected, 2)]
                 assert [column[0] for column in cursor.description] == ["a", "1 + 1"]
     assert line.last is not None
+
+
+@pytest.mark.parametrize("streams", [False, True])
+def test_declared_types_are_found_whichever_server_leads(url, line, streams):
+    database, day = backend(url, dial=line.dial), datetime.date(2024, 3, 1)
+    run(database, f"CREATE TABLE days (a date DEFAULT '{day}')")
+    run(database, "INSERT INTO days DEFAULT VALUES")
+    database.close()
+    for line.is_native in (True, False, False, True):
+        line.cut()
+        with database.chunked_cursor() if streams else database.cursor() as cursor:
+            assert cursor.execute("SELECT a FROM days").fetchall() == [(day,)]
+        assert database.connection._session._gets_types == line.is_native
+
+
+def time_out(database, sql):
+    native = database.connection._session.native
+    native.timeout = 0.5
+    try:
+        with pytest.raises(OperationalError, match="timeout"):
+            run(database, sql)
+    finally:
+        native.timeout = None
+
+
+def test_a_timeout_ends_only_its_statement_or_the_transaction_of_a_write(url):
+    database = backend(url)
+    run(database, "CREATE TEMP TABLE own (n)")
+    with atomic(database):
+        run(database, "INSERT INTO t (n) VALUES (1)")
+        time_out(database, ENDLESS)
+        run(database, "INSERT INTO t (n) VALUES (2)")
+    try:
+        with atomic(database):
+            run(database, "INSERT INTO t (n) VALUES (3)")
+            time_out(database, f"INSERT INTO t (n) {ENDLESS}")
+            run(database, "INSERT INTO t (n) VALUES (4)")
+        # The time was up before the statement was sent.
+        more = [3, 4]
+    except DatabaseError:
+        more = []
+    time_out(database, f"INSERT INTO t (n) {ENDLESS}")
+    assert (numbers(url), run(database, "SELECT * FROM own")) == ([1, 2, *more], [])
 
 
 def test_a_forked_child_gets_a_connection_of_its_own(url):

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 import quorate
+from quorate._other_servers import AskedTypes
 from quorate._process import PerProcess
 from quorate.django._place import OF_THE_PLACE
-from quorate.django._values import DeclaredTypes
 
 _DEFAULTS = {
     # A request waits for its turn and for a leader until `timeout`, and each thread has a connection.
@@ -43,6 +43,7 @@ class Server(NamedTuple):
     sqlite_version: tuple[int, ...]
     most_parameters: int
     has_returning: bool
+    sends_types: bool
 
 
 class Database:
@@ -51,7 +52,7 @@ class Database:
     def __init__(self, url: str, options: Mapping[str, Any]) -> None:
         self.url, self.options = url, options
         self.pool = quorate.Pool(url, **options)
-        self.types = DeclaredTypes()
+        self.types = AskedTypes()
         self._server: Server | None = None
 
     def connect(self) -> quorate.Connection:
@@ -100,8 +101,9 @@ def _ask(connection: quorate.Connection) -> Server:
         most = value(f"32766 WHERE 0 IN (?{', ?' * 255})", *range(256))
     except quorate.NotSupportedError:
         most = 255
+    sends_types = connection.execute("SELECT 1")._type_names() is not None
     # A node without patches does not tell its version. Django does without RETURNING then.
-    return Server(version("sqlite_version"), most, version("dqlite_version") >= (1, 18, 2))
+    return Server(version("sqlite_version"), most, version("dqlite_version") >= (1, 18, 2), sends_types)
 
 
 _opened: PerProcess[list[Database]] = PerProcess(list)

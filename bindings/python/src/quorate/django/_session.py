@@ -8,10 +8,11 @@ from time import monotonic
 from typing import TypeVar
 
 import quorate
+from quorate._other_servers import AskedTypes, ask_types
 from quorate._statements import Statement, read
 from quorate.django._database import Database
 from quorate.django._journal import Journal, Request, Result, RowId, is_refusal
-from quorate.django._values import WANTS_TYPES, DeclaredTypes, Row, declared_types, split_types
+from quorate.django._values import Row
 
 T = TypeVar("T")
 
@@ -30,6 +31,8 @@ class Session:
 
     def __init__(self, database: Database) -> None:
         self.database = database
+        # As of the last query. The next leader may be another kind of server.
+        self._gets_types = database.server().sends_types
         self.native = database.connect()
         self.autocommit = True
         self._types = database.types
@@ -93,14 +96,14 @@ class Session:
         cursor, (sql, parameters) = self.native.cursor(), request
         if isinstance(parameters, list):
             return Result((), (), [], cursor.executemany(sql, parameters).rowcount, RowId(None))
-        is_query = read(sql, True).command == "SELECT"
-        description = cursor.execute(WANTS_TYPES + sql if is_query else sql, parameters).description
-        if description is None:
+        names = cursor.execute(sql, parameters)._names()
+        if not names:
             return Result((), (), [], cursor.rowcount, RowId(cursor.lastrowid))
-        columns, rows = tuple([column.name for column in description]), cursor.fetchall()
-        names, types = split_types(columns) if is_query else (columns, ())
+        types, rows = cursor._type_names(), cursor.fetchall()
+        self._gets_types = types is not None
         if types is None:
-            types = self._types.of(self.native, sql, names) if rows else ()
+            can_ask = rows and read(sql, True).command == "SELECT"
+            types = self._types.of(sql, names, self.native._plain_list) if can_ask else ()
         return Result(names, types, rows, cursor.rowcount, RowId(cursor.lastrowid))
 
     def stream(self, request: Request) -> tuple[Sequence[str], Sequence[str], Iterator[Row]] | None:
@@ -110,10 +113,11 @@ class Session:
             return None
 
         def start() -> tuple[Sequence[str], Sequence[str], Iterator[Row]]:
-            # Nothing can be asked amid the rows.
-            asked, cursor = declared_types(self.native, sql), self.native.execute(WANTS_TYPES + sql, parameters)
-            names, types = split_types(tuple(column.name for column in cursor.description or ()))
-            return names, types or asked, cursor
+            asked = None if self._gets_types else ask_types(sql, self.native._plain_list)
+            cursor = self.native.execute(sql, parameters)
+            types = cursor._type_names()
+            self._gets_types = types is not None
+            return cursor._names(), types or asked or ask_types(sql, self.native._plain_list), cursor
 
         began = monotonic()
         try:
@@ -133,7 +137,7 @@ class Session:
         if not self._is_plain:
             self.database.types.clear()
             # Other connections do not see this one's schema.
-            self._types = DeclaredTypes()
+            self._types = AskedTypes()
 
     def _begin(self, mode: str | None) -> None:
         began = monotonic()

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import lru_cache
-from time import monotonic
 from typing import Any, Union
 
 import quorate
@@ -17,11 +14,6 @@ Parameters = Union[Row, dict[str, Any]]
 
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 _TYPE_IN_NAME = re.compile(r"(.*?) ?\[([^\[\]]*)\]", re.DOTALL)
-# After this comment, the engine sends the declared type of each column behind its name (`extensions.h`).
-WANTS_TYPES, _TYPE_SEPARATOR = "/* with declared types */", "\x1f"
-# The seconds for which the types are kept that another server was asked for. Another process may change the type of a column.
-_KEPT_FOR = 1.0
-_MOST_KEPT = 512
 
 
 def adapted(parameters: Iterable[Any] | Mapping[str, Any]) -> Parameters:
@@ -57,44 +49,6 @@ def bare_name(name: str) -> str:
     """Return the name of a column without its `[type]`."""
     found = _TYPE_IN_NAME.match(name)
     return found[1] if found else name
-
-
-def _first_word(kind: str) -> str:
-    return re.split("[ (]", kind)[0].upper()
-
-
-@lru_cache(_MOST_KEPT)
-def split_types(columns: tuple[str, ...]) -> tuple[Sequence[str], Sequence[str] | None]:
-    """Return the names of the columns of a query with `WANTS_TYPES`, and their types if the server has sent them."""
-    parts = [column.rpartition(_TYPE_SEPARATOR) for column in columns]
-    if not all(separator for _, separator, _ in parts):
-        return columns, None
-    return tuple(name for name, _, _ in parts), tuple(_first_word(kind) for _, _, kind in parts)
-
-
-def declared_types(connection: quorate.Connection, query: str) -> list[str]:
-    """Ask the node for the first word of each column's declared type, in upper case."""
-    (answer,) = connection.execute("SELECT declared_types(?)", (query,)).fetchone()
-    return [_first_word(kind or "") for kind in json.loads(answer)]
-
-
-class DeclaredTypes:
-    """The declared types of recent queries, for a server that does not send them."""
-
-    def __init__(self) -> None:
-        self._kept: dict[tuple[str, Sequence[str]], tuple[float, list[str]]] = {}
-
-    def of(self, connection: quorate.Connection, query: str, names: Sequence[str]) -> list[str]:
-        """Return those of a query that has just given columns of these names."""
-        now, kept = monotonic(), self._kept.get((query, names))
-        if kept is None or kept[0] < now:
-            if len(self._kept) >= _MOST_KEPT:
-                self._kept = {}
-            kept = self._kept[query, names] = now + _KEPT_FOR, declared_types(connection, query)
-        return kept[1]
-
-    def clear(self) -> None:
-        self._kept = {}
 
 
 def converter(names: Sequence[str], types: Sequence[str]) -> Callable[[Row], Row] | None:

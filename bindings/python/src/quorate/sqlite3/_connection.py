@@ -6,7 +6,7 @@ import operator
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from types import TracebackType
 from typing import Any, TypeVar, overload
 from urllib.parse import unquote
@@ -87,7 +87,9 @@ class Connection(Session):
         with translated:
             native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
-            self._changes_before = _total_changes(native)
+            with closing(native.cursor()) as first:
+                [(self._changes_before,)] = first.execute("SELECT total_changes()")
+                self._converters.learn(first._type_names())
             native._converters = self._converters
             self._native = native
             self._keep_open()
