@@ -47,6 +47,8 @@ _HEAD, _WHOLE, _REAL = struct.Struct("=4Q"), struct.Struct("=2q"), struct.Struct
 _SOCKET_PREFIX = "\0quorate-callbacks-"
 _MARK = "PRAGMA quorate_callbacks = 1"
 _SQLITE_DETERMINISTIC = 0x800
+# SQLite's codes for a statement whose function, and whose collation, has had no answer.
+_UNANSWERED = (1, 9)
 # In seconds: how long the end of the interpreter waits for the reading thread, and how long an errand waits for a call.
 _END_TIMEOUT = 1.0
 _LOOK_FOR = 0.001
@@ -157,6 +159,9 @@ class Callbacks:
                     # The node would go on calling while the program does something else.
                     native._keep_open_rows()
             except BaseException as error:
+                if isinstance(error, Error) and error.code in _UNANSWERED and self.is_cut_off and native._turn.is_cancelled:
+                    # `_reply` has hung up, and the node has noticed that before the interrupt.
+                    raise _cancelled(error) from None
                 self.note_failure(error)
                 if isinstance(error, Error) and self._raised is not None:
                     raise error from self._take_raised()
@@ -169,7 +174,7 @@ class Callbacks:
             return result
 
     def note_failure(self, error: BaseException) -> None:
-        """Have the functions defined again if an error may have ended the session."""
+        """Have the functions defined again if an error may have ended the session, or left a call without its answer."""
         if not isinstance(error, Error) or (error.code is None and error.kind not in ("conversion", "misuse")):
             self._hang_up()
 
@@ -311,6 +316,12 @@ def _identity(one: Definition) -> tuple[bytes, int | None]:
 def _not_supported(text: str) -> NotSupportedError:
     error = NotSupportedError(text)
     error.kind = "unsupported"
+    return error
+
+
+def _cancelled(answer: Error) -> OperationalError:
+    error = OperationalError("cancelled: the statement was waiting for a user-defined function")
+    error.kind, error.outcome, error.node = "cancelled", answer.outcome, answer.node
     return error
 
 

@@ -131,7 +131,7 @@ class Cursor:
         native = self._open()
         if self._description is None:
             return []
-        rows = self._connection._receive(native._fetch, size)
+        rows = self._connection._receive(native._operation, native._fetch, size)
         return rows if self.row_factory is None else list(map(self._make(native), rows))
 
     def __iter__(self) -> Iterator[Any]:
@@ -145,7 +145,7 @@ class Cursor:
             with translated:
                 row = next(native)
         else:
-            row = self._connection._receive(native.__next__)
+            row = self._connection._receive(native._operation, native.__next__)
         return row if self.row_factory is None else self._make(native)(row)
 
     def close(self) -> None:

@@ -1,11 +1,13 @@
 """The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
 
 The driver sends many rows at once, and the server goes on after one that fails. So such a part is undone, and its rows are
-run one by one. So are all rows that may call a function of the program, which must not be called twice.
+run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
+that may roll the transaction back, which a row after the first error must not do.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -20,6 +22,11 @@ from quorate.sqlite3._session import Session
 
 _PART = 1024
 _SAVEPOINT = "quorate_many"
+# The triggers and constraints that may end a transaction.
+_SCHEMA = " UNION ALL ".join(
+    f"SELECT sql FROM {table} WHERE instr(lower(sql), 'rollback')" for table in ("sqlite_master", "sqlite_temp_master")
+)
+_ROLLBACK = re.compile(r"\brollback\b", re.IGNORECASE)
 _BUILT_IN = (type(None), bool, int, float, str, bytes)
 
 
@@ -29,6 +36,7 @@ class Many:
     def __init__(self, cursor: Cursor, session: Session, check: Callable[[Any], Any]) -> None:
         self._check = check
         self._cursor, self._session, self._rows, self._has_run = cursor, session, 0, False
+        self._schema_rolls_back: bool | None = None
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
@@ -66,19 +74,30 @@ class Many:
         try:
             # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
             can_undo = len(part) > 1 and "rollback" not in sql.lower()
-            can_repeat = can_undo and not self._session._callbacks.may_be_called(self._cursor.connection, sql)
+            connection = self._cursor.connection
+            if can_undo and self._schema_rolls_back is None and connection.in_transaction:
+                if connection._transaction is None or connection._is_deferred:
+                    # A transaction that has read can no longer wait for the lock.
+                    self._run_each(sql, part[:1])
+                    part = part[1:]
+                self._schema_rolls_back = any(_ROLLBACK.search(str(text)) for (text,) in connection._plain_list(_SCHEMA, ()))
+            can_undo = can_undo and not self._schema_rolls_back
+            can_repeat = can_undo and not self._session._callbacks.may_be_called(connection, sql)
             if can_repeat and self._run_together(sql, part):
                 for parameters in part if self._cursor._trace else ():
                     self._session._tell(sql, parameters)
                 return
-            for parameters in part:
-                try:
-                    self._count(sql, self._cursor.execute(sql, with_prefixes(sql, parameters)))
-                except Error as error:
-                    explain(error, sql, parameters)
-                    raise
+            self._run_each(sql, part)
         finally:
             self._cursor._is_plain = False
+
+    def _run_each(self, sql: str, part: list[Parameters]) -> None:
+        for parameters in part:
+            try:
+                self._count(sql, self._cursor.execute(sql, with_prefixes(sql, parameters)))
+            except Error as error:
+                explain(error, sql, parameters)
+                raise
 
     def _run_together(self, sql: str, part: list[Parameters]) -> bool:
         """Return false if a row has failed, and all were undone."""

@@ -27,6 +27,8 @@ _SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['
 _NOT_COMPILED = re.compile(
     r"no such (table|column|function|collation)|table .* has (no column named|\d+ columns)|near .*: syntax error|incomplete"
 )
+# SQLite's codes.
+_READ_ONLY, _FULL = 8, 13
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
@@ -100,9 +102,6 @@ class Session(Functions):
             has_begun = self._begin_for(sql)
             try:
                 self._send(execute, sql, parameters)
-            except errors.IntegrityError:
-                self._follow_rollback()
-                raise
             except (errors.ProgrammingError, errors.DataError) as error:
                 # In sqlite3, a statement that cannot run takes no lock.
                 is_malformed = _NOT_COMPILED.match(error._code_message or "")
@@ -121,27 +120,35 @@ class Session(Functions):
             self._progress.restart()
             execute = partial(self._progress.during, execute)
         assert self._native is not None
-        self._callbacks.run(self._native, sql, execute, sql, parameters)
+        try:
+            self._callbacks.run(self._native, sql, execute, sql, parameters)
+        except errors.Error as error:
+            self._follow_rollback(error, sql)
+            raise
 
-    def _receive(self, fetch: Callable[..., T], *arguments: object) -> T:
-        """Make a call that may wait for rows."""
+    def _receive(self, sql: str, fetch: Callable[..., T], *arguments: object) -> T:
+        """Make a call that may wait for the rows of a statement."""
         with translated:
             try:
                 return fetch(*arguments) if self._progress is None else self._progress.during(fetch, *arguments)
             except errors.OperationalError as error:
                 self._callbacks.note_failure(error)
+                self._follow_rollback(error, sql)
                 raise
 
-    def _follow_rollback(self) -> None:
-        """End the transaction if a conflict has rolled it back, as `INSERT OR ROLLBACK` asks. The driver would refuse
-        further statements until then."""
-        native = self._open()
-        try:
-            if native.in_transaction:
-                native._plain_list("SELECT 1", ())
-        except errors.Error as error:
-            # After any other loss, `commit` has to fail.
-            if error.kind == "database" and error.code is None and "nothing of it was applied" in str(error):
+    def _follow_rollback(self, error: errors.Error, sql: str) -> None:
+        """End the transaction where SQLite does: after an interrupted write, a conflict that ROLLBACK resolves, or a full
+        database. The driver would refuse further statements until then. After any other loss, `commit` has to fail."""
+        native, statement = self._native, read(sql, True)
+        changes = not (statement.only_reads or statement.rules_transaction or statement.command == "PRAGMA")
+        is_interrupted = changes and error.kind == "cancelled"
+        may_end = is_interrupted or isinstance(error, errors.IntegrityError) or error.code == _FULL
+        if not may_end or native is None or native.closed or not native.in_transaction:
+            return
+        # The node keeps the transaction of a write that it has not begun, which the program cannot know.
+        if is_interrupted or _is_undone(native):
+            # If the rollback fails, the transaction ends with its connection.
+            with suppress(errors.Error):
                 native.rollback()
                 self._keep_open()
 
@@ -153,11 +160,21 @@ class Session(Functions):
             return False
         self._tell(f"BEGIN {level}")
         # The write takes the lock at once in any mode.
-        native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
+        try:
+            native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
+        except errors.Error as error:
+            if error.code != _READ_ONLY or level not in ("", "DEFERRED"):
+                raise
+            # In sqlite3 it is the statement that fails, and its transaction stays open.
+            native.begin("deferred")
         return True
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
+        last = ""
+
         def run(sql: str) -> None:
+            nonlocal last
+            last = sql
             self._tell(sql)
             self._send(cursor.execute, sql, ())
             self._note_rowid(cursor, sql)
@@ -168,8 +185,9 @@ class Session(Functions):
             try:
                 is_watched = self._trace is not None or self._progress is not None or self._callbacks.are_defined
                 cursor._run_script(script, run, may_repeat=not is_watched)
-            except errors.IntegrityError:
-                self._follow_rollback()
+            except errors.Error as error:
+                # The error may be that of the last statement's rows, or of the INSERTs that were run together after it.
+                self._follow_rollback(error, last)
                 raise
 
     def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> None:
@@ -180,3 +198,12 @@ class Session(Functions):
     def _tell(self, sql: str, parameters: object = ()) -> None:
         if self._trace is not None:
             self._trace(expanded(sql, parameters) if parameters else sql)
+
+
+def _is_undone(native: quorate.Connection) -> bool:
+    """Return whether the last error has rolled the transaction back."""
+    try:
+        native._plain_list("SELECT 1", ())
+    except errors.Error as error:
+        return error.kind == "database" and error.code is None and "nothing of it was applied" in str(error)
+    return False
