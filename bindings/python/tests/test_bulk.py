@@ -110,7 +110,7 @@ def test_the_first_error_of_many_ends_them(url: str, table: str) -> None:
         assert connection.executemany(f"INSERT INTO {table} VALUES (?)", [(number,) for number in range(1500)]).rowcount == 1500
 
 
-@pytest.mark.parametrize("wrong", [(1, 2), ("a\0b",)])
+@pytest.mark.parametrize("wrong", [(1, 2), ()])
 def test_an_error_counts_from_the_first_of_many(dqlite: str, table: str, wrong: tuple[object, ...]) -> None:
     check_place(dqlite, table, wrong, "statement 2501 of the batch")
 

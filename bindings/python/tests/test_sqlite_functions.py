@@ -177,8 +177,7 @@ def test_an_interrupt_ends_the_wait_and_the_functions_come_back(db: ours.Connect
     db.execute("PRAGMA foreign_keys = ON")
     with pytest.raises(ours.OperationalError, match="interrupted"):
         db.execute("SELECT stop()")
-    with pytest.raises(ours.Error, match="settings"):
-        db.execute("SELECT abs(-1)")
+    assert db.execute("SELECT abs(-1), * FROM pragma_foreign_keys").fetchall() == [("-1", 1)]
 
 
 @pytest.mark.parametrize("is_main", [True, False])

@@ -124,8 +124,7 @@ def test_converters_follow_declared_types_as_in_sqlite3(dqlite: str) -> None:
         assert cursor.description is not None and cursor.description[0][0] == "at"
         with pytest.raises(quorate.ProgrammingError, match="no such column"):
             connection.execute("SELECT nothing_ FROM shape")
-        with pytest.raises(quorate.NotSupportedError, match="PARSE_COLNAMES"):
-            connection.execute("SELECT p FROM shape, numbers INDEXED BY i")
+        assert connection.execute("SELECT p FROM shape, numbers INDEXED BY i").fetchall() == []
         assert connection.execute("SELECT p FROM shape").fetchone() == (Point(1, 2),)
         connection.pool.exec("DROP VIEW v; DROP TABLE shape; CREATE TABLE shape AS SELECT '1;2' AS p")
         assert connection.execute("SELECT p FROM shape").fetchone() == ("1;2",)

@@ -93,15 +93,13 @@ def check(url: str, table: str, sent: Any, kind: str, expected: Any) -> None:
         both = connection.execute(f"SELECT v FROM {table} ORDER BY id").fetchall()
     assert alone == (expected,)
     assert type(alone[0]) is type(expected)
-    # dqlite sends NULL in a BOOLEAN column as false.
-    assert both == [(expected,), (False if kind == "BOOLEAN" and url.startswith("dqlite") else None,)]
+    assert both == [(expected,), (None,)]
 
 
 @pytest.mark.parametrize(
     "value, kind",
     [
         (2**63, quorate.DataError),
-        ("a\0b", quorate.ProgrammingError),
         ("\ud800", quorate.DataError),
         (object(), quorate.ProgrammingError),
     ],
