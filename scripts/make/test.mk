@@ -29,7 +29,7 @@ test-online:
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
 	equivalence test-old-engine test-portable test-damage test-power \
 	test-logins libraries suites suite-xorm matrix-go check-released test-released test-upgrades \
-	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders
+	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders sessions
 test-nightly:
 	$(MAKE) --keep-going $(NIGHTLY)
 
@@ -120,6 +120,14 @@ equivalence equivalence-quick:
 	@scripts/install-deps.sh equivalence
 	$(DEBUG_BUILD)
 	python3 tests/equivalence/run.py $(EQUIVALENCE)
+
+# Generated programs on sqlite3 and on quorate.sqlite3: tests/sessions/README.md.
+.PHONY: sessions
+sessions: SESSIONS ?= --programs 2000 --all-paths
+sessions:
+	@scripts/install-deps.sh python
+	$(DEBUG_BUILD)
+	$(PYTHON) tests/sessions/run.py $(SESSIONS)
 
 # Connections that wait while their database or cluster changes: tests/bystanders/README.md.
 .PHONY: bystanders soak

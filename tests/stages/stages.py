@@ -87,6 +87,7 @@ TEST = [
     *rust_stages(FIRST_RUST),
     test("bystanders", "python3 tests/bystanders/run.py"),
     test("surface", "python3 tests/surface/run.py"),
+    test("sessions", "python3 tests/sessions/run.py"),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
     *rust_alone(reversed(FIRST_RUST)),
 ]
