@@ -132,6 +132,8 @@ class _Generator:
 
     def temporary(self) -> None:
         if self.random.random() < 0.6:
+            # If the table is missing too, sqlite3 reports that, and quorate.sqlite3 the refusal of a BEGIN IMMEDIATE.
+            self.add("execute", "PRAGMA query_only = 0", ())
             self.add("execute", "INSERT INTO scratch VALUES (?, ?)", (self.pick(*FLAGS), self.pick(*NOTES)))
             return
         self.end_cursors()

@@ -61,10 +61,10 @@ def test_a_function_that_interrupts_leaves_what_it_leaves_in_sqlite3(start: str,
     assert seen(ours) == seen(sqlite3)
 
 
-@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
+@pytest.mark.parametrize(("begin", "level"), [("", ""), ("BEGIN", ""), ("", None)])
 @pytest.mark.parametrize("kind", ["TABLE", "TEMP TABLE"])
-def test_a_row_after_the_first_error_of_many_ends_no_transaction(dqlite: str, begin: str, kind: str) -> None:
-    with closing(ours.connect(dqlite)) as db:
+def test_a_row_after_the_first_error_of_many_ends_no_transaction(dqlite: str, begin: str, level: Any, kind: str) -> None:
+    with closing(ours.connect(dqlite, isolation_level=level)) as db:
         db.executescript(f"CREATE {kind} t (n UNIQUE NOT NULL ON CONFLICT ROLLBACK); {begin}")
         with pytest.raises(ours.IntegrityError, match="UNIQUE"):
             db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (1,), (None,), (3,)])

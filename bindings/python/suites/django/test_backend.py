@@ -290,7 +290,7 @@ def time_out(database, sql):
     native = database.connection._session.native
     native.timeout = 0.5
     try:
-        with pytest.raises(OperationalError, match="timeout"):
+        with pytest.raises(OperationalError, match="deadline"):
             run(database, sql)
     finally:
         native.timeout = None

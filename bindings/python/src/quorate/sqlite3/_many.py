@@ -75,8 +75,8 @@ class Many:
             # The failure of an INSERT OR ROLLBACK takes the savepoint with it.
             can_undo = len(part) > 1 and "rollback" not in sql.lower()
             connection = self._cursor.connection
-            if can_undo and self._schema_rolls_back is None and connection.in_transaction:
-                if connection._transaction is None or connection._is_deferred:
+            if can_undo and self._schema_rolls_back is None:
+                if connection.in_transaction and (connection._transaction is None or connection._is_deferred):
                     # A transaction that has read can no longer wait for the lock.
                     self._run_each(sql, part[:1])
                     part = part[1:]
