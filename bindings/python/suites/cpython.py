@@ -25,7 +25,6 @@ from quorate import sqlite3
 MODULES = ("backup", "dbapi", "dump", "factory", "hooks", "regression", "transactions", "types", "userfunctions")
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
-    "a NUL in a text": r"has a NUL after|test_func_return_text_with_null_char",
     "`set_authorizer`": r"set_authorizer is not supported",
     "`getlimit` and `setlimit`": r"[gs]etlimit is not supported",
     "a database is a directory": (
