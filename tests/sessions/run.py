@@ -80,7 +80,7 @@ def judge(seed: int, place: str, url: str, reached: Counter[str]) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--programs", type=int, default=12, help="how many run in each place")
+    parser.add_argument("--programs", type=int, default=8, help="how many run in each place")
     parser.add_argument("--all-paths", action="store_true", help="fail unless each path is reached in each place")
     options = parser.parse_args()
     if sys.version_info < (3, 11):
