@@ -236,6 +236,9 @@ func (c *Conn) Node() string {
 	return takeBuffer(buffer)
 }
 
+// IsAsStored reports whether declared types must not change values, because convert_types is off.
+func (c *Conn) IsAsStored() bool { return c.pool.isAsStored }
+
 // InTransaction reports whether a transaction is open, or was lost and has yet to be rolled back.
 func (c *Conn) InTransaction() bool {
 	c.mu.Lock()

@@ -33,6 +33,8 @@ type Pool struct {
 	// raw reports whether the pool was opened by OpenRawPool.
 	raw       bool
 	reporting reporting
+	// isAsStored reports whether convert_types is off.
+	isAsStored bool
 	// rowsInFlight is the size of a batch of many rows.
 	rowsInFlight int
 	// endLogins ends the contexts of the pool's BeforeConnect function.
@@ -58,6 +60,10 @@ func OpenPool(config *Config) (*Pool, error) {
 		return nil, err
 	}
 	p := &Pool{poolHandle: &poolHandle{}, warn: config.warn, rowsInFlight: config.rowsInFlight()}
+	// Only dqlite has this option.
+	if converts, _, err := config.Get("convert_types"); err == nil {
+		p.isAsStored = converts == "off"
+	}
 	if p.reporting, err = config.reporting(); err != nil {
 		return nil, err
 	}

@@ -34,8 +34,8 @@ func (r *Rows) kind(index int) (value.Kind, bool) {
 	if index < 0 || index >= len(declared) {
 		return value.Null, false
 	}
-	if index < len(kinds) && r.isLegacyBoolean(index) && (kinds[index] == value.Null || kinds[index] == value.Int) {
-		return value.Bool, true
+	if index < len(kinds) && r.typeName != nil {
+		return r.legacyKind(index, kinds[index]), true
 	}
 	if index < len(kinds) && kinds[index] != value.Null {
 		return kinds[index], true
@@ -75,6 +75,9 @@ func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 // can be NULL. On the engine it follows from the declared type, as in go-sqlite3.
 func (r *Rows) ColumnTypeScanType(index int) reflect.Type {
 	if declared, ok := r.declaredType(index); ok {
+		if r.isAsStored && (isTime(declared) || strings.EqualFold(declared, "BOOLEAN")) {
+			declared = ""
+		}
 		return scanTypeOf(declared)
 	}
 	switch number, _ := r.declared(index); number {

@@ -143,7 +143,7 @@ func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName}, nil
+	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored()}, nil
 }
 
 // Prepare prepares a statement.

@@ -55,25 +55,40 @@ func scanTypeOf(declared string) reflect.Type {
 	return reflect.TypeOf((*interface{})(nil)).Elem()
 }
 
-// isLegacyBoolean reports whether go-dqlite returns each integer and NULL of a column as a bool.
-func (r *Rows) isLegacyBoolean(index int) bool {
+// convertingType returns the declared type of a column, unless that must not change its values.
+func (r *Rows) convertingType(index int) string {
+	if r.isAsStored {
+		return ""
+	}
 	declared, _ := r.declaredType(index)
-	return r.typeName != nil && strings.EqualFold(declared, "BOOLEAN")
+	return declared
 }
 
-// legacyValue returns what a program for go-dqlite has always got in place of a stored value, if that is another one. It
-// may scan a NULL into a bool.
+// isBoolean reports whether each integer of a column is a bool, as in go-sqlite3 and go-dqlite.
+func (r *Rows) isBoolean(index int) bool {
+	declared := r.convertingType(index)
+	return len(declared) == len("BOOLEAN") && strings.EqualFold(declared, "BOOLEAN")
+}
+
+// legacyKind returns the type that go-dqlite reports for a stored value. Its protocol lets the declared type decide.
+func (r *Rows) legacyKind(index int, stored value.Kind) value.Kind {
+	switch {
+	case (stored == value.Null || stored == value.Int) && r.isBoolean(index):
+		return value.Bool
+	case (stored == value.Null || stored == value.Text) && isTime(r.convertingType(index)):
+		return value.Timestamp
+	}
+	return stored
+}
+
+// legacyValue returns what go-dqlite has in place of a stored value, if that is another one: false for a NULL of a BOOLEAN
+// column, which programs scan into a bool, and nil for an empty time.
 func (r *Rows) legacyValue(column int, cell *capi.Cell) (driver.Value, bool) {
-	switch kind := cell.Kind(); kind {
-	case value.Null, value.Int:
-		if r.isLegacyBoolean(column) {
-			return kind == value.Int && cell.Int() != 0, true
-		}
+	switch cell.Kind() {
+	case value.Null:
+		return false, r.isBoolean(column)
 	case value.Text:
-		if declared, _ := r.declaredType(column); isTime(declared) {
-			found, err := fromValue(r.rows.Value(column))
-			return nil, err == nil && found == ""
-		}
+		return nil, len(cell.Bytes()) == 0 && r.legacyKind(column, value.Text) == value.Timestamp
 	}
 	return nil, false
 }

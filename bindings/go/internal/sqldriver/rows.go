@@ -34,6 +34,8 @@ type Rows struct {
 	fail func(error) error
 	// typeName is set for go-dqlite's API.
 	typeName func(value.Kind) string
+	// isAsStored reports whether convert_types is off.
+	isAsStored bool
 	// columns is the copy of the names that the program may change.
 	columns []string
 }
@@ -86,6 +88,9 @@ func (r *Rows) value(column int, cell *capi.Cell) (driver.Value, error) {
 	case value.Null:
 		return nil, nil
 	case value.Int:
+		if r.isBoolean(column) {
+			return cell.Int() != 0, nil
+		}
 		return cell.Int(), nil
 	case value.Float:
 		return cell.Float(), nil

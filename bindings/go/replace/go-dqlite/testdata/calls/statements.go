@@ -164,6 +164,18 @@ func statements() {
 	must(db.Exec("UPDATE t SET at = '2024-03-01 10:00:00'"))
 	query("a time in a comparison", db, "SELECT count(*) FROM t WHERE at = ?", time.Date(2024, 3, 1, 10, 0, 0, 0, time.UTC))
 
+	must(db.Exec("CREATE TABLE odd (flag BOOLEAN, small boolean, day DATE, stamp TIMESTAMP, price DECIMAL(10, 2), name VARCHAR(9))"))
+	for _, row := range []string{"NULL, NULL, NULL, NULL, NULL, NULL", "7, -1, '', '', 2, ''", "0, 1, '2024-03-01', NULL, 2.5, 'a'"} {
+		must(db.Exec("DELETE FROM odd; INSERT INTO odd VALUES (" + row + ")"))
+		query("declared types with "+row, db, "SELECT * FROM odd")
+		call("bools of "+row, func(ctx context.Context) (interface{}, error) {
+			var flag, small bool
+			var day sql.NullTime
+			err := db.QueryRowContext(ctx, "SELECT flag, small, day FROM odd").Scan(&flag, &small, &day)
+			return []bool{flag, small, day.Valid}, err
+		})
+	}
+
 	for _, name := range []string{"statements?cache=shared", "a b&timeout=1s#c%41"} {
 		other := open(name)
 		query("the name "+name, other, "SELECT count(*) FROM sqlite_master")
