@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,6 +11,8 @@ from protocol import COMMANDS
 
 # `cluster` is dqlite with three nodes. A case that names no databases runs on the others.
 DATABASES = ("dqlite", "postgres", "picodata", "cluster")
+# Whether the nodes are known to speak the native protocol. Asking one would hide that it has ceased to.
+IS_NATIVE = not os.environ.get("QUORATE_LIBDQLITE") and os.environ.get("QUORATE_PATCHES") != "off"
 STEP = re.compile(
     r"(?:(?P<databases>[a-z,]+): )?(?P<prefixes>(?:(?:once|other|until|start|within) )*)(?P<verb>[a-z]+)"
     r"(?: (?!<-|=>)(?P<text>.*?))?(?: <- (?P<values>.*?))?(?: => (?P<expected>.*))?"
@@ -49,6 +52,9 @@ def parse_case(lines: list[tuple[str, str]]) -> Case:
     for place, line in rest:
         if line.startswith("on "):
             case.databases = known(line.split()[1:], DATABASES, place)
+        elif line == "needs engine":
+            if not IS_NATIVE:
+                case.skips.update(dict.fromkeys(COMMANDS, "only the engine speaks the native protocol"))
         elif skip := re.fullmatch(r"skip ([a-z,]+): (.+)", line):
             case.skips.update(dict.fromkeys(known(skip[1].split(","), tuple(COMMANDS), place), skip[2]))
         elif parts := STEP.fullmatch(line):

@@ -196,6 +196,17 @@ static void print_rows(FILE *reply, quorate_rows *rows, quorate_error **error)
     quorate_rows_free(rows);
 }
 
+/* Prints the declared types of the columns as one row, and frees the rows. */
+static void print_declared(FILE *reply, quorate_rows *rows)
+{
+    const char *name;
+    size_t length;
+    fputs("rows", reply);
+    for (size_t i = 0; (name = quorate_rows_column_declared_type(rows, i, &length)); i++) print_hex(reply, " text:", name, length);
+    fputs(" ;", reply);
+    quorate_rows_free(rows);
+}
+
 static void first(scope on, call *c, quorate_error **error)
 {
     uint8_t bytes[4096];
@@ -254,10 +265,10 @@ static void many(scope on, call *c, quorate_error **error)
     quorate_connection_free(connection);
 }
 
-static void send_batch(call *c, quorate_error **error)
+static void send_batch(scope on, call *c, quorate_error **error)
 {
     quorate_results *results = NULL;
-    quorate_pool_send_batch(pool, batch, c->timeout, NULL, &results, error);
+    IN(on, send_batch, batch, c->timeout, NULL, &results, error);
     for (size_t i = 0; !*error && i < quorate_batch_len(batch); i++) {
         quorate_rows *rows;
         quorate_error *failure = NULL;
@@ -343,6 +354,8 @@ static void run(scope on, call *c, quorate_error **error)
         if (IN(on, exec, STATEMENT(c), &result, error) == OK) fprintf(c->reply, "changed %" PRIu64, result.rows_affected);
     } else if (IS(c->verb, "query")) {
         if (IN(on, query, STATEMENT(c), &rows, error) == OK) print_rows(c->reply, rows, error);
+    } else if (IS(c->verb, "declared")) {
+        if (IN(on, query, STATEMENT(c), &rows, error) == OK) print_declared(c->reply, rows);
     } else if (IS(c->verb, "scan")) {
         if (quorate_pool_scan(pool, STATEMENT(c), &rows, error) == OK) print_rows(c->reply, rows, error);
     } else if (IS(c->verb, "settle")) {
@@ -368,7 +381,7 @@ static void run(scope on, call *c, quorate_error **error)
         quorate_pool_transaction(pool, QUORATE_TRANSACTION_MODE_CONFIGURED, attempt, NULL, c->timeout, NULL, error);
     } else if (IS(c->verb, "ping")) quorate_pool_ping(pool, c->timeout, NULL, error);
     else if (IS(c->verb, "queue")) quorate_batch_queue(batch, c->text, c->text_len, c->values, c->count, error);
-    else if (IS(c->verb, "send")) send_batch(c, error);
+    else if (IS(c->verb, "send")) send_batch(on, c, error);
     else if (IS(c->verb, "first")) first(on, c, error);
     else if (IS(c->verb, "many")) many(on, c, error);
     else if (IS(c->verb, "fork")) ping_in_child(c);

@@ -135,6 +135,12 @@ fn rows(found: impl IntoIterator<Item = Result<Vec<Value>>>) -> Result<String> {
     Ok(reply)
 }
 
+fn declared(columns: &quorate::Columns) -> String {
+    let types = (0..).map_while(|index| columns.declared_type(index));
+    let words: Vec<_> = types.map(|name| format!("text:{}", hex(name))).collect();
+    format!("rows {} ;", words.join(" "))
+}
+
 fn reply(result: &Result<String>) -> String {
     let error = match result {
         Ok(reply) => return reply.clone(),
@@ -173,6 +179,7 @@ macro_rules! statement {
             "scan" => rows($on.scan(sql, params)?.typed()),
             "first" => rows([$on.query_row(sql, params)]),
             "integer" => rows([Ok(vec![Value::Int($on.query_row(sql, params)?)])]),
+            "declared" => Ok(declared($on.query(sql, params)?.columns())),
             "unread" => $on.query(sql, params)?.close().map(ok),
             other => panic!("unknown call {other}"),
         }
@@ -270,6 +277,10 @@ impl Runner {
             }
             let result = match connection.as_deref_mut() {
                 None => self.on_pool(&call),
+                Some(connection) if call.verb == "send" => {
+                    let batch = mem::take(&mut self.batch);
+                    connection.send_batch(&batch).map(results)
+                }
                 Some(connection) if call.is_cancellable => thread::scope(|scope| {
                     let handle = connection.cancel_handle();
                     scope.spawn(move || (read_line() == "cancel").then(|| handle.cancel()));

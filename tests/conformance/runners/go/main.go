@@ -27,6 +27,7 @@ type target interface {
 var (
 	input    = bufio.NewReader(os.Stdin)
 	db       *sql.DB
+	isDqlite bool
 	occupied []*sql.Conn
 	// token and outcomes are those of the last error.
 	token    string
@@ -115,6 +116,14 @@ func encode(value any, column string) string {
 	panic(fmt.Sprintf("unknown type %T", value))
 }
 
+// enforcedType returns the name of a column's type, unless that is only declared, as in SQLite.
+func enforcedType(column *sql.ColumnType) string {
+	if isDqlite {
+		return ""
+	}
+	return column.DatabaseTypeName()
+}
+
 func bit(truth bool) string {
 	if truth {
 		return "1"
@@ -178,7 +187,7 @@ func readRows(rows *sql.Rows) (string, error) {
 			return "", err
 		}
 		for i, value := range values {
-			reply = append(reply, encode(*value.(*any), columns[i].DatabaseTypeName()))
+			reply = append(reply, encode(*value.(*any), enforcedType(columns[i])))
 		}
 		reply = append(reply, ";")
 	}
@@ -220,6 +229,16 @@ func statement(ctx context.Context, on target, verb, query string, args []any) (
 			return "", err
 		}
 		return readRows(rows)
+	case "declared":
+		rows, err := on.QueryContext(ctx, query, args...)
+		if err != nil {
+			return "", err
+		}
+		reply := "rows"
+		for _, column := range must(rows.ColumnTypes()) {
+			reply += " " + encode(column.DatabaseTypeName(), "")
+		}
+		return reply + " ;", rows.Close()
 	case "query", "unread":
 		rows, err := on.QueryContext(ctx, query, args...)
 		if err != nil {
@@ -248,7 +267,7 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		if strings.Contains(text, "report_values") {
 			setHook(connector)
 		}
-		db = sql.OpenDB(connector)
+		db, isDqlite = sql.OpenDB(connector), strings.HasPrefix(text, "dqlite")
 		return "ok", connector.SetNotice(keepNotice)
 	case "copyin", "copyabort", "copyrows", "copyout", "listen", "notification", "notices":
 		conn, _ := on.(*sql.Conn)
