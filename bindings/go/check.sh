@@ -16,4 +16,4 @@ for module in . replace/* otelquorate; do
 done
 cd compat
 go vet -tags xorm,libsqlite3 ./...
-go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 -tags xorm,libsqlite3 ./matrix ./xorm
+go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 -tags xorm,libsqlite3 ./matrix ./sessions ./xorm

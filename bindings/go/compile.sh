@@ -13,3 +13,4 @@ export GOTOOLCHAIN=go1.27.5+auto
 for module in . replace/* otelquorate compat; do
     (cd "$module" && compile -race ./...)
 done
+(cd compat && compile -tags libsqlite3 ./sessions)

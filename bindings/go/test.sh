@@ -24,3 +24,5 @@ fi
 for module in . replace/* otelquorate compat; do
     (cd "$module" && run ./...)
 done
+# With this tag, go-sqlite3 uses the system's SQLite, which need not be compiled. The race detector would double the time.
+(cd compat && run -race=false -tags libsqlite3 ./sessions)
