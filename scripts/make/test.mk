@@ -28,7 +28,7 @@ test-online:
 # The long runs. Each is a target of its own, and a failure does not stop the others.
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
 	equivalence test-old-engine test-portable test-damage test-power \
-	test-logins libraries suites suite-xorm matrix-go check-released test-released test-upgrades \
+	test-logins libraries suites suite-xorm matrix-go sessions-go check-released test-released test-upgrades \
 	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders sessions
 test-nightly:
 	$(MAKE) --keep-going $(NIGHTLY)
