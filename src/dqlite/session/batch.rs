@@ -375,7 +375,9 @@ impl DqliteSession {
         savepoints: Vec<Option<Savepoint>>,
     ) -> Result<()> {
         let (mut has_other_columns, mut changes_schema) = (false, self.schema.has_uncommitted());
+        // What each statement is meant to find, if those before it succeed.
         let mut in_transaction = self.transaction.is_open();
+        let mut by_savepoint = self.transaction.by_savepoint();
         for (index, ((item, kind), savepoint)) in items.iter().zip(savepoints).enumerate() {
             if kind.facts.is_empty() {
                 check_count(0, item.params.len()).map_err(|error| error.with_item(index))?;
